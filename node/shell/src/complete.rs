@@ -1,4 +1,4 @@
-//! Completion and line editing of the interactive shell.
+//! Tab completion of SQL keywords and backslash commands in the interactive shell.
 
 use rustyline::completion::Completer;
 use rustyline::highlight::Highlighter;
@@ -6,7 +6,7 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper};
 
-/// Words of the SQL dialect that users type, sorted.
+/// The SQL keywords to complete, sorted.
 const KEYWORDS: &[&str] = &[
     "ALL",
     "AND",
@@ -102,15 +102,15 @@ const KEYWORDS: &[&str] = &[
     "WITH",
 ];
 
-/// Commands to the shell, sorted.
+/// The backslash commands to complete, sorted.
 const COMMANDS: &[&str] = &[
     "\\c", "\\d", "\\d+", "\\dt", "\\echo", "\\h", "\\i", "\\ir", "\\l", "\\p", "\\q", "\\r",
     "\\set", "\\unset", "\\x",
 ];
 
-/// Start of the word that ends at `position`, and what may complete it.
+/// Returns the start of the word that ends at `position`, and its completions.
 ///
-/// Keywords follow the letters' case: `sel` completes to `select`, `SEL` to `SELECT`.
+/// Keywords follow the typed case: `sel` completes to `select`, `SEL` to `SELECT`.
 pub(crate) fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
     let Some(before) = line.get(..position) else { return (position, Vec::new()) };
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '\\' | '+');
@@ -135,7 +135,7 @@ pub(crate) fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
     (start, found.map(cased).collect())
 }
 
-/// What the line editor asks about a line.
+/// The line editor's completion hook.
 pub(crate) struct SqlHelper;
 
 impl Completer for SqlHelper {

@@ -1,6 +1,6 @@
-//! Texts of `\?` and `\h`.
+//! The help texts of `\?` and `\h`.
 
-/// What `\?` prints.
+/// The output of `\?`.
 pub(crate) const COMMANDS: &str = r"You are using the crdb SQL shell.
 
 General
@@ -81,7 +81,7 @@ const STATEMENTS: &[(&str, &str)] = &[
     ("UPSERT", "UPSERT INTO table [(column, ...)] {VALUES (expression, ...), ... | select}"),
 ];
 
-/// What `\h` prints for the words of a statement.
+/// Returns the syntax of the statements whose names start with `words`, for `\h`.
 pub(crate) fn statement_help(words: &str) -> String {
     let wanted = words.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_uppercase();
     if wanted.is_empty() {

@@ -1,8 +1,8 @@
-//! Files, standard input and the terminal as streams of chunks or lines.
+//! Asynchronous reading of files, standard input and the terminal, by chunk or by line.
 //!
 //! Invariants:
-//! 1. Except on the terminal, a read may be dropped at any await point without losing input.
-//! 2. Memory holds a few chunks and one line, however long the input is.
+//! 1. Reads are cancel-safe, except on the terminal: a dropped read loses no input.
+//! 2. Only a few chunks and one line are in memory, however long the input is.
 
 use std::fs::File;
 use std::io::{self, Read, Seek as _, Write as _};
@@ -14,10 +14,10 @@ use tokio::sync::mpsc;
 
 use crate::session::Interrupt;
 
-/// Chunks that are read ahead; a full channel stops the reading.
+/// The number of chunks that the reader thread may read ahead.
 const READ_AHEAD_CHUNKS: usize = 4;
 
-/// Linux cuts off a typed line at this length.
+/// The length at which Linux truncates a typed line.
 const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 
 /// The prompt for the rows of a COPY.
@@ -46,11 +46,12 @@ impl Chunks {
         Self { unstarted: Some((open, sender)), receiver }
     }
 
-    /// The next chunk; `None` at the end.
+    /// Returns the next chunk, or `None` at the end.
     pub(crate) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
         if let Some((open, sender)) = self.unstarted.take() {
-            // The thread is not joined: it may sit in a read that never ends, which must not keep
-            // an interrupted process alive. It ends with its input or with the receiver.
+            // The thread is not joined, because it may block in a read forever, which must not keep
+            // an interrupted process alive. It exits when the input ends or the receiver is
+            // dropped.
             std::thread::Builder::new().name("shell-input".to_owned()).spawn(move || {
                 let send = |chunk: &[u8]| {
                     let sent = sender.blocking_send(Ok(chunk.to_vec()));
@@ -80,7 +81,7 @@ fn for_each_chunk(
     }
 }
 
-/// Checks that a script is text throughout, so that a bad line does not stop it half way.
+/// Validates the encoding of a whole script, so that a bad line does not stop it half-way.
 pub(crate) fn check_encoding(reader: impl Read) -> io::Result<()> {
     let mut lines = Lines::new(LINE_BYTES_MAX);
     let skip = |lines: &mut Lines| {
@@ -97,14 +98,14 @@ pub(crate) fn check_encoding(reader: impl Read) -> io::Result<()> {
 
 /// A source of lines: statements, commands, and the rows that follow a `COPY ... FROM STDIN`.
 pub(crate) struct Script {
-    /// Its name in messages.
+    /// The name of the source in messages.
     pub(crate) name: String,
-    /// The file, for `\ir`.
+    /// The path of the file, against which `\ir` resolves relative paths.
     pub(crate) path: Option<PathBuf>,
     lines: Lines,
     /// `None` for the terminal.
     chunks: Option<Chunks>,
-    /// Whether the end, or an error, has been reached and reported.
+    /// Whether a read failed. The error has been returned once, and later reads return `None`.
     exhausted: bool,
 }
 
@@ -131,7 +132,8 @@ impl Script {
         Self::new(path.display().to_string(), Some(path.to_owned()), Some(chunks))
     }
 
-    /// The terminal. The interactive shell enters what it reads; only a COPY prompts by itself.
+    /// Creates the script for the terminal. The interactive shell feeds it through [`Self::enter`];
+    /// it prompts by itself only for COPY rows.
     pub(crate) fn terminal() -> Self {
         Self::new("the terminal".to_owned(), None, None)
     }
@@ -147,7 +149,7 @@ impl Script {
         self.lines.finish();
     }
 
-    /// The next line with its line end, if it has been read already.
+    /// Returns the next line with its line end, if it is already buffered.
     pub(crate) fn buffered_line(&mut self) -> io::Result<Option<&str>> {
         if self.exhausted {
             return Ok(None);
@@ -155,9 +157,9 @@ impl Script {
         self.lines.next_line().inspect_err(|_| self.exhausted = true).map_err(io::Error::from)
     }
 
-    /// The next line with its line end; `None` at the end, and after an error.
+    /// Returns the next line with its line end, or `None` at the end and after an error.
     ///
-    /// On the terminal this must not be dropped, because its prompt would stay active.
+    /// On the terminal the future must not be dropped, because its prompt would stay active.
     pub(crate) async fn next_line(&mut self) -> io::Result<Option<String>> {
         loop {
             if let Some(line) = self.buffered_line()? {
@@ -178,16 +180,16 @@ impl Script {
     }
 }
 
-/// Prompts for a row of a COPY; `None` for Ctrl-D.
+/// Prompts for a row of a COPY. Returns `None` for Ctrl-D.
 ///
-/// The line editor is not used, because it swallows tabs and lines that are typed ahead.
+/// This bypasses the line editor, which would swallow tabs and lines that are typed ahead.
 async fn prompt() -> io::Result<Option<String>> {
     write!(io::stderr(), "{COPY_PROMPT}")?;
     let mut reading = tokio::task::spawn_blocking(|| io::stdin().lines().next().transpose());
     let line = tokio::select! {
         line = &mut reading => line??,
         () = Interrupt::Signal.wait() => {
-            // The read cannot be cancelled, and would take the next statement.
+            // The read cannot be cancelled, and would otherwise consume the next statement.
             write!(io::stderr(), "\nPress Enter to continue.")?;
             drop(reading.await);
             return Err(io::Error::other("canceled by the user"));

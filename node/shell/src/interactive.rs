@@ -1,4 +1,4 @@
-//! The shell of a person at a terminal.
+//! The interactive shell: prompt, line editing and history.
 
 use std::path::PathBuf;
 
@@ -12,22 +12,22 @@ use crate::session::{Session, Stop};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
 
-/// How many statements the history keeps.
+/// The maximum number of entries in the history.
 const HISTORY_ENTRIES_MAX: usize = 10_000;
 
-/// Reads statements from the terminal until the user leaves.
+/// Reads and runs statements from the terminal until the user quits.
 pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Result<(), Stop> {
     greet(&mut shell.session).await?;
     let mut editor = Some(open_editor().map_err(terminal_error)?);
     if let (Some(path), Some(editor)) = (&history, &mut editor) {
-        // A history that cannot be read is an empty one; the first start has none.
+        // Treat an unreadable history as empty. On the first start there is none.
         editor.load_history(path).unwrap_or_default();
     }
     let mut entered = String::new();
     loop {
         let prompt = prompt(shell);
         let Some(mut owned) = editor.take() else { return Ok(()) };
-        // Reading blocks, so it happens away from the threads of the runtime.
+        // `readline` blocks, so keep it off the runtime's worker threads.
         let reading = tokio::task::spawn_blocking(move || {
             let line = owned.readline(&prompt);
             (owned, line)
@@ -57,16 +57,16 @@ pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Res
         match flow {
             Ok(Flow::Continue) => look_for_database(&mut shell.session).await,
             Ok(Flow::Quit | Flow::Failed) => return Ok(()),
-            // The statement was given up, not the shell.
+            // The user abandoned the statement, not the shell.
             Err(Stop::Interrupted) if !shell.session.settings.errexit => {}
             Err(stop) => return Err(stop),
         }
     }
 }
 
-/// Takes what the editor gives: one line, or several when they were pasted.
+/// Runs the editor's input, which is one line, or several if they were pasted.
 async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, Stop> {
-    // The lines go through the script, from which a COPY takes the rows that were pasted with it.
+    // Go through the script, so that a COPY can take the rows that were pasted with it.
     shell.stdin.enter(text);
     while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
         let flow = shell.line(&line).await?;
@@ -117,7 +117,7 @@ fn prompt(shell: &Shell) -> String {
     if shell.is_mid_statement() { continuation_prompt(&prompt) } else { prompt }
 }
 
-/// An arrow that ends where the prompt ends.
+/// Returns an arrow that is right-aligned with the main prompt.
 fn continuation_prompt(prompt: &str) -> String {
     let width = prompt.trim_end().chars().count().saturating_sub(2);
     format!("{}-> ", " ".repeat(width))
@@ -150,7 +150,7 @@ fn welcome(version: Option<&str>, cluster: Option<&str>) -> String {
     text + "# Enter \\? for a brief introduction.\n#\n"
 }
 
-/// Learns the session's database anew, for the prompt, when a statement may have changed it.
+/// Refreshes the database name in the prompt if a statement may have changed it.
 async fn look_for_database(session: &mut Session) {
     let idle = session.connection.transaction() == TransactionState::Idle;
     if session.database_may_have_changed && idle && !session.connection.is_broken() {

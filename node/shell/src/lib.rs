@@ -1,7 +1,7 @@
 //! The SQL shell of `crdb sql`, `crdb demo` and `kubectl crdb sql`.
 //!
-//! It is a client only: it knows the PostgreSQL wire protocol and nothing of the database's
-//! insides, so that the kubectl plugin can carry it without the database.
+//! It is a plain PostgreSQL client with no dependency on the database's crates, so the kubectl
+//! plugin can link it without them.
 //!
 //! ```text
 //! flags, environment, URL -> Target            (target)
@@ -9,16 +9,16 @@
 //! lines                   -> statements        (split)  or commands (meta, help)
 //! statement               -> Session -> wire   (session, wire)
 //! \copy, data of a COPY   -> Session           (copy)
-//! statement of a program  -> Client -> wire    (query)
-//! events                  -> text              (render, settings)
+//! query of a CLI command  -> Client -> wire    (query)
+//! server responses        -> text              (render, settings)
 //! ```
 //!
-//! Everything but `wire`, `session`, `input`, `copy` and `interactive` is pure.
+//! Parsing, splitting, settings and rendering are pure.
 //!
 //! Invariants:
 //! 1. A statement is sent at most once, whatever happens to the connection.
 //! 2. Results go to standard output, everything else to standard error.
-//! 3. Outside a terminal the first error ends the shell with a failure.
+//! 3. When not interactive, the shell exits with a failure at the first error.
 
 mod complete;
 mod copy;

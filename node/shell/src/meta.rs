@@ -1,17 +1,17 @@
-//! Commands to the shell itself: lines that start with a backslash, and `quit`, `exit`, `help`.
+//! Parser for meta-commands: lines that start with a backslash, and `quit`, `exit` and `help`.
 
 use crate::copy::CopyCommand;
 
-/// A parsed command.
+/// A parsed meta-command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Meta {
-    /// `\q`: leaves the shell.
+    /// `\q`: exits the shell.
     Quit,
     /// `\?`: lists the commands.
     Help,
     /// `\h [words]`: shows the syntax of SQL statements.
     SqlHelp(String),
-    /// A command that stands for this SQL statement.
+    /// A shorthand for this SQL statement, such as `\l`.
     Statement(String),
     /// `\c [db [user [host [port]]]]`: shows or changes the connection.
     Connect(Vec<String>),
@@ -19,18 +19,18 @@ pub(crate) enum Meta {
     Expanded(Option<bool>),
     /// `\set [name [value]]`: lists or sets options.
     Set(Option<(String, Option<String>)>),
-    /// `\unset name`: returns an option to its default.
+    /// `\unset name`: resets an option to its default.
     Unset(String),
     /// `\i file` and `\ir file`: runs a file.
     Include {
-        /// File as given.
+        /// The path as typed.
         path: String,
-        /// Whether the path starts at the including file.
+        /// Whether the path is relative to the including file.
         relative: bool,
     },
-    /// `\copy ...`: copies between a table and a file of the client.
+    /// `\copy ...`: copies between a table and a client-side file.
     Copy(CopyCommand),
-    /// `\! [command]`: runs a command of the operating system.
+    /// `\! [command]`: runs a shell command.
     Run(String),
     /// `\| command`: runs the SQL that a command prints.
     RunOutput(String),
@@ -38,15 +38,15 @@ pub(crate) enum Meta {
     Echo(String),
     /// `\p`: prints the statement being entered.
     Print,
-    /// `\r`: forgets the statement being entered.
+    /// `\r`: discards the statement being entered.
     Reset,
 }
 
-/// Reads a line as a command; `None` when it is none.
+/// Parses a line as a meta-command. Returns `None` if the line is not one.
 ///
 /// # Errors
 ///
-/// When it is a command, but an unknown one or with wrong arguments.
+/// The command is unknown, or has invalid arguments.
 pub(crate) fn parse(line: &str) -> Option<Result<Meta, String>> {
     let line = line.trim();
     match line.trim_end_matches(';').trim_end() {
@@ -64,7 +64,7 @@ pub(crate) fn parse(line: &str) -> Option<Result<Meta, String>> {
 }
 
 fn parse_command(name: &str, arguments: &str) -> Result<Meta, String> {
-    // A trailing semicolon is a habit, except where the text is not the shell's.
+    // Ignore a habitual trailing semicolon, except in text that is passed on verbatim.
     let trimmed = arguments.trim_end_matches(';').trim_end();
     let none = |meta: Meta| {
         if trimmed.is_empty() { Ok(meta) } else { Err(format!("\\{name} takes no argument")) }
@@ -108,7 +108,7 @@ fn parse_command(name: &str, arguments: &str) -> Result<Meta, String> {
     }
 }
 
-/// Reads `name`, `name value` or `name=value`, as `\set` and `--set` take them.
+/// Parses `name`, `name value` or `name=value`, the argument of `\set` and `--set`.
 #[must_use]
 pub(crate) fn assignment(text: &str) -> Option<(String, Option<String>)> {
     let text = text.trim();
@@ -129,7 +129,7 @@ fn unquoted(text: &str) -> &str {
     inner('\'').or_else(|| inner('"')).unwrap_or(text)
 }
 
-/// Checks that the text is one name, so that it cannot smuggle a second statement.
+/// Checks that `text` is a single name, so that it cannot inject a second statement.
 fn table_name(text: &str) -> Result<&str, String> {
     let split = crate::split::split(text);
     if text.contains(char::is_whitespace) && !text.contains('"')

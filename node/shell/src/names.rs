@@ -1,10 +1,11 @@
-//! Names of nodes, ranges and zones, in every form that `crdb` or `kubectl crdb` prints.
+//! Parsers for the names of nodes, ranges and zones, in every form that `crdb` or `kubectl crdb`
+//! prints.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// The id in `2`, `n2`, `node-2`, `s2` (a node's only store) or `cockroach2` (its name in a load
-/// balancer).
+/// Parses a node id from `2`, `n2`, `node-2`, `s2` (the node's only store) or `cockroach2` (its
+/// name in a load balancer).
 #[must_use]
 pub fn node_id(text: &str) -> Option<u32> {
     let prefixes = ["node-", "n", "s", "cockroach"];
@@ -12,33 +13,33 @@ pub fn node_id(text: &str) -> Option<u32> {
     number.parse().ok().filter(|id| *id > 0)
 }
 
-/// The id in `4` or `r4`.
+/// Parses a range id from `4` or `r4`.
 ///
 /// # Errors
-/// The text is neither.
+/// The text has neither form.
 pub fn range_id(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix('r').unwrap_or(text);
     number.parse().map_err(|_| "a range is named by its id, as in 4 or r4".to_owned())
 }
 
-/// An object that can have a zone configuration. It is read from its short form, which it is also
-/// displayed in, or from its SQL form. As in SQL, case counts in quotes only.
+/// An object that can have a zone configuration. It parses from its short form or its SQL form, and
+/// displays in the short form. As in SQL, only quoted names are case-sensitive.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Zone {
     /// A built-in zone: `.default`, `RANGE default`.
     Named(String),
     /// A database: `db`, `DATABASE db`.
     Database(String),
-    /// Database and table: `db.t`, `TABLE db.public.t`.
+    /// A table in a database: `db.t`, `TABLE db.public.t`.
     Table(String, String),
-    /// Database, table and index: `db.t@i`, `INDEX db.public.t@i`.
+    /// An index of a table in a database: `db.t@i`, `INDEX db.public.t@i`.
     Index(String, String, String),
-    /// Database, table and partition: `db.t.p`, `PARTITION p OF TABLE db.public.t`.
+    /// A partition of a table in a database: `db.t.p`, `PARTITION p OF TABLE db.public.t`.
     Partition(String, String, String),
 }
 
 impl Zone {
-    /// The SQL form.
+    /// Returns the SQL form, with all names quoted.
     #[must_use]
     pub fn sql(&self) -> String {
         let q = quoted;
@@ -127,7 +128,7 @@ impl fmt::Display for Zone {
             Self::Database(name) => f.write_str(&q(name)),
             Self::Table(db, table) => write!(f, "{}.{}", q(db), q(table)),
             Self::Index(db, table, name) => write!(f, "{}.{}@{}", q(db), q(table), q(name)),
-            // Without the schema, a table of this name would be read as the schema.
+            // Without the schema, a table called `public` would be parsed as the schema.
             Self::Partition(db, table, name) if table == "public" => {
                 write!(f, "{}.public.public.{}", q(db), q(name))
             }

@@ -1,4 +1,5 @@
-//! Statements that a program sends for its user, with their answers as text.
+//! A minimal SQL client for CLI commands that run statements on the user's behalf. Results are
+//! text.
 
 use std::io::{self, Write as _};
 
@@ -8,22 +9,22 @@ use crate::session::{Interrupt, connect_failure};
 use crate::target::Target;
 use crate::wire::{Connection, Event, NO_COPY_DATA};
 
-/// What came of a statement.
+/// The result of a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Answer {
-    /// Its rows.
+    /// The rows.
     pub rows: Vec<Vec<Cell>>,
-    /// Its command tag, such as `CONFIGURE ZONE 1`.
+    /// The command tag, such as `CONFIGURE ZONE 1`.
     pub tag: String,
 }
 
-/// Why a statement has no answer.
+/// The error for a failed statement or connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct QueryError {
-    /// What the server said, or what kept it from answering.
+    /// The server's message, or the connection error.
     pub message: String,
-    /// What to do about it.
+    /// A suggested remedy.
     pub hint: Option<String>,
 }
 
@@ -33,15 +34,15 @@ impl QueryError {
     }
 }
 
-/// A session for statements of the program's own.
+/// A SQL session for a CLI command.
 #[derive(Debug)]
 pub struct Client(Connection);
 
 impl Client {
-    /// Connects; waits for a node that does not serve yet, and says so on standard error.
+    /// Connects. If the node does not serve SQL yet, says so on standard error and retries.
     ///
     /// # Errors
-    /// Nothing answers, or the server refuses.
+    /// The server is unreachable or refuses the login.
     pub async fn connect(target: &Target) -> Result<Self, QueryError> {
         let mut err: Box<dyn io::Write + Send> = Box::new(io::stderr());
         match connect_patiently(target, &Interrupt::Signal, &mut err).await {
@@ -59,10 +60,10 @@ impl Client {
         }
     }
 
-    /// Runs one statement; its notices go to standard error.
+    /// Runs one statement, and prints its notices to standard error.
     ///
     /// # Errors
-    /// The statement failed, or the connection was lost: then its effect is unknown.
+    /// The statement failed, or the connection was lost, in which case its outcome is unknown.
     pub async fn run(&mut self, statement: &str) -> Result<Answer, QueryError> {
         let lost = |error: io::Error| QueryError::new(format!("the connection was lost: {error}"));
         self.0.send(statement).await.map_err(lost)?;
@@ -75,7 +76,7 @@ impl Client {
                 Event::Error(error) => {
                     failed = Some(QueryError { message: error.message, hint: error.hint });
                 }
-                // Without a stderr there is nobody to tell.
+                // A failure to write to stderr cannot be reported.
                 Event::Notice(notice) => writeln!(io::stderr(), "{notice}").unwrap_or_default(),
                 Event::CopyIn => self.0.copy_fail(NO_COPY_DATA).map_err(lost)?,
                 Event::Columns(_) | Event::Empty | Event::CopyData(_) => {}

@@ -1,4 +1,4 @@
-//! Flags of the shell, and the shell from its first connection to its exit.
+//! The shell's flags and entry point.
 
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
@@ -14,13 +14,13 @@ use crate::shell::{Flow, Shell};
 use crate::target::{Target, process_environment};
 use crate::wire::{ConnectError, Connection};
 
-/// How long a node that does not serve SQL yet is asked again.
+/// The time for which a connection is retried while the node does not serve SQL yet.
 const NOT_READY_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Pause between two such attempts.
+/// The pause between those attempts.
 const NOT_READY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Flags that say what the shell runs and how it prints.
+/// Flags for the shell's input and output.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ShellArgs {
     /// Run these statements or commands and exit; repeatable.
@@ -29,10 +29,10 @@ pub struct ShellArgs {
     /// Run the statements of this file and exit.
     #[arg(long, short = 'f', value_name = "FILE", conflicts_with = "execute")]
     pub file: Option<PathBuf>,
-    /// How to print results [default: table on a terminal, tsv elsewhere].
+    /// Output format [default: table on a terminal, otherwise tsv].
     #[arg(long, value_name = "FORMAT")]
     pub format: Option<Format>,
-    /// Set an option of the shell before anything runs, as \set does; repeatable.
+    /// Set a shell option at start-up, as \set does; repeatable.
     #[arg(long, value_name = "OPTION=VALUE", value_parser = check_setting)]
     pub set: Vec<String>,
     /// Repeat the statements of --execute at this interval, such as 5s, until one fails.
@@ -43,14 +43,14 @@ pub struct ShellArgs {
     pub echo_sql: bool,
 }
 
-/// How the shell ended.
+/// The exit status of the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShellExit {
-    /// Everything worked, or the user left the interactive shell.
+    /// Everything succeeded, or the user quit the interactive shell.
     Success,
-    /// Something failed and has been printed.
+    /// Something failed, and the error has been printed.
     Failure,
-    /// The user interrupted it.
+    /// The user interrupted the shell.
     Interrupted,
 }
 
@@ -66,9 +66,9 @@ impl ShellExit {
     }
 }
 
-/// Runs the shell on the standard streams of the process until its input ends.
+/// Runs the shell on the standard streams until its input ends.
 ///
-/// Prints its own errors; the caller adds what it prints for any failed command.
+/// The shell prints its own errors. The caller only adds its usual trailer for a failed command.
 pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
     let terminal_output = io::stdout().is_terminal();
     let interactive = args.execute.is_empty() && args.file.is_none() && io::stdin().is_terminal();
@@ -80,12 +80,12 @@ pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
     match run_with(args, target, settings, streams, Interrupt::Signal, input).await {
         Ok(exit) => exit,
         Err(Stop::Interrupted) => ShellExit::Interrupted,
-        // The process that read the output has left: there is nobody to tell.
+        // The reader of the output has exited, so there is nowhere to report this.
         Err(Stop::Output(_)) => ShellExit::Failure,
     }
 }
 
-/// Runs the shell on streams of the caller's choice.
+/// Runs the shell on the given streams.
 pub(crate) async fn run_with(
     args: &ShellArgs,
     target: Target,
@@ -108,7 +108,7 @@ pub(crate) async fn run_with(
     let mut shell =
         Shell::new(Session::new(target, connection, settings, streams, interrupt), input);
     let result = read_input(&mut shell, args).await;
-    // What was printed before an interruption is not to be lost with it.
+    // Flush even after an interrupt, so that no output is lost.
     let flushed = shell.session.streams.out.flush();
     if !shell.session.connection.is_broken() {
         shell.session.connection.close().await;
@@ -128,7 +128,7 @@ async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
     }
     if shell.stdin.is_terminal() {
         interact(shell, history_path()).await?;
-        // A person has seen the errors; they are no result of the session.
+        // An interactive user has seen the errors, so they do not affect the exit status.
         shell.failed &= shell.session.settings.errexit;
     } else {
         shell.run_script().await?;
@@ -149,7 +149,7 @@ fn apply(args: &ShellArgs, settings: &mut Settings) -> Result<(), String> {
     Ok(())
 }
 
-/// Connects; waits for a node that runs but serves no SQL yet, as before its initialisation.
+/// Connects, retrying while the node runs but does not serve SQL yet, as before initialization.
 pub(crate) async fn connect_patiently(
     target: &Target,
     interrupt: &Interrupt,
@@ -202,7 +202,7 @@ async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
     }
 }
 
-/// The file of statements entered before, if there is a place for it.
+/// Returns the path of the history file, or `None` if history is disabled or there is no home.
 fn history_path() -> Option<PathBuf> {
     let named = ["CRDB_SQL_CLI_HISTORY", "COCKROACH_SQL_CLI_HISTORY"]
         .iter()
@@ -214,14 +214,14 @@ fn history_path() -> Option<PathBuf> {
     }
 }
 
-/// Checks an option of the command line, so that a wrong one is a wrong flag.
+/// Validates a `--set` argument during flag parsing, so that a bad one is a usage error.
 fn check_setting(text: &str) -> Result<String, String> {
     let (name, value) = meta::assignment(text).ok_or_else(|| "expected OPTION=VALUE".to_owned())?;
     Settings::new(false, false).set(&name, value.as_deref())?;
     Ok(text.to_owned())
 }
 
-/// Reads `5s`, `500ms`, `1m`, `2h` or a plain number of seconds.
+/// Parses `5s`, `500ms`, `1m`, `2h` or a plain number of seconds.
 pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at_checked(digits).unwrap_or((text, ""));

@@ -1,13 +1,13 @@
-//! A session with a server: runs statements and prints what comes back.
+//! The shell's session: runs statements on a server and prints the results.
 //!
-//! Flow of one statement: send, print rows and notices as they arrive, print the tag or the
-//! table, print the time. Ctrl-C asks the server to cancel; the answer is then an error like any
-//! other. A second Ctrl-C gives the connection up.
+//! For each statement it sends the text, prints rows and notices as they arrive, then the tag or
+//! the table, then the time. Ctrl-C sends a cancel request, which makes the statement fail with an
+//! ordinary error. A second Ctrl-C abandons the connection.
 //!
 //! Invariants:
-//! 1. A statement is sent once. When the connection breaks before its answer, its effect is
-//!    unknown, the shell says so and never repeats it.
-//! 2. Results go to `out`; errors, notices and remarks of the shell go to `err`.
+//! 1. A statement is sent once. If the connection breaks before the response, the shell reports
+//!    that the outcome is unknown, and never retries.
+//! 2. Results go to `out`. Errors, notices and the shell's own messages go to `err`.
 
 use std::io::{self, Write};
 use std::pin::pin;
@@ -22,45 +22,43 @@ use crate::settings::Settings;
 use crate::target::Target;
 use crate::wire::{ConnectError, Connection, Event, NO_COPY_DATA, ServerMessage};
 
-/// Longest time the delivery of a cancel request may take.
+/// The timeout for delivering a cancel request.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Asks the server how long the last statement took it.
+/// The query for the server-side latency of the last statement.
 const SERVER_TIME: &str = "SHOW LAST QUERY STATISTICS RETURNING service_latency";
 
-/// Why the shell ends early.
+/// The reason why the shell exits early.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Stop {
-    /// What the shell prints to is gone.
+    /// The output stream failed.
     #[error("cannot print: {0}")]
     Output(#[from] io::Error),
-    /// The user pressed Ctrl-C while nobody sits at a prompt.
+    /// The user pressed Ctrl-C in a non-interactive run, or twice during a statement.
     #[error("interrupted")]
     Interrupted,
 }
 
-/// Whether a statement or command did what it should; a failure has been printed already.
+/// The outcome of a statement or command. On failure, the error has already been printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It worked.
     Ok,
-    /// It failed.
     Failed,
 }
 
-/// Where Ctrl-C comes from.
+/// The source of Ctrl-C interrupts.
 #[derive(Debug, Clone)]
 pub enum Interrupt {
-    /// The signal of the process.
+    /// The process's SIGINT.
     Signal,
-    /// Whoever notifies; for programs that own the signal.
+    /// A notification, for callers that handle the signal themselves.
     Notify(Arc<Notify>),
 }
 
 impl Interrupt {
     pub(crate) async fn wait(&self) {
         match self {
-            // Without a handler the signal ends the process by itself: nothing to wait for.
+            // If no handler can be installed, the signal kills the process, so wait forever.
             Self::Signal => {
                 if tokio::signal::ctrl_c().await.is_err() {
                     std::future::pending::<()>().await;
@@ -71,26 +69,26 @@ impl Interrupt {
     }
 }
 
-/// Where a shell prints.
+/// The shell's output streams.
 pub struct Streams {
-    /// Results.
+    /// The stream for results.
     pub out: Box<dyn Write + Send>,
-    /// Errors, notices, remarks.
+    /// The stream for errors, notices and the shell's own messages.
     pub err: Box<dyn Write + Send>,
 }
 
-/// A connection, the options, and where to print.
+/// A connection with the shell's settings and output streams.
 pub(crate) struct Session {
     pub(crate) target: Target,
-    /// Database the server last said the session is in.
+    /// The current database, as last reported by the server.
     pub(crate) database: String,
     pub(crate) settings: Settings,
     pub(crate) streams: Streams,
     pub(crate) connection: Connection,
-    /// Whether a statement since the last look may have changed the database.
+    /// Whether a statement may have changed the current database since it was last queried.
     pub(crate) database_may_have_changed: bool,
     interrupt: Interrupt,
-    /// Whether the server can say how long a statement took it, as far as known.
+    /// Whether the server is still assumed to support the [`SERVER_TIME`] query.
     server_times: bool,
 }
 
@@ -116,14 +114,14 @@ impl Session {
         }
     }
 
-    /// Prints a remark or an error of the shell itself.
+    /// Prints a line to the error stream, after flushing the results.
     pub(crate) fn complain(&mut self, text: &str) -> Result<(), Stop> {
         self.streams.out.flush()?;
         writeln!(self.streams.err, "{text}")?;
         Ok(())
     }
 
-    /// Prints text that is a result.
+    /// Prints text to the result stream.
     pub(crate) fn print(&mut self, text: &str) -> Result<(), Stop> {
         self.streams.out.write_all(text.as_bytes())?;
         Ok(())
@@ -165,12 +163,13 @@ impl Session {
         let mut progress =
             Progress { outcome: Outcome::Ok, result: None, wants_data: false, prompted: false };
         loop {
-            // The interrupt comes before the events, which never pause during a large COPY.
+            // Check for the interrupt first, because events never pause during a large COPY.
             let event = tokio::select! {
                 biased;
                 () = &mut interrupted => {
                     interrupts += 1;
-                    // The first interrupt only cancels: the server's answer says what took effect.
+                    // The first interrupt only cancels, so that the server still reports the
+                    // outcome.
                     if interrupts > 1 {
                         self.complain("gave up waiting for the statement; whether it took effect is unknown")?;
                         self.connection.abandon();
@@ -232,7 +231,7 @@ impl Session {
                 self.send_data(data)?;
             }
             (Event::CopyIn, _) => progress.wants_data = true,
-            // The rest of the rows is discarded after the file has failed.
+            // After a write error on the file, discard the remaining rows.
             (Event::CopyData(_) | Event::Complete(_), CopyIo::ToFile(_))
                 if progress.outcome == Outcome::Failed => {}
             (Event::CopyData(bytes), CopyIo::ToFile(file)) => {
@@ -268,7 +267,7 @@ impl Session {
         Ok(())
     }
 
-    /// Passes the next piece of a COPY's source, its end, or its failure on to the server.
+    /// Forwards the next chunk of a COPY's source, its end, or its error to the server.
     fn send_data(&mut self, data: Result<Option<Vec<u8>>, String>) -> io::Result<()> {
         match data {
             Ok(Some(data)) => self.connection.copy_data(&data),
@@ -300,10 +299,10 @@ impl Session {
         }
     }
 
-    /// Says that the connection broke under a statement.
+    /// Reports that the connection broke during a statement.
     fn report_lost(&mut self, error: &io::Error) -> Result<(), Stop> {
         if error.kind() == io::ErrorKind::InvalidInput && !self.connection.is_broken() {
-            // Nothing was sent: the text itself cannot be put into a message.
+            // Nothing was sent, because the text cannot be encoded as a message.
             return self.complain(&format!("ERROR: {error}"));
         }
         self.complain(&format!(
@@ -320,7 +319,7 @@ impl Session {
         self.connect(target).await
     }
 
-    /// Replaces the connection; keeps the old one when the new one cannot be made.
+    /// Replaces the connection, or keeps the old one if the new one fails.
     pub(crate) async fn connect(&mut self, target: Target) -> Result<Outcome, Stop> {
         match Connection::open(&target).await {
             Ok((connection, notices)) => {
@@ -343,7 +342,7 @@ impl Session {
         }
     }
 
-    /// Runs a statement of the shell's own and gives its first cell; failures give nothing.
+    /// Runs an internal query and returns its first cell, or `None` on any failure.
     pub(crate) async fn ask(&mut self, statement: &str) -> Option<String> {
         self.connection.send(statement).await.ok()?;
         let mut first: Option<Vec<Cell>> = None;
@@ -364,7 +363,7 @@ impl Session {
         }
     }
 
-    /// How long the last statement took the server; a server that cannot tell is not asked again.
+    /// Returns the server-side latency of the last statement. After one failure, it stops asking.
     async fn server_time(&mut self) -> Option<Duration> {
         if !self.server_times || self.connection.is_broken() {
             return None;
@@ -380,14 +379,14 @@ impl Session {
     }
 }
 
-/// The state of a statement while its answers arrive.
+/// The state of a statement while its responses arrive.
 struct Progress {
     outcome: Outcome,
     /// The result set that is being printed.
     result: Option<ResultText>,
     /// Whether the server waits for the next piece of COPY data.
     wants_data: bool,
-    /// Whether the user has been told how to enter rows.
+    /// Whether the instructions for entering rows have been printed.
     prompted: bool,
 }
 
@@ -398,7 +397,7 @@ async fn next_data(copy: &mut CopyIo<'_, '_>) -> Result<Option<Vec<u8>>, String>
     }
 }
 
-/// Text of a failed attempt to connect, with what to do about it.
+/// Formats a connection error with a hint.
 pub(crate) fn connect_failure(error: &ConnectError) -> String {
     match error {
         ConnectError::Refused(message) => {
@@ -423,7 +422,7 @@ pub(crate) fn now() -> Instant {
     Instant::now()
 }
 
-/// A time span as the shell prints it.
+/// Formats a duration.
 pub(crate) fn duration(elapsed: Duration) -> String {
     let micros = elapsed.as_micros();
     match micros {
@@ -438,10 +437,11 @@ pub(crate) fn duration(elapsed: Duration) -> String {
     }
 }
 
-/// The line on a statement's time: in all, and the server's share if it is known.
+/// Formats a statement's total time, split into execution and network time if the server reported
+/// its part.
 fn time_line(total: Duration, server: Option<Duration>) -> String {
     let Some(server) = server else { return format!("Time: {}", duration(total)) };
-    // Two clocks may disagree by a little.
+    // The two clocks may disagree slightly.
     let server = server.min(total);
     format!(
         "Time: {} total (execution {} / network {})",
@@ -451,7 +451,7 @@ fn time_line(total: Duration, server: Option<Duration>) -> String {
     )
 }
 
-/// Reads a time span written as `00:00:00.001234`.
+/// Parses a duration of the form `00:00:00.001234`.
 fn clock_span(text: &str) -> Option<Duration> {
     let mut parts = text.split(':');
     let (hours, minutes) = (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u64>().ok()?);

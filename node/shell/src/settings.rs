@@ -1,31 +1,31 @@
-//! Options of the shell, as `\set` and `--set` change them.
+//! The shell's options, which `\set` and `--set` change.
 
 use crate::render::{Border, Format};
 use crate::target::Target;
 use crate::wire::TransactionState;
 
-/// Prompt unless `\set prompt1` says otherwise.
+/// The default of `prompt1`.
 const DEFAULT_PROMPT: &str = "%n@%M/%/%x> ";
 
 /// Options of one shell.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Settings {
-    /// How results are printed.
+    /// The output format for results.
     pub display_format: Format,
-    /// Lines drawn around tables.
+    /// The lines drawn around tables.
     pub border: Border,
     /// Whether each statement is printed before it runs.
     pub echo: bool,
     /// Whether the first error ends the shell.
     pub errexit: bool,
-    /// Whether the time a statement took is printed.
+    /// Whether each statement's duration is printed.
     pub show_times: bool,
-    /// Prompt, with `%` sequences.
+    /// The prompt template, with `%` escapes.
     pub prompt1: String,
     defaults: Defaults,
 }
 
-/// What `\unset` returns to.
+/// The terminal-dependent defaults that `\unset` restores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Defaults {
     format: Format,
@@ -34,7 +34,7 @@ struct Defaults {
 }
 
 impl Settings {
-    /// Options of a shell that reads from a person, or prints to a terminal, or neither.
+    /// Creates the defaults, which depend on whether the input and the output are terminals.
     #[must_use]
     pub(crate) fn new(interactive: bool, terminal_output: bool) -> Self {
         let format = if terminal_output { Format::Table } else { Format::Tsv };
@@ -50,11 +50,11 @@ impl Settings {
         }
     }
 
-    /// Sets an option; a boolean without a value becomes true.
+    /// Sets an option. A boolean without a value becomes true.
     ///
     /// # Errors
     ///
-    /// When the option or the value is unknown.
+    /// The option is unknown, or the value is invalid.
     pub(crate) fn set(&mut self, name: &str, value: Option<&str>) -> Result<(), String> {
         let text = || value.ok_or_else(|| format!("option {name} needs a value"));
         match name {
@@ -74,11 +74,11 @@ impl Settings {
         Ok(())
     }
 
-    /// Returns an option to its default.
+    /// Resets an option to its default.
     ///
     /// # Errors
     ///
-    /// When the option is unknown.
+    /// The option is unknown.
     pub(crate) fn unset(&mut self, name: &str) -> Result<(), String> {
         match name {
             "display_format" => self.display_format = self.defaults.format,
@@ -92,7 +92,7 @@ impl Settings {
         Ok(())
     }
 
-    /// Name, value and meaning of every option.
+    /// Returns the name, value and description of every option.
     #[must_use]
     pub(crate) fn list(&self) -> Vec<[String; 3]> {
         let row =
@@ -111,7 +111,7 @@ impl Settings {
         ]
     }
 
-    /// The prompt for a session.
+    /// Expands the prompt template.
     #[must_use]
     pub(crate) fn prompt(
         &self,

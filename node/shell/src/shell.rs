@@ -1,7 +1,7 @@
-//! Takes lines of input, gathers them into statements, runs statements and commands.
+//! The input loop: assembles lines into statements, and runs statements and meta-commands.
 //!
-//! The same for `-e`, files, standard input and a person at a prompt: they differ in where the
-//! lines come from and in [`Settings`](crate::settings::Settings).
+//! `-e`, files, standard input and the interactive prompt all use it. They differ only in the
+//! source of the lines and in their [`Settings`](crate::settings::Settings).
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -15,30 +15,30 @@ use crate::session::{Outcome, Session, Stop};
 use crate::split::Splitter;
 use crate::target::{ConnectionArgs, Target, parse_address};
 
-/// How deep files may include files.
+/// The maximum nesting depth of included files.
 const INCLUDE_DEPTH_MAX: usize = 16;
 
-/// What the reader of input does next.
+/// Whether the shell continues after a line of input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Flow {
-    /// Reads on.
+    /// Read the next line.
     Continue,
-    /// Ends because the user said so.
+    /// Exit, as the user asked.
     Quit,
-    /// Ends because of an error, under `errexit`.
+    /// Exit, because of an error under `errexit`.
     Failed,
 }
 
 /// A session and the statement being entered.
 pub(crate) struct Shell {
     pub(crate) session: Session,
-    /// Text of the statement entered so far.
+    /// The incomplete statement entered so far.
     pub(crate) buffer: Splitter,
     /// Whether anything failed so far.
     pub(crate) failed: bool,
     /// Standard input, or the terminal.
     pub(crate) stdin: Script,
-    /// Files and outputs of commands that are being run, the innermost last.
+    /// The stack of included files and command outputs that are being run, innermost last.
     scripts: Vec<Script>,
 }
 
@@ -52,12 +52,13 @@ impl Shell {
         !self.buffer.text().is_empty()
     }
 
-    /// Takes a line with its line end; runs the statements it completes, or the command it is.
+    /// Processes one line, including its line end: runs it as a meta-command, or runs the
+    /// statements that it completes.
     pub(crate) async fn line(&mut self, line: &str) -> Result<Flow, Stop> {
-        // Files may begin with a byte order mark, and may have been joined.
+        // Concatenated files may have a byte order mark at the start of any statement.
         let is_idle = self.buffer.open().is_none() && !self.buffer.is_statement();
         let line = line.strip_prefix('\u{feff}').filter(|_| is_idle).unwrap_or(line);
-        // A backslash within a quote is text, and a word within a statement is SQL.
+        // Inside a quote a backslash is text, and inside a statement a word such as `exit` is SQL.
         let may_be_command = self.buffer.open().is_none()
             && (!self.buffer.is_statement() || line.trim_start().starts_with('\\'));
         if may_be_command && let Some(parsed) = meta::parse(line) {
@@ -75,14 +76,14 @@ impl Shell {
         }
         for statement in statements {
             if self.execute(&statement).await? == Outcome::Failed {
-                // What was entered together with a failed statement may rely on it.
+                // Skip the rest of the line, which may depend on the failed statement.
                 return Ok(self.after(Outcome::Failed));
             }
         }
         Ok(Flow::Continue)
     }
 
-    /// Ends an input: runs the statement that lacks its semicolon.
+    /// Runs a final statement that lacks its semicolon, at the end of an input.
     pub(crate) async fn end_of_input(&mut self) -> Result<Flow, Stop> {
         let buffer = std::mem::take(&mut self.buffer);
         if buffer.open().is_some() {
@@ -112,7 +113,8 @@ impl Shell {
         self.nested(Script::file(path)).await
     }
 
-    /// Runs a script of its own, which neither continues nor leaves the statement being entered.
+    /// Runs a nested script with a fresh buffer, and restores the incomplete outer statement
+    /// afterwards.
     async fn nested(&mut self, script: Script) -> Result<Flow, Stop> {
         if self.scripts.len() >= INCLUDE_DEPTH_MAX {
             return self.fail(&format!("files include each other {INCLUDE_DEPTH_MAX} deep"));
@@ -305,7 +307,7 @@ impl Shell {
         }
     }
 
-    /// Runs a command of the operating system on the shell's own terminal.
+    /// Runs a shell command on the user's terminal.
     async fn run(&mut self, command: String) -> Result<Result<(), String>, Stop> {
         self.session.streams.out.flush()?;
         let command = if command.is_empty() {
@@ -338,7 +340,7 @@ impl Shell {
                 }
                 Err(error) => format!("the command printed something other than text: {error}"),
             },
-            // A command that fails half-way has printed half of its statements.
+            // A command that failed may have printed only some of its statements.
             Ok(output) => format!("the command ended with {}; nothing was run", output.status),
             Err(error) => format!("cannot run the command: {error}"),
         };
@@ -347,14 +349,14 @@ impl Shell {
     }
 }
 
-/// Runs something that blocks away from the threads of the runtime.
+/// Runs a blocking action off the runtime's worker threads.
 async fn spawn_and_wait<T: Send + 'static>(
     action: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> std::io::Result<T> {
     tokio::task::spawn_blocking(action).await.unwrap_or_else(|error| Err(error.into()))
 }
 
-/// The target that the arguments of `\c` ask for.
+/// Builds the connection target from the arguments of `\c`.
 fn new_target(current: &Target, database: &str, arguments: &[String]) -> Result<Target, String> {
     if let [url] = arguments
         && url.contains("://")

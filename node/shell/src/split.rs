@@ -1,8 +1,7 @@
 //! Splits shell input into SQL statements.
 //!
-//! A statement ends at a semicolon that stands outside quotes, dollar quotes, comments. The
-//! splitter never judges the SQL inside: the server does. It only has to agree with the server's
-//! lexer about where quoting begins and ends:
+//! A statement ends at a semicolon outside quotes, dollar quotes and comments. The splitter does
+//! not validate SQL. It only has to agree with the server's lexer on where quoting begins and ends:
 //!
 //! | opens       | closes                              | doubled quote | backslash escapes |
 //! |-------------|-------------------------------------|---------------|-------------------|
@@ -14,23 +13,23 @@
 //! | `--`        | LF or CR                            | no            | no                |
 //! | `/*`        | `*/`, nesting                       | no            | no                |
 //!
-//! Invariants: the pieces and the rest joined together are the input, and a statement handed out
-//! is never only white space and comments followed by a semicolon.
+//! Invariants: the statements and the remainder together cover the input, and no returned statement
+//! consists only of white space and comments.
 
-/// What a text of SQL splits into.
+/// The result of splitting SQL text.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Split {
-    /// Statements that are complete, each without its semicolon, trimmed.
+    /// The complete statements, trimmed and without their semicolons.
     pub statements: Vec<String>,
     /// Text after the last semicolon, untrimmed.
     pub rest: String,
     /// Whether the rest holds anything but white space and comments.
     pub rest_is_statement: bool,
-    /// What the rest leaves open, if it ends inside a quote or a comment.
+    /// The unterminated quote or comment in which the rest ends, if any.
     pub open: Option<Open>,
 }
 
-/// A construct that input may end inside of.
+/// A kind of unterminated quote or comment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Open {
     /// `'...`, with or without escapes.
@@ -56,16 +55,15 @@ pub(crate) fn split(input: &str) -> Split {
     }
 }
 
-/// Splits input that arrives line by line. A line is looked at once, unless it stands in a quote or
-/// comment that is still open: a statement may be as long as a dump.
+/// An incremental splitter. It scans each line once, unless the line is in an unterminated quote or
+/// comment, because a statement may be as long as a dump.
 ///
-/// No token but a quote or a comment may reach over the end of a piece; lines with their line end
-/// are such pieces.
+/// Only quotes and comments may span pieces. Whole lines with their line ends satisfy that.
 #[derive(Debug, Default)]
 pub(crate) struct Splitter {
-    /// What was entered after the last complete statement.
+    /// The input after the last complete statement.
     text: String,
-    /// Where in it the next token starts.
+    /// The offset in `text` of the next token.
     position: usize,
     has_content: bool,
     previous_is_word: bool,
@@ -73,7 +71,7 @@ pub(crate) struct Splitter {
 }
 
 impl Splitter {
-    /// Adds a piece; returns the statements that it completes.
+    /// Adds a piece of input, and returns the statements that it completes.
     pub(crate) fn push(&mut self, piece: &str) -> Vec<String> {
         self.text.push_str(piece);
         let mut statements = Vec::new();
@@ -83,7 +81,7 @@ impl Splitter {
             let Some(first) = tail.chars().next() else { break };
             let token = token(tail, first, self.previous_is_word);
             if token.open.is_some() {
-                // It is looked at again once there is more of it.
+                // Rescan this token when more input arrives.
                 self.has_content |= token.kind == Kind::Content;
                 self.open = token.open;
                 break;
@@ -107,28 +105,29 @@ impl Splitter {
         statements
     }
 
-    /// What was entered after the last complete statement.
+    /// The input after the last complete statement.
     pub(crate) fn text(&self) -> &str {
         &self.text
     }
 
-    /// Whether that holds anything but white space and comments.
+    /// Whether the pending input has anything but white space and comments.
     pub(crate) fn is_statement(&self) -> bool {
         self.has_content
     }
 
-    /// What that leaves open.
+    /// The unterminated quote or comment in which the pending input ends, if any.
     pub(crate) fn open(&self) -> Option<Open> {
         self.open
     }
 
-    /// Forgets what was entered.
+    /// Discards the pending input.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
     }
 }
 
-/// The words, quoted texts and signs of a text with their offsets, without blanks and comments.
+/// Returns the words, quoted strings and symbols of `text` with their offsets, skipping white space
+/// and comments.
 pub(crate) fn words(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let mut end = 0;
     std::iter::from_fn(move || {
@@ -203,7 +202,8 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
     }
 }
 
-/// Length of the quoted text that starts with `skip` opening bytes, and whether it is closed.
+/// Returns the length of the quoted text that starts with `skip` opening bytes, and whether it is
+/// closed.
 fn quoted(tail: &str, skip: usize, quote: char, escapes: bool) -> (usize, bool) {
     let mut chars = tail.char_indices().skip(skip).peekable();
     while let Some((at, c)) = chars.next() {
@@ -229,7 +229,7 @@ fn dollar_tag(tail: &str) -> Option<&str> {
     (starts_well && chars.all(|c| c.is_alphanumeric() || c == '_')).then(|| tail.get(..end))?
 }
 
-/// Length of the block comment that `tail` starts with, and whether it is closed.
+/// Returns the length of the block comment at the start of `tail`, and whether it is closed.
 fn comment(tail: &str) -> (usize, bool) {
     let mut depth = 0_usize;
     let mut at = 0;

@@ -1,7 +1,7 @@
-//! Where to connect: flags, environment and URL resolved into one [`Target`].
+//! Connection settings: resolves flags, environment and URL into one [`Target`].
 //!
-//! Precedence, highest first: `--url`, discrete flags, `CRDB_*` variables, `COCKROACH_*`
-//! variables, defaults. The environment is an argument so that resolving stays pure.
+//! The precedence, highest first, is `--url`, individual flags, `CRDB_*` variables, `COCKROACH_*`
+//! variables, defaults. The environment is an argument, so that resolution is pure.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,20 +10,20 @@ use tokio_postgres::config::{Config, Host};
 
 use crate::run::parse_interval;
 
-/// Port of RPC and SQL when none is given.
+/// The default port for RPC and SQL.
 pub const DEFAULT_PORT: u16 = 26257;
 
-/// Timeout for connecting to a node, up to its first answer: the kernel also accepts connections
-/// for a process that is frozen.
+/// The default timeout for connecting to a node. It lasts until the first response, because the
+/// kernel also accepts connections for a frozen process.
 pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Flags that say which cluster to talk to and as whom.
+/// Flags that select the cluster and the user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, clap::Args)]
 pub struct ConnectionArgs {
     /// Node to connect to [env: CRDB_HOST, COCKROACH_HOST] [default: localhost:26257].
     #[arg(long, value_name = "HOST[:PORT]")]
     pub host: Option<String>,
-    /// Port to connect to, when --host names none [env: CRDB_PORT, COCKROACH_PORT].
+    /// Port to connect to, if --host has none [env: CRDB_PORT, COCKROACH_PORT].
     #[arg(long, short = 'p')]
     pub port: Option<u16>,
     /// User to log in as [env: CRDB_USER, COCKROACH_USER] [default: root].
@@ -41,7 +41,7 @@ pub struct ConnectionArgs {
     /// Directory of the certificates [env: CRDB_CERTS_DIR, COCKROACH_CERTS_DIR].
     #[arg(long, value_name = "DIR")]
     pub certs_dir: Option<PathBuf>,
-    /// Longest wait for the first answer of the node [env: CRDB_CONNECT_TIMEOUT] [default: 15s].
+    /// Timeout for connecting to the node [env: CRDB_CONNECT_TIMEOUT] [default: 15s].
     #[arg(long, value_name = "DURATION", value_parser = parse_interval)]
     pub connect_timeout: Option<Duration>,
 }
@@ -65,41 +65,41 @@ pub struct Target {
     pub connect_timeout: Duration,
 }
 
-/// Why flags do not name a usable target.
+/// The error for invalid connection settings.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TargetError {
-    /// The address cannot be read.
+    /// The address is invalid.
     #[error("invalid address {text:?}: {reason}")]
     Address {
-        /// Address as given.
+        /// The address as given.
         text: String,
-        /// What is wrong with it.
+        /// The problem with it.
         reason: String,
     },
-    /// The URL cannot be read.
+    /// The URL is invalid.
     #[error("invalid --url: {0}")]
     Url(String),
-    /// An environment variable cannot be read.
+    /// An environment variable has an invalid value.
     #[error("invalid value {value:?} of environment variable {name}: {reason}")]
     Environment {
         /// Name of the variable.
         name: String,
-        /// Its value.
+        /// The value of the variable.
         value: String,
-        /// What is wrong with it.
+        /// The problem with it.
         reason: String,
     },
-    /// TLS was asked for, explicitly or by default.
+    /// TLS was requested, explicitly or by default, but is not supported.
     #[error(
         "this version connects only to clusters without TLS; add --insecure, or sslmode=disable to the URL"
     )]
     SecureModeMissing,
 }
 
-/// Looks up environment variables.
+/// A lookup function for environment variables.
 pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-/// The environment of this process.
+/// Looks up a variable in the environment of this process.
 #[must_use]
 pub fn process_environment(name: &str) -> Option<String> {
     std::env::var(name).ok()
@@ -113,11 +113,11 @@ fn variable(environment: Environment<'_>, suffix: &str) -> Option<(String, Strin
 }
 
 impl ConnectionArgs {
-    /// Resolves flags and environment.
+    /// Resolves the flags and the environment into a target.
     ///
     /// # Errors
     ///
-    /// When an address, port or URL cannot be read, or when TLS would be needed.
+    /// An address, port or URL is invalid, or TLS would be needed.
     pub fn resolve(&self, environment: Environment<'_>) -> Result<Target, TargetError> {
         let value = |flag: &Option<String>, suffix| {
             flag.clone().or_else(|| variable(environment, suffix).map(|(_, value)| value))
@@ -159,7 +159,8 @@ impl ConnectionArgs {
     }
 
     fn connect_timeout(&self, environment: Environment<'_>) -> Result<Duration, TargetError> {
-        // Not COCKROACH_CONNECT_TIMEOUT: its 0 for "none" would be an error here.
+        // COCKROACH_CONNECT_TIMEOUT is ignored, because its 0 for "no timeout" would be an error
+        // here.
         let name = "CRDB_CONNECT_TIMEOUT".to_owned();
         match (self.connect_timeout, environment(&name).filter(|value| !value.is_empty())) {
             (Some(timeout), _) => Ok(timeout),
@@ -170,7 +171,7 @@ impl ConnectionArgs {
     }
 
     fn insecure_by_environment(&self, environment: Environment<'_>) -> Result<bool, TargetError> {
-        // Naming certificates asks for TLS, whatever the environment says.
+        // `--certs-dir` requests TLS, regardless of the environment.
         if self.certs_dir.is_some() {
             return Ok(false);
         }
@@ -194,7 +195,7 @@ impl Target {
         }
     }
 
-    /// The URL another client can connect with.
+    /// Returns a connection URL for other clients.
     #[must_use]
     pub fn url(&self) -> String {
         format!(
@@ -205,7 +206,8 @@ impl Target {
         )
     }
 
-    /// Takes over what the URL says; gives whether it forgoes TLS.
+    /// Overrides the target with the URL's settings. Returns whether the URL allows a connection
+    /// without TLS.
     fn apply_url(&mut self, url: &str) -> Result<bool, TargetError> {
         let (insecure, url) = take_sslmode(url)?;
         let config: Config = url.parse().map_err(|error: tokio_postgres::Error| {
@@ -227,7 +229,7 @@ impl Target {
             [_, ..] => return Err(TargetError::Url("it names more than one host".to_owned())),
         }
         if !config.get_hosts().is_empty() {
-            // A URL without a port means ours; the parser would fill in that of PostgreSQL.
+            // Without a port in the URL, use our default and not the parser's 5432.
             let port = config.get_ports().first().copied().filter(|_| names_port(&url));
             self.port = port.unwrap_or(DEFAULT_PORT);
         }
@@ -248,7 +250,7 @@ impl Target {
     }
 }
 
-/// Removes `sslmode` from the query of a URL; gives whether it allows a connection without TLS.
+/// Removes `sslmode` from a URL's query, and returns whether it allows a connection without TLS.
 fn take_sslmode(url: &str) -> Result<(bool, String), TargetError> {
     let known = ["postgresql://", "postgres://"].iter().any(|scheme| url.starts_with(scheme));
     if !known {
@@ -276,7 +278,7 @@ fn take_sslmode(url: &str) -> Result<(bool, String), TargetError> {
     }
 }
 
-/// Whether a URL says which port it means, in the authority or as a parameter.
+/// Whether a URL has an explicit port, in the authority or as a parameter.
 fn names_port(url: &str) -> bool {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (before_query, query) = rest.split_once('?').unwrap_or((rest, ""));
@@ -286,11 +288,11 @@ fn names_port(url: &str) -> bool {
     after_brackets.contains(':') || query.split('&').any(|field| field.starts_with("port="))
 }
 
-/// Reads `host`, `host:port`, `:port`, `[v6]` or `[v6]:port`.
+/// Parses `host`, `host:port`, `:port`, `[v6]` or `[v6]:port`.
 ///
 /// # Errors
 ///
-/// When the port is no number or brackets do not match.
+/// The host or port is invalid, or the brackets do not match.
 pub fn parse_address(text: &str, default_port: u16) -> Result<(String, u16), TargetError> {
     let error =
         |reason: &str| TargetError::Address { text: text.to_owned(), reason: reason.to_owned() };

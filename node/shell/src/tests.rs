@@ -1,7 +1,7 @@
-//! The shell against a server that follows a script.
+//! Tests of the shell against a scripted server.
 //!
-//! The server speaks the wire protocol on a free port of loopback; what it answers to a statement
-//! is written in the test.
+//! The server speaks the wire protocol on a free loopback port. `reply` defines its response to
+//! each statement.
 
 mod files;
 
@@ -20,7 +20,7 @@ use crate::session::{Interrupt, Stop, Streams};
 use crate::settings::Settings;
 use crate::target::Target;
 
-/// One message: its tag, its length, its body.
+/// Encodes a message: tag, length, body.
 fn message(tag: u8, body: &[u8]) -> Vec<u8> {
     let length = u32::try_from(body.len() + 4).unwrap();
     [&[tag], length.to_be_bytes().as_slice(), body].concat()
@@ -65,7 +65,7 @@ fn greeting() -> Vec<u8> {
     [message(b'R', &key[..4]), message(b'K', &key[4..]), ready(b'I')].concat()
 }
 
-/// What the server does with a statement.
+/// The server's reaction to a statement.
 enum Answer {
     /// Sends these bytes.
     Bytes(Vec<u8>),
@@ -134,7 +134,7 @@ struct Server {
 }
 
 impl Server {
-    /// Starts a server that greets with these bytes, one connection after the other.
+    /// Starts a server that accepts one connection for each greeting, in turn.
     fn start(greetings: Vec<Vec<u8>>) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -161,11 +161,11 @@ fn read_startup(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>) {
-    // The data of the COPY that is open.
+    // The data received for the current COPY.
     let mut copied: Option<Vec<u8>> = None;
     loop {
         let mut tag = [0];
-        // A shell that was refused leaves without a word.
+        // A client whose login was refused just disconnects.
         if stream.read_exact(&mut tag).is_err() || tag == *b"X" {
             return;
         }
@@ -207,7 +207,7 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>)
     }
 }
 
-/// Output that a test can look at.
+/// An output stream that a test can inspect.
 #[derive(Clone, Default)]
 struct Captured(Arc<Mutex<Vec<u8>>>);
 
@@ -260,13 +260,14 @@ async fn shell(
     text.replace(&port.to_string(), "PORT")
 }
 
-/// Runs a shell against a server of this greeting; gives what it printed and the server saw.
+/// Runs the shell against a scripted server. Returns its output and the statements that the server
+/// received.
 async fn run(args: ShellArgs, stdin: impl AsRef<[u8]>, greetings: Vec<Vec<u8>>) -> String {
     let server = Server::start(greetings);
     let interrupt = Interrupt::Notify(Arc::new(Notify::new()));
     let printed = shell(args, stdin, server.port, interrupt).await;
     let seen = server.thread.join().unwrap();
-    // Tabs as a word, for people who read the expected text.
+    // Make tabs visible in the expected text.
     format!("{printed}-- saw [{}]\n", seen.join(" | ")).replace('\t', "<tab>")
 }
 

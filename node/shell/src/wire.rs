@@ -1,15 +1,16 @@
-//! The client side of the PostgreSQL wire protocol, as far as a shell needs it.
+//! A minimal client for the PostgreSQL wire protocol.
 //!
-//! Only the simple query protocol: the server sends every value as text. The shell speaks it
-//! itself, over the message types of `postgres-protocol`, because a shell shows what drivers
-//! hide: command tags, column types, notices and the state of the transaction.
+//! It uses only the simple query protocol, so every value is text. It is built directly on the
+//! message types of `postgres-protocol`, because a shell shows what drivers hide: command tags,
+//! column types, notices and the transaction state.
 //!
-//! It is not a driver: one statement at a time, no prepared statements, no TLS yet.
+//! It is not a driver: it runs one statement at a time, and has no prepared statements and no TLS
+//! yet.
 //!
 //! Invariants:
-//! 1. [`Connection::next`] may be dropped at any await point; no byte is lost.
-//! 2. After an I/O error or a malformed message the connection answers only errors, never a late
-//!    answer to an earlier statement.
+//! 1. [`Connection::next`] is cancel-safe: dropping it loses no byte.
+//! 2. After an I/O error or a malformed message, the connection returns only errors, and never a
+//!    late response to an earlier statement.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -25,10 +26,10 @@ use tokio::net::TcpStream;
 use crate::render::{Cell, Column};
 use crate::target::Target;
 
-/// Longest message accepted from a server; a longer one is taken for a broken stream.
+/// The longest message accepted from a server. A longer one indicates a corrupt stream.
 const MESSAGE_BYTES_MAX: i32 = 1 << 30;
 
-/// SQLSTATE `cannot_connect_now`: the server runs but serves no SQL yet.
+/// The SQLSTATE of a server that runs but does not serve SQL yet.
 const CANNOT_CONNECT_NOW: &str = "57P03";
 
 /// The reason for failing a COPY for which the caller has no rows.
@@ -41,13 +42,13 @@ pub(crate) struct ServerMessage {
     pub severity: String,
     /// SQLSTATE.
     pub code: String,
-    /// What happened.
+    /// The primary message.
     pub message: String,
-    /// Further facts.
+    /// Optional details.
     pub detail: Option<String>,
-    /// What to do about it.
+    /// A suggested remedy.
     pub hint: Option<String>,
-    /// The place of the error, such as the line of a COPY.
+    /// The location of the error, such as the line of a COPY.
     pub context: Option<String>,
 }
 
@@ -92,57 +93,50 @@ impl std::fmt::Display for ServerMessage {
     }
 }
 
-/// Why no connection came about.
+/// The error for a failed connection attempt.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
-    /// Nothing answers at the address.
+    /// The TCP connection failed.
     #[error("cannot connect to {address}: {}", reason(error))]
     Unreachable {
-        /// Address tried.
         address: String,
-        /// What the system said.
         error: io::Error,
     },
-    /// The login did not end within the connect timeout.
+    /// The login did not finish within the connect timeout.
     #[error("cannot connect to {address}: no answer within {timeout:?}")]
     Timeout {
-        /// Address tried.
         address: String,
-        /// The connect timeout.
         timeout: Duration,
     },
     /// The server refused the login.
     #[error("{0}")]
     Refused(Box<ServerMessage>),
-    /// The server asks for credentials.
+    /// The server requires credentials.
     #[error(
         "the server at {address} asks for {method}; this version logs in only to clusters started with --insecure"
     )]
     Authentication {
-        /// Address of the server.
         address: String,
-        /// What it asks for.
+        /// The authentication method that the server requested.
         method: &'static str,
     },
-    /// What answers does not speak the protocol.
+    /// The server does not speak the PostgreSQL protocol.
     #[error("the server at {address} does not speak the PostgreSQL protocol: {error}")]
     Protocol {
-        /// Address of the server.
         address: String,
-        /// What was wrong with its answer.
         error: io::Error,
     },
 }
 
 impl ConnectError {
-    /// Whether the server said that it serves no SQL yet, such as before initialisation.
+    /// Whether the server reported that it does not serve SQL yet, as before initialization.
     #[must_use]
     pub(crate) fn is_not_ready(&self) -> bool {
         matches!(self, Self::Refused(message) if message.code == CANNOT_CONNECT_NOW)
     }
 }
 
-/// Text of an I/O error without the system's number.
+/// Formats an I/O error without the OS error number.
 fn reason(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
@@ -166,7 +160,7 @@ pub(crate) enum TransactionState {
     Failed,
 }
 
-/// What a server says about the statement it runs.
+/// A response from the server to the running statement.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A result set begins.
@@ -189,7 +183,7 @@ pub(crate) enum Event {
     Ready,
 }
 
-/// What cancels the statement running on a connection.
+/// The key for cancelling the statement that runs on a connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct CancelKey {
     address: SocketAddr,
@@ -198,17 +192,17 @@ pub(crate) struct CancelKey {
 }
 
 impl CancelKey {
-    /// Asks the server to cancel; the answer arrives on the connection itself, if at all.
+    /// Sends a cancel request. Its effect, if any, shows as an error on the original connection.
     ///
     /// # Errors
     ///
-    /// When the request cannot be delivered.
+    /// The request cannot be delivered.
     pub(crate) async fn cancel(self) -> io::Result<()> {
         let mut stream = TcpStream::connect(self.address).await?;
         let mut request = BytesMut::new();
         frontend::cancel_request(self.process_id, self.secret_key, &mut request);
         stream.write_all(&request).await?;
-        // The server closes the stream once it has taken note.
+        // The server closes the stream once it has processed the request.
         let mut rest = [0; 16];
         while stream.read(&mut rest).await? > 0 {}
         Ok(())
@@ -220,9 +214,9 @@ impl CancelKey {
 pub(crate) struct Connection {
     stream: TcpStream,
     received: BytesMut,
-    /// Messages that wait to be sent, the first possibly in part.
+    /// The unsent messages, of which the first may be partly sent.
     outgoing: BytesMut,
-    /// Whether a `COPY ... FROM STDIN` takes more data.
+    /// Whether a `COPY ... FROM STDIN` is accepting data.
     copying: bool,
     parameters: BTreeMap<String, String>,
     cancel_key: Option<CancelKey>,
@@ -231,11 +225,11 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects and logs in; gives also the notices sent meanwhile.
+    /// Connects and logs in. Also returns the notices received during the login.
     ///
     /// # Errors
     ///
-    /// When nothing answers within the connect timeout, or the server refuses.
+    /// The connection fails or times out, or the server refuses the login.
     pub(crate) async fn open(target: &Target) -> Result<(Self, Vec<ServerMessage>), ConnectError> {
         let timeout = target.connect_timeout;
         let opened = tokio::time::timeout(timeout, Self::connect(target)).await;
@@ -268,7 +262,7 @@ impl Connection {
         target: &Target,
         peer: SocketAddr,
     ) -> Result<Vec<ServerMessage>, ConnectError> {
-        // Nonsense means that something else listens there; other errors may pass.
+        // Invalid data means that another service listens there. Other errors may be transient.
         let protocol = |error: io::Error| match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => {
                 ConnectError::Protocol { address: target.address(), error }
@@ -327,16 +321,16 @@ impl Connection {
         }
     }
 
-    /// Sends a statement; its answers come from [`Self::next`] up to [`Event::Ready`].
+    /// Sends a statement. [`Self::next`] returns its responses, ending with [`Event::Ready`].
     ///
     /// # Errors
     ///
-    /// When the connection is lost or the text holds a zero byte.
+    /// The connection is lost, or the text contains a zero byte.
     pub(crate) async fn send(&mut self, statement: &str) -> io::Result<()> {
         self.check()?;
         let mut message = BytesMut::new();
         frontend::query(statement, &mut message)?;
-        // A COPY that failed may have left half a message.
+        // A failed COPY may have left a message partly sent.
         let mut messages = self.outgoing.split().chain(message);
         let sent = self.stream.write_all_buf(&mut messages).await;
         self.broken |= sent.is_err();
@@ -355,7 +349,7 @@ impl Connection {
         frontend::copy_done(&mut self.outgoing);
     }
 
-    /// Makes a COPY fail, if it still takes data. The server's error repeats the reason.
+    /// Aborts a COPY that is still accepting data. The server's error repeats `reason`.
     pub(crate) fn copy_fail(&mut self, reason: &str) -> io::Result<()> {
         if std::mem::take(&mut self.copying) {
             frontend::copy_fail(&reason.replace('\0', " "), &mut self.outgoing)?;
@@ -363,7 +357,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Sends queued messages until all are sent (true) or the server has said something (false).
+    /// Sends the queued messages. Returns true when all are sent, or false as soon as the server
+    /// sends something.
     async fn flush(&mut self) -> io::Result<bool> {
         let (mut reader, mut writer) = self.stream.split();
         while self.received.is_empty() {
@@ -379,11 +374,11 @@ impl Connection {
         Ok(false)
     }
 
-    /// Waits for what the server says next.
+    /// Waits for the server's next response.
     ///
     /// # Errors
     ///
-    /// When the connection is lost or the server breaks the protocol.
+    /// The connection is lost, or the server violates the protocol.
     pub(crate) async fn next(&mut self) -> io::Result<Event> {
         self.check()?;
         let event = self.next_event().await;
@@ -427,7 +422,7 @@ impl Connection {
         }
     }
 
-    /// What cancels the running statement, if the server gave a key.
+    /// The key for cancel requests, if the server sent one.
     #[must_use]
     pub(crate) fn cancel_key(&self) -> Option<CancelKey> {
         self.cancel_key
@@ -445,21 +440,21 @@ impl Connection {
         self.parameters.get(name).map(String::as_str)
     }
 
-    /// Whether the connection can still be used.
+    /// Whether the connection is no longer usable.
     #[must_use]
     pub(crate) fn is_broken(&self) -> bool {
         self.broken
     }
 
-    /// Makes the connection unusable, for when an answer is still due that nobody waits for.
+    /// Marks the connection as unusable, for a caller that stops waiting for a pending response.
     pub(crate) fn abandon(&mut self) {
         self.broken = true;
     }
 
-    /// Says goodbye to the server.
+    /// Sends Terminate and closes the connection.
     pub(crate) async fn close(mut self) {
         frontend::terminate(&mut self.outgoing);
-        // The server may be gone already, which is as good as having said goodbye.
+        // Errors do not matter, because the server may already be gone.
         if self.stream.write_all(&self.outgoing).await.is_ok() {
             self.stream.shutdown().await.unwrap_or_default();
         }

@@ -17,16 +17,16 @@ use crate::output::{self, Output};
 use crate::progress::{self, Seen};
 use crate::{cluster, style};
 
-/// Commands of `lb`.
+/// The subcommands of `lb`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum LbCommand {
-    /// Show which type serves, and the nodes and proxies of each zone
+    /// Show the active load balancer type, and the nodes and proxies of each zone
     #[command(after_help = "Examples:\n  kubectl crdb lb status -c prod --watch")]
     Status(Printing),
-    /// List the addresses at which clients connect
+    /// List the addresses for SQL clients
     #[command(after_help = "Examples:\n  kubectl crdb lb endpoints -o json")]
     Endpoints(Printing),
-    /// Change the type; the address stays, and open sessions get their drain time
+    /// Change the load balancer type; the address stays the same, and open sessions are drained
     #[command(after_help = "The options of the proxies carry over, except for the image.\n\n\
         Examples:\n  \
         kubectl crdb lb switch envoy\n  \
@@ -96,7 +96,7 @@ fn status(cluster: &CrdbCluster, how: &Printing) -> Result<String, Failure> {
     Ok(format!("{}\n{zones}", style::table(None, &summary)))
 }
 
-/// An address for SQL, and the clients that it is for.
+/// A SQL address and the clients that it serves.
 #[derive(Serialize)]
 struct Address {
     scope: String,

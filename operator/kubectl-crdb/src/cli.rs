@@ -1,4 +1,4 @@
-//! Flags and arguments.
+//! The command line: the subcommands and their help texts.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::ranges::RangesArgs;
 use crate::style::Color;
 use crate::zones::ZonesCommand;
 
-/// Look at database clusters on Kubernetes, open SQL shells on them, add and remove nodes.
+/// Inspect and manage crdb clusters on Kubernetes, and open SQL shells on them.
 #[derive(Debug, Clone, Parser)]
 #[command(name = "kubectl-crdb", bin_name = "kubectl crdb", disable_help_subcommand = true)]
 pub(crate) struct Cli {
@@ -21,27 +21,27 @@ pub(crate) struct Cli {
     pub(crate) command: Command,
 }
 
-/// Flags of every command.
+/// The flags of every command.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Common {
-    /// Namespace to look in; that of the context when absent
+    /// Namespace of the cluster [default: that of the context]
     #[arg(short = 'n', long, global = true)]
     pub(crate) namespace: Option<String>,
-    /// Context of the kubeconfig to use
+    /// Name of the kubeconfig context to use
     #[arg(long, global = true)]
     pub(crate) context: Option<String>,
-    /// Cluster to look at; may be absent when the namespace holds only one
+    /// Name of the cluster; optional if the namespace has only one
     #[arg(short = 'c', long, global = true)]
     pub(crate) cluster: Option<String>,
-    /// Whether to colour what is printed
+    /// Whether to colour the output
     #[arg(long, global = true, value_enum, default_value_t)]
     pub(crate) color: Color,
 }
 
-/// What to do.
+/// The subcommands.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Command {
-    /// Show how a cluster is, what is wrong first, and what to do next
+    /// Show the health of a cluster, problems first, and suggest next steps
     #[command(after_help = "Examples:\n  \
         kubectl crdb status                     the only cluster of the namespace\n  \
         kubectl crdb status prod -n db --watch  again at every change\n  \
@@ -52,7 +52,7 @@ pub(crate) enum Command {
         kubectl crdb nodes -c prod -o wide\n  \
         kubectl crdb nodes --zone us-east-1a -o name   the pods of a zone")]
     Nodes(NodesArgs),
-    /// List the ranges with their replicas, and what they wait for
+    /// List the ranges with their replicas and pending changes
     #[command(after_help = "Examples:\n  \
         kubectl crdb ranges --under-replicated\n  \
         kubectl crdb ranges --node node-2 -o json\n  \
@@ -62,7 +62,7 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         kubectl crdb regions")]
     Regions(Listing),
-    /// Show, declare and verify where data lives
+    /// Show, change and verify zone configurations, which control data placement
     #[command(
         subcommand,
         after_help = "Examples:\n  \
@@ -73,11 +73,11 @@ pub(crate) enum Command {
         kubectl crdb zones conformance --target 'TABLE shop.users' --history"
     )]
     Zones(ZonesCommand),
-    /// List what happened to a cluster, its pods and its volumes
+    /// List the events of a cluster, its pods and its volumes
     #[command(after_help = "Examples:\n  \
         kubectl crdb events --warnings")]
     Events(EventsArgs),
-    /// Have nodes leave a cluster: their data moves to the others, then their pods go
+    /// Remove nodes from a cluster: move their data to other nodes, then delete their pods
     #[command(after_help = "A node is named by its id (2, n2, node-2), its pod or its slot.\n\n\
         Exit status: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.\n\n\
         Examples:\n  \
@@ -87,20 +87,20 @@ pub(crate) enum Command {
         kubectl crdb decommission node-2 --node-is-dead    it is lost and never returns\n  \
         kubectl crdb decommission node-2 --dry-run         only whether it could leave")]
     Decommission(DecommissionArgs),
-    /// Add a new node for each of these, then have them leave
+    /// Add a replacement for each node, then decommission the old one
     #[command(mut_arg("replace", |flag| flag.hide(true)), after_help = "Examples:\n  \
         kubectl crdb replace node-2\n  \
         kubectl crdb replace node-2 --node-is-dead   it is lost and never returns")]
     Replace(DecommissionArgs),
-    /// Have nodes stay that are on their way out
+    /// Cancel the decommissioning of nodes
     #[command(after_help = "Examples:\n  \
         kubectl crdb recommission node-2")]
     Recommission(NodesToChange),
-    /// End the membership of nodes that were emptied with --hold
+    /// Permanently remove nodes that were decommissioned with --hold
     #[command(after_help = "Examples:\n  \
         kubectl crdb finalize-decommission node-2")]
     FinalizeDecommission(NodesToChange),
-    /// Set how many nodes pools have
+    /// Set the number of nodes in pools
     #[command(
         after_help = "When a pool has too many nodes, those that are not ready leave first, then the \
         newest.\n\n\
@@ -109,16 +109,16 @@ pub(crate) enum Command {
         kubectl crdb scale east-a=2 east-b=2 -y --timeout 10m"
     )]
     Scale(ScaleArgs),
-    /// Have nodes give their leases and clients away and stay where they are, for maintenance
+    /// Move leases and clients off nodes for maintenance; their data stays in place
     #[command(after_help = "Examples:\n  \
         kubectl crdb drain node-2\n  \
         kubectl crdb undrain node-2")]
     Drain(NodesToChange),
-    /// Have nodes serve again that were drained
+    /// Return drained nodes to service
     #[command(after_help = "Examples:\n  \
         kubectl crdb undrain node-2")]
     Undrain(NodesToChange),
-    /// Restart every node once, one after the other
+    /// Restart all nodes, one at a time
     #[command(
         after_help = "Each node is restarted when all ranges have their replicas again. A changed pod \
         template comes along.\n\n\
@@ -127,7 +127,7 @@ pub(crate) enum Command {
         kubectl crdb restart -y --wait=false"
     )]
     Restart(Changing),
-    /// Show or change what stands between clients and nodes
+    /// Show or change the load balancer
     #[command(
         subcommand,
         after_help = "Examples:\n  \
@@ -136,12 +136,12 @@ pub(crate) enum Command {
         kubectl crdb lb switch envoy"
     )]
     Lb(crate::balancer::LbCommand),
-    /// Say in words what the operator waits for, or what keeps a node from leaving
+    /// Explain what the operator is waiting for, or what blocks a node's decommission
     #[command(after_help = "Examples:\n  \
         kubectl crdb why\n  \
         kubectl crdb why node-2")]
     Why {
-        /// Node to explain; the whole cluster when absent
+        /// Node to explain [default: the whole cluster]
         #[arg(value_name = "NODE")]
         node: Option<String>,
     },
@@ -151,7 +151,7 @@ pub(crate) enum Command {
         kubectl crdb sql -c prod -e 'SHOW TABLES' --format csv\n  \
         kubectl crdb sql -c prod -d shop < schema.sql")]
     Sql(SqlArgs),
-    /// Print the versions of plugin, operator and clusters
+    /// Print the versions of the plugin, the operator and the clusters
     #[command(after_help = "Examples:\n  \
         kubectl crdb version\n  \
         kubectl crdb version --client   without asking the API server")]
@@ -167,21 +167,21 @@ pub(crate) enum Command {
         ln -s \"$(command -v kubectl-crdb)\" ~/.local/bin/kubectl_complete-crdb"
     )]
     Completion {
-        /// Shell to complete in
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
 }
 
-/// Flags of commands that print rows.
+/// The output flags of commands that can watch a cluster.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Printing {
-    /// How to print
+    /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub(crate) output: Output,
-    /// Print again at every change, until interrupted
+    /// Print again after every change, until interrupted
     #[arg(short = 'w', long)]
     pub(crate) watch: bool,
-    /// Leave out the headers of tables
+    /// Do not print table headers
     #[arg(long)]
     pub(crate) no_headers: bool,
 }
@@ -189,7 +189,7 @@ pub(crate) struct Printing {
 /// Flags of `status`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct StatusArgs {
-    /// Cluster to show, as --cluster
+    /// Name of the cluster; the same as --cluster
     #[arg(value_name = "CLUSTER")]
     pub(crate) name: Option<String>,
     #[command(flatten)]
@@ -209,26 +209,26 @@ pub(crate) struct NodesArgs {
     pub(crate) printing: Printing,
 }
 
-/// Flags of commands that change a cluster.
+/// The flags of commands that change a cluster.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct Changing {
-    /// Do not ask
+    /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub(crate) yes: bool,
-    /// Look on until it is done; --wait=false returns at once
+    /// Wait until the change is complete; --wait=false returns at once
     #[arg(long, default_value_t = true, num_args = 0..=1, require_equals = true,
         default_missing_value = "true", action = clap::ArgAction::Set)]
     pub(crate) wait: bool,
-    /// Longest wait, such as 90s, 10m or 2h; without it there is no end
+    /// Maximum time to wait, such as 90s, 10m or 2h [default: no limit]
     #[arg(long, value_parser = duration)]
     pub(crate) timeout: Option<Duration>,
-    /// Have the API server check the change, and change nothing
+    /// Validate the change on the API server without applying it
     #[arg(long)]
     pub(crate) dry_run: bool,
-    /// Change a field also when a tool such as Argo CD, Flux or Helm keeps it
+    /// Change a field even if a tool such as Argo CD, Flux or Helm manages it
     #[arg(long)]
     pub(crate) force: bool,
-    /// How to print the nodes at the end; table shows how far they are all the while
+    /// Output format of the result; table shows live progress
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub(crate) output: Output,
 }
@@ -236,27 +236,26 @@ pub(crate) struct Changing {
 /// Flags of `decommission`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DecommissionArgs {
-    /// Nodes that leave
+    /// Nodes to decommission
     #[arg(value_name = "NODE", required = true)]
     pub(crate) nodes: Vec<String>,
-    /// Add a new node first
+    /// Add a replacement node first
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Stop when the node is empty: finalize-decommission ends its membership, recommission takes
-    /// it back
+    /// Stop when the node is empty; then finalize-decommission removes it, or recommission keeps it
     #[arg(long)]
     pub(crate) hold: bool,
-    /// The node is lost and never returns
+    /// The node is permanently lost
     #[arg(long, visible_alias = "volume-lost")]
     pub(crate) node_is_dead: bool,
-    /// Why, for those who read the object
+    /// Reason to record in the CrdbCluster
     #[arg(long)]
     pub(crate) reason: Option<String>,
     #[command(flatten)]
     pub(crate) changing: Changing,
 }
 
-/// Nodes, and the flags of commands that change a cluster.
+/// The arguments of commands that change specific nodes.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodesToChange {
     /// Nodes to change
@@ -269,14 +268,14 @@ pub(crate) struct NodesToChange {
 /// Flags of `scale`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct ScaleArgs {
-    /// Pools and the numbers of their nodes
+    /// Pools and their new node counts
     #[arg(value_name = "POOL=N", required = true, value_parser = pool_size)]
     pub(crate) pools: Vec<(String, u32)>,
     #[command(flatten)]
     pub(crate) changing: Changing,
 }
 
-/// A time such as `90s`, `10m` or `2h`; a bare number means seconds.
+/// Parses a duration such as `90s`, `10m` or `2h`. A bare number means seconds.
 fn duration(text: &str) -> Result<Duration, String> {
     let (number, unit) = match text.strip_suffix(['s', 'm', 'h']) {
         Some(number) => (number, text.chars().next_back()),
@@ -314,13 +313,13 @@ pub(crate) struct SqlArgs {
 /// Flags of `version`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct VersionArgs {
-    /// Print the version of the plugin alone, without asking the API server
+    /// Print only the plugin's version, without contacting the API server
     #[arg(long)]
     pub(crate) client: bool,
 }
 
-/// Removes the first `--`, so that flags of the shell may stand behind one, as kubectl's users
-/// write it: `kubectl crdb sql -- -e 'SELECT 1'`.
+/// Removes the first `--`, so that shell flags may follow one, as kubectl users expect: `kubectl
+/// crdb sql -- -e 'SELECT 1'`.
 pub(crate) fn without_separator(mut arguments: Vec<String>) -> Vec<String> {
     if let Some(at) = arguments.iter().position(|argument| argument == "--") {
         arguments.remove(at);

@@ -1,4 +1,4 @@
-//! Finds the cluster a command is about.
+//! Connects to Kubernetes and finds the cluster that a command refers to.
 
 use crdb_api::CrdbCluster;
 use kube::api::ListParams;
@@ -8,19 +8,17 @@ use kube::{Api, Client, Config, ResourceExt as _};
 use crate::cli::Common;
 use crate::failure::{Failure, causes};
 
-/// A cluster and the way to it.
+/// A `CrdbCluster` with the clients to reach it.
 pub(crate) struct Found {
-    /// Client of the Kubernetes cluster.
     pub(crate) client: Client,
-    /// Clusters of the namespace.
+    /// The API for the `CrdbCluster`s in the namespace.
     pub(crate) api: Api<CrdbCluster>,
-    /// Namespace of the cluster.
     pub(crate) namespace: String,
-    /// The cluster as it was when it was found.
+    /// The object as last read.
     pub(crate) cluster: CrdbCluster,
 }
 
-/// A client and the namespace to look in.
+/// Returns a Kubernetes client and the namespace to use.
 pub(crate) async fn connect(common: &Common) -> Result<(Client, String), Failure> {
     let config = match &common.context {
         None => Config::infer().await.map_err(|error| causes(&error)),
@@ -51,7 +49,7 @@ pub(crate) async fn find(common: &Common, name: Option<&str>) -> Result<Found, F
     Ok(Found { client, api, namespace, cluster })
 }
 
-/// The name in `crdbcluster/NAME` or in an [`object_name`].
+/// Strips the kind from `crdbcluster/NAME` or from an [`object_name`].
 fn without_kind(text: &str) -> &str {
     let named = text.split_once('/').filter(|(kind, _)| kind.starts_with("crdbcluster"));
     named.map_or(text, |(_, name)| name)
@@ -72,7 +70,7 @@ async fn find_in(
     };
     match list {
         Ok(list) => choose(list, named, namespace),
-        // The answer to a path that nothing serves is no typed status: only its code tells.
+        // Without the CRD, the response has no typed reason, only the code 404.
         Err(kube::Error::Api(status)) if status.code == 404 => {
             Err(Failure::new("this Kubernetes cluster does not know CrdbCluster")
                 .hint("install the chart crdb-operator-crds first"))
@@ -106,7 +104,7 @@ fn choose(
     }
 }
 
-/// `crdbcluster.crdb.dev/NAME`, as kubectl names objects.
+/// Returns `crdbcluster.crdb.dev/NAME`, as kubectl names objects.
 pub(crate) fn object_name(cluster: &CrdbCluster) -> String {
     format!("crdbcluster.{}/{}", crdb_api::GROUP, cluster.name_any())
 }
@@ -115,7 +113,7 @@ pub(crate) fn object_name(cluster: &CrdbCluster) -> String {
 pub(crate) mod tests {
     use super::*;
 
-    /// A cluster as the API server gives it, from YAML.
+    /// Parses a cluster from YAML.
     pub(crate) fn from_yaml(text: &str) -> CrdbCluster {
         serde_yaml::from_str(text).unwrap()
     }
@@ -128,7 +126,7 @@ pub(crate) mod tests {
         ))
     }
 
-    /// An API server that answers everything alike.
+    /// Returns a mock API that gives the same response to every request.
     fn answering(code: u16, body: &'static str) -> Api<CrdbCluster> {
         let service = tower::service_fn(move |_: http::Request<kube::client::Body>| async move {
             let body = kube::client::Body::from(body.as_bytes().to_vec());

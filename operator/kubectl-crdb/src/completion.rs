@@ -1,7 +1,8 @@
-//! Completion: scripts for the program itself, and answers to kubectl's completion of plugins.
+//! Shell completion: scripts for `kubectl-crdb` itself, and the helper for kubectl's plugin
+//! completion.
 //!
-//! kubectl completes `kubectl crdb ...` by running a program `kubectl_complete-crdb` with the words
-//! typed so far; a link of that name to this program is all it takes.
+//! kubectl completes `kubectl crdb ...` by running `kubectl_complete-crdb` with the words typed so
+//! far. A symlink of that name to this binary enables it.
 
 use std::path::Path;
 use std::time::Duration;
@@ -14,29 +15,29 @@ use kube::{Api, ResourceExt as _};
 use crate::cli::{Cli, Common, without_separator};
 use crate::cluster;
 
-/// Name under which kubectl runs the helper.
+/// The name under which kubectl runs the completion helper.
 const HELPER: &str = "kubectl_complete-crdb";
 
-/// Directive that tells kubectl not to offer file names.
+/// The directive that tells kubectl not to offer file names.
 const NO_FILES: &str = ":4\n";
 
-/// Longest time that a look for names may hold up a key press.
+/// The timeout for looking up names, which delays a key press.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Whether the program runs as kubectl's helper.
+/// Whether this binary was invoked as kubectl's completion helper.
 pub(crate) fn is_helper(arguments: &[String]) -> bool {
     let program = arguments.first().map(Path::new);
     program.and_then(Path::file_stem).is_some_and(|name| name == HELPER)
 }
 
-/// The script that completes the program `kubectl-crdb`.
+/// Generates the completion script for `kubectl-crdb`.
 pub(crate) fn script(shell: clap_complete::Shell) -> String {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "kubectl-crdb", &mut script);
     String::from_utf8_lossy(&script).into_owned()
 }
 
-/// What may follow the words typed so far, in the form kubectl reads.
+/// Returns the completions for the words typed so far, in the format that kubectl expects.
 pub(crate) async fn candidates(arguments: &[String]) -> String {
     let words = arguments.get(1..).unwrap_or_default();
     let (typed, current) = match words.split_last() {
@@ -54,7 +55,7 @@ pub(crate) async fn candidates(arguments: &[String]) -> String {
     lines.into_iter().map(|line| line + "\n").collect::<String>() + NO_FILES
 }
 
-/// What a word names that only the API server knows.
+/// A kind of name that must be looked up on the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Named {
     Cluster,
@@ -62,13 +63,13 @@ enum Named {
     Pool,
 }
 
-/// What the word being typed names, if that has to be looked up.
+/// Returns the kind of name being typed, if completing it needs the API server.
 fn wanted(typed: &[String], current: &str) -> Option<Named> {
     let previous = typed.last().map_or("", String::as_str);
     if matches!(previous, "-c" | "--cluster") {
         return Some(Named::Cluster);
     }
-    // Behind a flag its value may stand.
+    // The word after a flag may be the flag's value.
     if current.starts_with('-') || previous.starts_with('-') {
         return None;
     }
@@ -90,7 +91,7 @@ fn wanted(typed: &[String], current: &str) -> Option<Named> {
     }
 }
 
-/// Commands, flags and the values of flags that need no look at the API server.
+/// Returns the commands, flags and flag values that can be completed without the API server.
 fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
     let mut root = Cli::command();
     root.build();
@@ -115,7 +116,7 @@ fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
     commands.chain(values.map(|value| value.get_name().to_owned())).collect()
 }
 
-/// Names in the clusters of the namespace asked for; none when they cannot be read in time.
+/// Looks up names in the selected namespace. Returns none on an error or a timeout.
 async fn names(typed: &[String], wanted: Named) -> Vec<String> {
     let common = common_flags(typed);
     let look_up = async {
@@ -142,9 +143,9 @@ fn names_in(cluster: &CrdbCluster, wanted: Named) -> Vec<String> {
     }
 }
 
-/// The common flags among the words typed so far.
+/// Parses the global flags from the words typed so far.
 fn common_flags(typed: &[String]) -> Common {
-    // A flag that still waits for its value cannot be parsed, and says nothing yet.
+    // Drop a trailing flag whose value is still being typed, because it would not parse.
     let complete = match typed.last().map(String::as_str) {
         Some("-c" | "--cluster") => typed.get(..typed.len() - 1).unwrap_or_default(),
         _ => typed,
@@ -152,7 +153,7 @@ fn common_flags(typed: &[String]) -> Common {
     let words = std::iter::once("kubectl-crdb".to_owned()).chain(complete.iter().cloned());
     let words = without_separator(words.collect());
     let parsed = Cli::try_parse_from(words.iter().cloned());
-    // `kubectl crdb -n db -c` names no command yet.
+    // `kubectl crdb -n db -c` has no subcommand yet.
     let with_command = || Cli::try_parse_from(words.iter().cloned().chain(["status".to_owned()]));
     parsed.or_else(|_| with_command()).map(|cli| cli.common).unwrap_or_default()
 }

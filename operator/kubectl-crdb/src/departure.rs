@@ -17,7 +17,7 @@ use crate::nodes::{label, named};
 use crate::output::{self, Output};
 use crate::progress::{self, Seen};
 
-/// The field of the spec that is changed.
+/// The spec field that these commands change.
 const FIELD: &str = "decommission";
 
 /// Runs `decommission`.
@@ -77,7 +77,7 @@ fn rows<'a>(cluster: &'a CrdbCluster, ids: &'a [u32]) -> impl Iterator<Item = &'
     rows.filter(|row| row.node_id.is_some_and(|id| ids.contains(&id)))
 }
 
-/// What is known of the removal of a node; an error if it is refused.
+/// Describes the operator's preflight verdict for a node, or returns an error if it is a refusal.
 fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
     let name = label(row);
     if row.membership == Some(Membership::Decommissioned) {
@@ -94,7 +94,7 @@ fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
         RemovalVerdict::Degraded => {
             Ok(format!("{name} can leave, with a warning:\n  {messages}\n"))
         }
-        // A new node may be what is missing.
+        // The replacement may provide the missing capacity.
         RemovalVerdict::Refused if args.replace => {
             Ok(format!("{name} can leave once it is replaced\n"))
         }
@@ -105,7 +105,7 @@ fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
     }
 }
 
-/// The operations that add the nodes to those that leave.
+/// Returns the JSON patch operations that add the nodes to `spec.decommission`.
 fn entries(
     cluster: &CrdbCluster,
     ids: &[u32],
@@ -118,8 +118,8 @@ fn entries(
     for row in rows(cluster, ids) {
         let node_id = id_of(row)?;
         let at = known.iter().position(|entry| entry.node_id == node_id);
-        // Another node may have the place by now, and a new entry would make that one leave. To
-        // fill a place that is still empty does no harm.
+        // Another node may have the slot by now, and a new entry would decommission that one.
+        // Filling a slot that is still empty is harmless.
         if has_left(row) && !(args.replace && at.is_some()) {
             continue;
         }
@@ -145,13 +145,13 @@ fn entries(
     Ok(operations)
 }
 
-/// Whether a node is no member any more, and the operator needs no entry to remove its slot.
+/// Whether a node is decommissioned, and the operator needs no spec entry to remove its slot.
 fn has_left(row: &NodeRow) -> bool {
     row.membership == Some(Membership::Decommissioned)
         && row.decommission.as_ref().is_none_or(|found| found.declared)
 }
 
-/// How far the nodes are, and whether that is the end.
+/// Returns the progress of the nodes' decommission.
 fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
     let status = cluster.status.clone().unwrap_or_default();
     let heard = status.observed_generation >= generation;
@@ -188,7 +188,7 @@ fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
     Seen { lines, end }
 }
 
-/// What is told of a node that is gone.
+/// Formats the final line for a decommissioned node.
 fn farewell(cluster: &CrdbCluster, row: &NodeRow) -> String {
     let policy = cluster.spec.deletion_policy.when_decommissioned;
     let volume = match policy {
@@ -198,8 +198,8 @@ fn farewell(cluster: &CrdbCluster, row: &NodeRow) -> String {
     format!("{}  Decommissioned  {volume}", label(row))
 }
 
-/// Takes back the entries of nodes that were refused: otherwise they would leave later, when nobody
-/// expects it.
+/// Removes the spec entries of blocked nodes, which would otherwise be decommissioned unexpectedly
+/// later.
 async fn withdraw(found: &mut Found, changing: &Changing, ids: &[u32]) -> Result<(), Failure> {
     let blocked: Vec<u32> = rows(&found.cluster, ids)
         .filter(|row| {
@@ -211,7 +211,8 @@ async fn withdraw(found: &mut Found, changing: &Changing, ids: &[u32]) -> Result
     patch(found, changing, FIELD, |cluster| Ok(removal(cluster, &blocked))).await
 }
 
-/// The operations that take entries out; from the last on, so that places hold.
+/// Returns the JSON patch operations that remove the nodes' entries, last first so that indexes
+/// stay valid.
 pub(crate) fn removal(cluster: &CrdbCluster, ids: &[u32]) -> Vec<Value> {
     let entries = cluster.spec.decommission.iter().enumerate().rev();
     let entries = entries.filter(|(_, entry)| ids.contains(&entry.node_id));
@@ -246,7 +247,7 @@ pub(crate) async fn recommission(
     report(&found, &ids, changing)
 }
 
-/// Refuses what taking an entry back would not bring about.
+/// Checks that removing the node's spec entry would recommission it.
 fn check_return(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(), Failure> {
     let name = label(row);
     if row.membership == Some(Membership::Decommissioned) {
@@ -334,7 +335,7 @@ pub(crate) async fn finalize(common: &Common, args: &NodesToChange) -> Result<Ex
     report(&found, &ids, changing)
 }
 
-/// Prints the nodes for machines; people have seen the lines.
+/// Prints the nodes in a machine-readable format. In table format, progress has already been shown.
 fn report(found: &Found, ids: &[u32], changing: &Changing) -> Result<ExitCode, Failure> {
     let rows: Vec<&NodeRow> = rows(&found.cluster, ids).collect();
     let text = match changing.output {
@@ -419,7 +420,7 @@ mod tests {
         assert!(seen(&state("MovingReplicas")).end.is_none());
         assert!(seen(&state("AwaitingFinalize")).end.unwrap().is_ok());
         assert!(seen(&state("Blocked")).end.unwrap().unwrap_err().to_string().contains("words"));
-        // What is told of an older spec is no answer.
+        // A status for an older generation must be ignored.
         let old = left(&with(ENTRY, &state("Blocked")), &[2], Some(2));
         assert!(old.end.is_none());
         let text = HEALTHY

@@ -1,8 +1,8 @@
-//! Changes the spec of a cluster by one patch.
+//! Changes a cluster's spec with a JSON patch.
 //!
-//! The patch holds only if the object is still the one that was read: two commands at the same time
-//! both come to their end, and neither undoes the other. A field that a deployment tool keeps is
-//! left alone, since the tool would undo the change.
+//! The patch is conditional on the resource version and retried on conflict, so concurrent commands
+//! do not undo each other. A field that a GitOps tool or Helm manages is not changed, because the
+//! tool would revert it.
 
 use std::io::{IsTerminal as _, Write as _};
 
@@ -15,14 +15,14 @@ use crate::cli::Changing;
 use crate::cluster::Found;
 use crate::failure::Failure;
 
-/// How often a patch is tried when others write the object at the same time.
+/// The maximum number of attempts for a patch that conflicts with other writes.
 const ATTEMPTS: usize = 10;
 
-/// Field managers, by the beginnings of their names, that bring objects back to what files say.
+/// The name prefixes of field managers that revert objects to their manifests.
 const DEPLOYERS: [&str; 5] = ["argocd", "kustomize-controller", "helm-controller", "helm", "fleet"];
 
-/// Patches a cluster with the operations that `change` makes for it as it is now; returns it as it
-/// is then. No operations change nothing.
+/// Applies the operations that `change` computes from the current object, and stores the result in
+/// `handle`. Does nothing if there are no operations.
 pub(crate) async fn patch(
     found: &mut Found,
     changing: &Changing,
@@ -58,7 +58,7 @@ pub(crate) async fn patch(
                 found.cluster = changed;
                 return Ok(());
             }
-            // It was written since it was read.
+            // The object changed after it was read.
             Err(kube::Error::Api(status)) if status.is_conflict() => {}
             Err(error) => return Err(Failure::request("change the cluster", &error)),
         }
@@ -68,7 +68,7 @@ pub(crate) async fn patch(
     Err(Failure::new(format!("{name} is changed by others all the time; try again")))
 }
 
-/// The deployment tool that keeps a field of the spec.
+/// Returns the deployment tool that manages a spec field, if any.
 fn keeper(cluster: &CrdbCluster, field: &str) -> Option<String> {
     let field = format!("f:{field}");
     let entries = cluster.metadata.managed_fields.iter().flatten();
@@ -82,7 +82,7 @@ fn keeper(cluster: &CrdbCluster, field: &str) -> Option<String> {
     keepers.into_iter().find(|name| DEPLOYERS.iter().any(|tool| name.starts_with(tool)))
 }
 
-/// Asks on a terminal. Elsewhere nobody can answer, and `-y` has to say it.
+/// Asks for confirmation on the terminal. Without a terminal, `-y` is required.
 pub(crate) fn confirm(question: &str, changing: &Changing) -> Result<(), Failure> {
     if changing.yes || changing.dry_run {
         return Ok(());
@@ -90,7 +90,7 @@ pub(crate) fn confirm(question: &str, changing: &Changing) -> Result<(), Failure
     if !std::io::stdin().is_terminal() {
         return Err(Failure::usage("nobody can be asked here").hint("-y says yes"));
     }
-    // Without a stderr the answer is awaited all the same.
+    // Wait for the answer even if the prompt cannot be written.
     drop(std::io::stderr().write_all(format!("{question} [y/N] ").as_bytes()));
     let mut answer = String::new();
     let read = std::io::stdin().read_line(&mut answer);

@@ -1,4 +1,4 @@
-//! `kubectl crdb events`: what happened to a cluster, its pods and its volumes, oldest first.
+//! `kubectl crdb events`: the events of a cluster, its pods and its volumes, oldest first.
 
 use std::process::ExitCode;
 
@@ -51,7 +51,7 @@ fn text(
     })
 }
 
-/// Events carry no labels, so the names of their objects have to tell.
+/// Whether an event belongs to the cluster. Events have no labels, so this matches object names.
 fn concerns(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
     let name = event.involved_object.name.as_deref().unwrap_or_default();
     if event.involved_object.kind.as_deref() == Some("CrdbCluster") {
@@ -63,7 +63,8 @@ fn concerns(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
         .any(|known| known == name)
 }
 
-/// The two APIs for events keep the time in different fields.
+/// Returns the time of an event's last occurrence, which the two event APIs keep in different
+/// fields.
 fn last_seen(event: &Event) -> Option<Timestamp> {
     let series = event.series.as_ref().and_then(|series| series.last_observed_time.as_ref());
     let precise = series.or(event.event_time.as_ref()).map(|at| at.0);

@@ -1,19 +1,19 @@
-//! What a failed command tells its user.
+//! The plugin's error type, with hints and exit codes.
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
-/// Exit code of a command that failed.
+/// The exit code for a failed command.
 const FAILED: u8 = 1;
-/// Exit code of wrong flags or arguments.
+/// The exit code for invalid flags or arguments.
 pub(crate) const USAGE: u8 = 2;
 
-/// Exit code of a change that was refused, so that nothing is changed.
+/// The exit code for a change that was refused and not applied.
 const REFUSED: u8 = 3;
-/// Exit code of a change that was made and did not come about in time.
+/// The exit code for a change that was applied but did not complete in time.
 const LATE: u8 = 4;
 
-/// Why a command failed.
+/// The error of a command, with an optional hint and an exit code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Failure {
@@ -27,17 +27,17 @@ impl Failure {
         Self { message: message.into(), hint: None, code: FAILED }
     }
 
-    /// A command that lacks something only its user can say.
+    /// Creates the error for missing or invalid arguments.
     pub(crate) fn usage(message: impl Into<String>) -> Self {
         Self { code: USAGE, ..Self::new(message) }
     }
 
-    /// A change that cannot be; nothing is changed.
+    /// Creates the error for a change that was refused and not applied.
     pub(crate) fn refused(message: impl Into<String>) -> Self {
         Self { code: REFUSED, ..Self::new(message) }
     }
 
-    /// A change that goes on, but was not done in time.
+    /// Creates the error for a change that is still in progress at the timeout.
     pub(crate) fn late(message: impl Into<String>) -> Self {
         Self { code: LATE, ..Self::new(message) }
     }
@@ -46,7 +46,8 @@ impl Failure {
         Self { hint: Some(hint.into()), ..self }
     }
 
-    /// A failed request to the API server, about `what`.
+    /// Creates the error for a failed API request. `what` is a verb phrase, such as "list the
+    /// pods".
     pub(crate) fn request(what: &str, error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) if status.is_forbidden() => {
@@ -58,19 +59,19 @@ impl Failure {
         }
     }
 
-    /// Prints the failure; gives the exit code of the process.
+    /// Prints the error, and returns the process's exit code.
     pub(crate) fn report(&self) -> ExitCode {
         let mut text = format!("error: {}\n", self.message);
         if let Some(hint) = &self.hint {
             text.push_str(&format!("hint: {hint}\n"));
         }
-        // Without a stderr there is nobody to tell.
+        // A failure to write to stderr cannot be reported.
         drop(std::io::stderr().write_all(text.as_bytes()));
         ExitCode::from(self.code)
     }
 }
 
-/// What the API server said, or why it said nothing; without the client's wrapping.
+/// Returns the API server's message or the transport error, without the client library's wrapping.
 pub(crate) fn told(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
@@ -78,7 +79,7 @@ pub(crate) fn told(error: &kube::Error) -> String {
     }
 }
 
-/// An error and what caused it, each said once.
+/// Formats an error with its chain of causes, omitting repeated text.
 pub(crate) fn causes(error: &(dyn std::error::Error + 'static)) -> String {
     let mut text = error.to_string();
     let mut next = error.source();

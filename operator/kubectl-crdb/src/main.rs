@@ -1,13 +1,15 @@
-//! `kubectl crdb`: looks at database clusters, opens SQL shells on them, adds and removes nodes.
+//! `kubectl crdb`: inspects database clusters, opens SQL shells on them, and adds and removes
+//! nodes.
 //!
-//! It reads custom resources and forwards ports with the rights of whoever calls it; it runs no
-//! command in any pod. What it changes is the spec of a cluster; the operator does the work.
+//! It reads custom resources and forwards ports with the caller's permissions, and runs no command
+//! in any pod. It changes only a cluster's spec; the operator does the work.
 //!
-//! Flow: flags ([`cli`]) → one cluster ([`cluster`]) → text ([`status`], [`nodes`], [`why`]), a
-//! shell over a forwarded port ([`sql`]), or one patch ([`edit`]) and a look at what comes of it
-//! ([`departure`], [`scale`], [`restart`], [`maintenance`]). Rendering is pure.
+//! A command parses its flags ([`cli`]) and finds one cluster ([`cluster`]). Then it prints text
+//! ([`status`], [`nodes`], [`why`]), opens a shell over a forwarded port ([`sql`]), or applies one
+//! patch ([`edit`]) and watches the progress ([`decommission`], [`scale`], [`restart`],
+//! [`maintenance`]). Rendering is pure.
 //!
-//! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.
+//! Exit codes: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed out.
 
 mod balancer;
 mod cli;
@@ -93,7 +95,7 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
     }
 }
 
-/// Prints text on standard output; a reader that left is no failure.
+/// Prints text to standard output. A broken pipe is not an error.
 fn print(text: &str) -> Result<ExitCode, Failure> {
     match std::io::stdout().write_all(text.as_bytes()) {
         Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {

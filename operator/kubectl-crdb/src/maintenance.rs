@@ -1,4 +1,4 @@
-//! `kubectl crdb drain` and `undrain`: has nodes rest, and serve again.
+//! `kubectl crdb drain` and `undrain`: take nodes out of service for maintenance, and back.
 
 use std::process::ExitCode;
 
@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::nodes::{label, named};
 use crate::progress::{self, Seen};
 
-/// Runs `drain`, or `undrain` if the nodes are not to rest.
+/// Runs `drain`, or `undrain` if `drain` is false.
 pub(crate) async fn run(
     common: &Common,
     args: &NodesToChange,
@@ -40,7 +40,7 @@ pub(crate) async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
-/// The operations that add the entries that are missing, or take out those that are there.
+/// Returns the JSON patch operations that add the nodes to `spec.maintenance`, or remove them.
 fn operations(cluster: &CrdbCluster, ids: &[u32], rests: bool) -> Result<Vec<Value>, Failure> {
     let known = &cluster.spec.maintenance;
     if !rests {

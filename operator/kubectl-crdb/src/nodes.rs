@@ -13,8 +13,7 @@ use crate::output::{self, Output, print_cluster};
 use crate::style::{self, Palette, Tone};
 use crate::{cluster, progress};
 
-/// The row of the node that a user names: by its id (`node-2`, `n2`, `2`), or by any other name
-/// that a command prints for it.
+/// Finds a node by its id (`node-2`, `n2`, `2`), or by any other name that a command prints for it.
 pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {
     let rows = || cluster.status.iter().flat_map(|status| &status.node_rows);
     let id = crdb_shell::names::node_id(text);
@@ -22,7 +21,7 @@ pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a Node
     let object = kinds.iter().find_map(|kind| text.strip_prefix(kind)).unwrap_or(text);
     let pod = SlotName::from_address(&cluster.name_any(), text).map(|slot| slot.pod());
     let pod = pod.as_deref().unwrap_or(object);
-    // A node that has the slot now comes before one that had it.
+    // The slot's current node is listed before a former one, so it is found first.
     let found = rows()
         .find(|row| id.is_some() && row.node_id == id)
         .or_else(|| rows().find(|row| row.name == object || row.pod == pod))
@@ -40,7 +39,7 @@ pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a Node
     })
 }
 
-/// A node as people are told of it.
+/// Returns a node's name for messages, such as `n2 (prod-b-1)`.
 pub(crate) fn label(row: &NodeRow) -> String {
     row.node_id.map_or_else(|| row.name.clone(), |id| format!("n{id} ({})", row.name))
 }
@@ -73,7 +72,7 @@ fn text(cluster: &CrdbCluster, args: &NodesArgs, palette: Palette) -> Result<Str
     }
 }
 
-/// The table of nodes; wide adds what is rarely needed.
+/// Formats the table of nodes. `wide` adds rarely needed columns.
 pub(crate) fn table(rows: &[&NodeRow], wide: bool, no_headers: bool, palette: Palette) -> String {
     let mut header = vec!["ID", "NAME", "ZONE", "LIVE", "MEMBER", "RANGES", "LEASES", "VERSION"];
     header.push("K8S-NODE");
@@ -89,7 +88,7 @@ pub(crate) fn table(rows: &[&NodeRow], wide: bool, no_headers: bool, palette: Pa
     if !palette.0 {
         return text;
     }
-    // Whole lines are coloured, since colour within a cell would spoil the alignment.
+    // Colour whole lines, because escape codes inside a cell would break the alignment.
     let skip = usize::from(!no_headers);
     let paint = |(index, line): (usize, &str)| {
         let row = index.checked_sub(skip).and_then(|index| rows.get(index));
@@ -145,12 +144,12 @@ fn cells(row: &NodeRow, leaving: bool, wide: bool) -> Vec<String> {
     cells
 }
 
-/// A node that left for good and has no pod is as it should be.
+/// Whether a node is fully decommissioned, so that being dead is expected.
 fn has_left(row: &NodeRow) -> bool {
     row.membership == Some(Membership::Decommissioned) && row.decommission.is_none()
 }
 
-/// A size in the largest binary unit that leaves a number of at least one.
+/// Formats a size in the largest binary unit that gives a value of at least one.
 pub(crate) fn bytes(count: u64) -> String {
     let units = [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
     match units.iter().find(|(size, _)| count >= *size) {

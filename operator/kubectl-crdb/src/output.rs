@@ -1,4 +1,4 @@
-//! Machine-readable output, and printing again at every change.
+//! Output formats, and printing a cluster once or on every change.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::pin::pin;
@@ -13,35 +13,35 @@ use serde::Serialize;
 use crate::cluster::Found;
 use crate::failure::{Failure, causes};
 
-/// How to print.
+/// An output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Output {
-    /// Text for people.
+    /// Human-readable text.
     #[default]
     Table,
-    /// The same with more columns.
+    /// Human-readable text with more columns.
     Wide,
     /// JSON.
     Json,
     /// YAML.
     Yaml,
-    /// Names of objects, one a line.
+    /// Object names, one per line.
     Name,
 }
 
-/// Flags of commands that print one list.
+/// The output flags of commands that print a list.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Listing {
-    /// How to print
+    /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub(crate) output: Output,
-    /// Leave out the headers of tables
+    /// Do not print table headers
     #[arg(long)]
     pub(crate) no_headers: bool,
 }
 
 impl Listing {
-    /// The items as a table or as a document. The first cell of an item is its name.
+    /// Formats the items in the selected format. The first cell of an item is its name.
     pub(crate) fn render<T: Serialize>(
         &self,
         items: &[T],
@@ -62,27 +62,27 @@ impl Listing {
     }
 }
 
-/// The object without what only machines keep in it, as kubectl prints it.
+/// Returns the object without `managedFields`, as kubectl prints it.
 pub(crate) fn shown(cluster: &CrdbCluster) -> CrdbCluster {
     let mut cluster = cluster.clone();
     cluster.metadata.managed_fields = None;
     cluster
 }
 
-/// JSON with two blanks of indentation, as kubectl prints it.
+/// Formats a value as indented JSON.
 pub(crate) fn json(value: &impl Serialize) -> Result<String, Failure> {
     serde_json::to_string_pretty(value)
         .map(|text| text + "\n")
         .map_err(|error| Failure::new(format!("cannot print as JSON: {error}")))
 }
 
-/// YAML.
+/// Formats a value as YAML.
 pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
     serde_yaml::to_string(value)
         .map_err(|error| Failure::new(format!("cannot print as YAML: {error}")))
 }
 
-/// Prints a cluster once, or again at every change until the user interrupts.
+/// Prints a cluster once, or with `watch` after every change until interrupted.
 pub(crate) async fn print_cluster(
     found: &Found,
     watch: bool,
@@ -103,7 +103,7 @@ pub(crate) async fn print_cluster(
                 return Err(Failure::new(format!("CrdbCluster {name:?} was deleted")));
             }
             Ok(Event::Init | Event::InitDone) => continue,
-            // The watch goes on by itself; the user learns why nothing moves.
+            // The watcher retries by itself. Warn, so that the user knows why nothing changes.
             Err(error) => {
                 let text = format!("warning: {}\n", causes(&error));
                 drop(std::io::stderr().write_all(text.as_bytes()));
@@ -114,7 +114,7 @@ pub(crate) async fn print_cluster(
             continue;
         }
         let before = match (terminal, last.is_empty()) {
-            // Clears the screen and goes to its first line.
+            // Clear the screen and move to its first line.
             (true, _) => "\u{1b}[2J\u{1b}[H",
             (false, true) => "",
             (false, false) => "\n",

@@ -1,7 +1,6 @@
-//! Shows how far nodes are on their way out, until they are there.
+//! Watches a cluster and shows the progress of a change until it completes.
 //!
-//! On a terminal the lines are written anew in place; elsewhere each line is written when it
-//! changes.
+//! On a terminal the lines are redrawn in place. Otherwise each line is printed when it changes.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::pin::pin;
@@ -20,18 +19,18 @@ use crate::failure::{Failure, causes};
 use crate::output::Output;
 use crate::{nodes, style};
 
-/// Characters of a bar.
+/// The width of a progress bar, in characters.
 const BAR: u64 = 20;
 
-/// What is seen of a change that goes on.
+/// The progress of a change, derived from one version of the cluster.
 pub(crate) struct Seen {
-    /// Lines to show now.
+    /// The lines to show.
     pub(crate) lines: Vec<String>,
-    /// Whether it is done, or will not be.
+    /// The final result, once the change has completed or failed.
     pub(crate) end: Option<Result<(), Failure>>,
 }
 
-/// Looks at a cluster until `look` sees an end, or the time is over.
+/// Watches a cluster until `check` returns a final result, or `--timeout` passes.
 pub(crate) async fn watch(
     found: &mut Found,
     changing: &Changing,
@@ -70,7 +69,7 @@ async fn look_on(
                 return Err(Failure::new(format!("CrdbCluster {name:?} was deleted")));
             }
             Ok(Event::Init | Event::InitDone) => continue,
-            // The watch goes on by itself; the user learns why nothing moves.
+            // The watcher retries by itself. Warn, so that the user knows why nothing changes.
             Err(error) => {
                 let text = format!("warning: {}\n", causes(&error));
                 drop(std::io::stderr().write_all(text.as_bytes()));
@@ -81,7 +80,7 @@ async fn look_on(
         found.cluster = cluster;
         if shows {
             let text = redrawn(&shown, &seen.lines, terminal);
-            // A reader that left does not end what goes on.
+            // A closed output pipe must not end the wait.
             drop(std::io::stdout().write_all(text.as_bytes()));
             shown = seen.lines;
         }
@@ -92,10 +91,10 @@ async fn look_on(
     Err(Failure::new("the watch ended"))
 }
 
-/// What is written so that `lines` are seen in place of `shown`.
+/// Returns the output that updates the display from `shown` to `lines`.
 fn redrawn(shown: &[String], lines: &[String], terminal: bool) -> String {
     if terminal && !shown.is_empty() && shown != lines {
-        // Up to the first line, and away with all that follows.
+        // Move the cursor up to the first line, and clear the screen from there.
         let lines: String = lines.iter().map(|line| format!("{line}\n")).collect();
         return format!("\u{1b}[{}A\u{1b}[J{lines}", shown.len());
     }
@@ -103,7 +102,7 @@ fn redrawn(shown: &[String], lines: &[String], terminal: bool) -> String {
     new.map(|line| format!("{line}\n")).collect()
 }
 
-/// One line about a node that leaves.
+/// Formats the progress line of a decommissioning node.
 pub(crate) fn line(name: &str, found: &DecommissionStatus) -> String {
     let state = found.state.as_str();
     let moves = matches!(
@@ -127,7 +126,7 @@ pub(crate) fn line(name: &str, found: &DecommissionStatus) -> String {
     text
 }
 
-/// How far a node is, in a word.
+/// Formats a node's decommission progress as a percentage or a state.
 pub(crate) fn short(found: &DecommissionStatus) -> String {
     let left = found.remaining_replicas.min(found.start_replicas);
     let done = (found.start_replicas - left).saturating_mul(100).checked_div(found.start_replicas);

@@ -1,4 +1,4 @@
-//! `kubectl crdb ranges`: where each range has its replicas, and what it waits for.
+//! `kubectl crdb ranges`: the replicas and pending changes of each range.
 
 use std::process::ExitCode;
 
@@ -21,17 +21,17 @@ pub(crate) struct RangesArgs {
     /// Show only the ranges of this table
     #[arg(long, value_name = "DATABASE.TABLE", value_parser = table)]
     table: Option<ZoneTable>,
-    /// Show only ranges that lack replicas
+    /// Show only under-replicated ranges
     #[arg(long)]
     under_replicated: bool,
-    /// Show only ranges that do not answer
+    /// Show only unavailable ranges
     #[arg(long)]
     unavailable: bool,
     #[command(flatten)]
     listing: Listing,
 }
 
-/// Reads `db.table`, whose case is exact, or a table as `zones show` or `crdb zone ls` print it.
+/// Parses a case-sensitive `db.table`, or a table name as `zones show` or `crdb zone ls` prints it.
 fn table(text: &str) -> Result<ZoneTable, &'static str> {
     let as_in_sql = text.starts_with("TABLE ") || text.contains('"');
     match (text.parse(), text.split('.').collect::<Vec<_>>().as_slice()) {
@@ -50,7 +50,7 @@ struct Row {
     range_id: u64,
     start_key: String,
     end_key: String,
-    /// Node ids.
+    /// The node id of each replica.
     replicas: Vec<u32>,
     /// The zone of each replica.
     zones: Vec<String>,

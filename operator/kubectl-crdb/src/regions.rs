@@ -1,4 +1,4 @@
-//! `kubectl crdb regions`: the nodes of each region, and the data that is declared to live there.
+//! `kubectl crdb regions`: the nodes of each region, and the databases placed there.
 
 use std::process::ExitCode;
 

@@ -18,7 +18,7 @@ pub(crate) async fn run(common: &Common, changing: &Changing) -> Result<ExitCode
     let question =
         format!("Restart every node of {}, one after the other?", found.cluster.name_any());
     confirm(&question, changing)?;
-    // Any text that was not there before will do; this one tells when it was asked for.
+    // Any new value triggers a restart. A timestamp also records when it was requested.
     let request = status::now().to_string();
     let change = |_: &CrdbCluster| {
         let upgrade = json!({"restartRequest": request});
@@ -35,7 +35,7 @@ pub(crate) async fn run(common: &Common, changing: &Changing) -> Result<ExitCode
     Ok(ExitCode::SUCCESS)
 }
 
-/// How many nodes were restarted, in the operator's words.
+/// Returns the progress of the restart, from the Progressing condition.
 fn restarted(cluster: &CrdbCluster, generation: Option<i64>) -> Seen {
     let status = cluster.status.clone().unwrap_or_default();
     let found = conditions::find(&status.conditions, conditions::PROGRESSING);

@@ -1,4 +1,4 @@
-//! `kubectl crdb scale`: sets how many nodes pools have.
+//! `kubectl crdb scale`: sets the number of nodes in pools.
 
 use std::process::ExitCode;
 
@@ -54,7 +54,8 @@ fn declared(cluster: &CrdbCluster, name: &str) -> Result<u32, Failure> {
     })
 }
 
-/// Entries of nodes that have left a pool: with them its number of nodes would not be what it says.
+/// Returns the pool's decommissioned nodes that still have a spec entry. Each such entry keeps the
+/// pool one node below its declared size.
 fn finished(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     let left = rows.filter(|row| {
@@ -66,7 +67,8 @@ fn finished(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
     entries.filter(|node| left.contains(node)).collect()
 }
 
-/// The operations that set the sizes and take out the entries of nodes that have left.
+/// Returns the JSON patch operations that set the pool sizes and remove the entries of
+/// decommissioned nodes.
 fn sizes(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, Failure> {
     let (mut operations, mut over) = (Vec::new(), Vec::new());
     for (name, nodes) in pools {
@@ -80,7 +82,7 @@ fn sizes(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, F
     Ok(operations)
 }
 
-/// How far the pools are.
+/// Returns the progress of the pools towards their new sizes.
 fn scaled(cluster: &CrdbCluster, pools: &[(String, u32)], generation: Option<i64>) -> Seen {
     let status = cluster.status.clone().unwrap_or_default();
     let heard = status.observed_generation >= generation;

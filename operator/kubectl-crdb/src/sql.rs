@@ -1,10 +1,10 @@
 //! `kubectl crdb sql`: the SQL shell over a forwarded port.
 //!
-//! The API server carries the connections to a ready pod behind the cluster's SQL Service; no
-//! command runs in any pod. The local port is chosen by the system and listens on loopback alone.
+//! The API server forwards the connections to a ready pod of the cluster's SQL Service; no command
+//! runs in any pod. The local port is ephemeral and listens only on loopback.
 //!
-//! All connections of a shell go to the same pod as long as it takes them: the key that cancels a
-//! statement is of use only there.
+//! All connections of a shell go to the same pod as long as it accepts them, because a cancel key
+//! is meant for the node that issued it.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -66,14 +66,14 @@ async fn shell(backend: Backend, cluster: &str, args: &SqlArgs) -> Result<ExitCo
     };
     let mut shell = args.shell.clone();
     name_cluster_in_prompt(&mut shell, cluster);
-    // Ends with the shell: dropping the losing future ends the tasks it owns.
+    // When the shell exits, dropping the forwarder aborts its tasks.
     tokio::select! {
         exit = crdb_shell::run(&shell, target) => Ok(exit_code(exit)),
         error = forward(listener, Arc::new(backend)) => Err(error),
     }
 }
 
-/// The shell's own code for an interrupt means a refusal in this program.
+/// Maps the shell's exit status. Its code for an interrupt, 3, would mean "refused" in this plugin.
 fn exit_code(exit: ShellExit) -> ExitCode {
     match exit {
         ShellExit::Success => ExitCode::SUCCESS,
@@ -81,7 +81,7 @@ fn exit_code(exit: ShellExit) -> ExitCode {
     }
 }
 
-/// The forwarded address says nothing to the user; the name of the cluster does.
+/// Shows the cluster's name in the prompt, in place of the meaningless forwarded address.
 fn name_cluster_in_prompt(shell: &mut ShellArgs, cluster: &str) {
     shell.set.insert(0, format!("prompt1='%n@{}/%/%x> '", cluster.replace('%', "%%")));
 }
@@ -101,7 +101,7 @@ fn is_ready(pod: &Pod) -> bool {
             .any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// The port of the pod that the Service sends SQL to.
+/// Returns the pod port that the Service targets for SQL.
 fn pod_port(service: &Service, pod: &Pod) -> u16 {
     let ports = service.spec.as_ref().and_then(|spec| spec.ports.as_ref());
     let first = ports.and_then(|ports| ports.first());
@@ -114,7 +114,7 @@ fn pod_port(service: &Service, pod: &Pod) -> u16 {
             .flat_map(|container| container.ports.iter().flatten())
             .find(|port| port.name.as_deref() == Some(name.as_str()))
             .map(|port| port.container_port),
-        // Without a target port, that of the Service is meant.
+        // The target port defaults to the Service's port.
         None => first.map(|port| port.port),
     };
     number.and_then(|number| u16::try_from(number).ok()).unwrap_or(names::SQL_PORT)

@@ -1,7 +1,7 @@
-//! `kubectl crdb status`: how one cluster is, on one screen.
+//! `kubectl crdb status`: the health of a cluster on one screen.
 //!
-//! What is wrong comes first and says what to do next. Only what the operator reported is shown,
-//! with a warning when that is older than the latest change of the spec.
+//! Problems come first, followed by suggested next steps. It shows only what the operator reported,
+//! with a warning if that predates the latest change of the spec.
 
 use std::process::ExitCode;
 
@@ -17,10 +17,10 @@ use crate::output::{self, Output, print_cluster};
 use crate::style::{self, Palette, Tone};
 use crate::{cluster, nodes};
 
-/// Conditions that are as they should be when they are False.
+/// The conditions that are healthy when False.
 const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
 
-/// The operator writes a status about every five minutes.
+/// The age at which a status counts as stale. The operator refreshes it about every five minutes.
 const STALE_AFTER_SECONDS: i64 = 12 * 60;
 
 /// Runs `status`.
@@ -35,7 +35,7 @@ pub(crate) async fn run(common: &Common, args: &StatusArgs) -> Result<ExitCode, 
     print_cluster(&found, args.printing.watch, |cluster| text(cluster, args, palette, now())).await
 }
 
-/// The wall clock, for ages.
+/// Reads the wall clock.
 #[expect(clippy::disallowed_methods, reason = "the plugin is the edge of the process")]
 pub(crate) fn now() -> Timestamp {
     Timestamp::try_from(std::time::SystemTime::now()).unwrap_or(Timestamp::UNIX_EPOCH)
@@ -56,7 +56,7 @@ fn text(
     }
 }
 
-/// The one screen.
+/// Formats the human-readable status.
 fn summary(
     cluster: &CrdbCluster,
     palette: Palette,
@@ -92,7 +92,7 @@ fn summary(
     text
 }
 
-/// A warning if the operator has missed two of its periodic reports.
+/// Returns a warning if the operator has missed two of its periodic status updates.
 fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
     let age = now.as_second() - status.observed_time.as_ref()?.0.as_second();
     (age > STALE_AFTER_SECONDS)
@@ -100,7 +100,7 @@ fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
 }
 
 fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
-    // What the operator has not measured is shown as such, never as a zero.
+    // Show values that the operator has not measured as unknown, never as zero.
     let unknown = || "unknown".to_owned();
     let summary = crdb_api::conditions::find(&status.conditions, "Ready").map_or_else(
         || palette.paint(Tone::Note, "unknown"),
@@ -149,7 +149,7 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
     style::table(None, &rows)
 }
 
-/// The conditions, those that ask for attention first.
+/// Formats the conditions, most severe first.
 fn conditions(status: &CrdbClusterStatus, palette: Palette, now: Timestamp) -> String {
     let mut conditions: Vec<&Condition> = status.conditions.iter().collect();
     conditions.sort_by_key(|condition| (tone(condition), condition.type_.clone()));
@@ -176,11 +176,11 @@ fn conditions(status: &CrdbClusterStatus, palette: Palette, now: Timestamp) -> S
     lines.collect()
 }
 
-/// How much attention a condition asks for.
+/// Returns the severity of a condition.
 fn tone(condition: &Condition) -> Tone {
     let negative = NEGATIVE.contains(&condition.type_.as_str());
     match (condition.type_.as_str(), condition.status.as_str(), condition.reason.as_str()) {
-        // Chosen, or on its way: to be known, but nothing to act upon.
+        // Intended or transitional states are worth a note, but need no action.
         ("Progressing", "True", _)
         | ("Decommissioning", "False", "StaleIntent")
         | ("EvictionAllowed", "False", _)
@@ -190,7 +190,7 @@ fn tone(condition: &Condition) -> Tone {
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")
         | ("LoadBalancerReady", _, "Switching" | "ReducedCapacity")
         | (_, "Unknown", _) => Tone::Note,
-        // A node that leaves as it was told to is as it should be.
+        // A decommission that makes progress is not a problem.
         ("Decommissioning", "True", reason) if !matches!(reason, "Blocked" | "Stalled") => {
             Tone::Note
         }
@@ -201,7 +201,7 @@ fn tone(condition: &Condition) -> Tone {
     }
 }
 
-/// What the user does next, most urgent first.
+/// Returns the suggested commands, most urgent first.
 fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<String> {
     let mut steps = Vec::new();
     let reason = |type_: &str| {
@@ -226,7 +226,8 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
             | "NodeDown"
             | "NodeLost",
         ) => {
-            // Only Kubernetes knows more of these causes, and a few pods are enough to see it.
+            // The details of these causes are in the pods' events, and a few pods are enough to
+            // show them.
             let troubled = status.node_rows.iter().filter(|row| {
                 !row.ready || matches!(row.liveness, Liveness::Dead | Liveness::Suspect)
             });
@@ -267,7 +268,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A cluster as it should be.
+    /// A healthy cluster.
     pub(crate) const HEALTHY: &str = "
 apiVersion: crdb.dev/v1alpha1
 kind: CrdbCluster
@@ -292,7 +293,7 @@ status:
   - {type: Available, status: 'True', reason: QuorumHealthy, message: 'SQL is served', lastTransitionTime: '2026-01-01T00:00:00Z'}
 ";
 
-    /// A cluster with a dead node, a change not taken up, and an operation under way.
+    /// A cluster with a dead node, an unobserved spec change, and an operation in progress.
     pub(crate) const DOWN: &str = "
 apiVersion: crdb.dev/v1alpha1
 kind: CrdbCluster

@@ -4,7 +4,7 @@ use std::io::IsTerminal as _;
 
 use unicode_width::UnicodeWidthStr as _;
 
-/// When to colour.
+/// The values of `--color`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Color {
     /// On a terminal, unless NO_COLOR is set.
@@ -14,18 +14,18 @@ pub(crate) enum Color {
     Never,
 }
 
-/// How much attention a piece of text asks for.
+/// The severity of a piece of text, which determines its colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Tone {
     /// Something is wrong.
     Bad,
-    /// Something is to be known.
+    /// Worth noting, but no problem.
     Note,
-    /// As it should be.
+    /// Healthy.
     Good,
 }
 
-/// Whether texts are coloured.
+/// Whether the output is coloured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Palette(pub(crate) bool);
 
@@ -36,7 +36,7 @@ impl Palette {
         Self(wanted && std::io::stdout().is_terminal())
     }
 
-    /// The text in the colour of its tone.
+    /// Colours `text` by its severity, if colour is enabled.
     pub(crate) fn paint(self, tone: Tone, text: &str) -> String {
         let code = match tone {
             Tone::Bad => "31",
@@ -47,7 +47,7 @@ impl Palette {
     }
 }
 
-/// Columns aligned by blanks, two between any two, as kubectl prints them.
+/// Formats a table with two spaces between columns, in kubectl's style.
 pub(crate) fn table(header: Option<&[&str]>, rows: &[Vec<String>]) -> String {
     let header: Vec<Vec<String>> = header
         .map(|cells| cells.iter().map(|cell| (*cell).to_owned()).collect())
@@ -74,7 +74,7 @@ pub(crate) fn table(header: Option<&[&str]>, rows: &[Vec<String>]) -> String {
     text
 }
 
-/// A time span as kubectl prints ages.
+/// Formats a number of seconds as kubectl prints ages.
 pub(crate) fn age(seconds: i64) -> String {
     let (minute, hour, day) = (60, 3600, 86_400);
     match seconds.max(0) {

@@ -20,12 +20,12 @@ use tonic::transport::Channel;
 use crate::cluster::Found;
 use crate::failure::{Failure, causes, told};
 
-/// How long an admin call may take; the node asks every range for its answer.
+/// The timeout for an admin call, which may make the node contact every range.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
-/// The largest answer of an admin call, enough for some 100,000 ranges.
+/// The maximum size of an admin response, enough for about 100,000 ranges.
 const ADMIN_ANSWER_BYTES: usize = 64 << 20;
 
-/// Where connections are forwarded to.
+/// The pods and the port to which connections are forwarded.
 pub(crate) struct Backend {
     pub(crate) pods: Api<Pod>,
     /// Ready pods, in the order in which they are tried.
@@ -33,7 +33,7 @@ pub(crate) struct Backend {
     pub(crate) port: u16,
 }
 
-/// Makes one call of the admin API, at the first node that answers; ready nodes come first.
+/// Makes one admin API call at the first node that responds, trying ready nodes first.
 pub(crate) async fn ask<T>(
     found: &Found,
     call: impl AsyncFnOnce(AdminClient<Channel>) -> Result<tonic::Response<T>, tonic::Status>,
@@ -72,7 +72,8 @@ pub(crate) async fn ask<T>(
     Err(failed(&problem))
 }
 
-/// Connects to a node and has it answer once, since a frozen process still accepts connections.
+/// Connects to a node and waits for one response, because a frozen process still accepts
+/// connections.
 async fn connect(address: SocketAddr, timeout: Duration) -> Result<AdminClient<Channel>, String> {
     let connecting = async {
         let client = AdminClient::connect(format!("http://{address}")).await;
@@ -85,7 +86,7 @@ async fn connect(address: SocketAddr, timeout: Duration) -> Result<AdminClient<C
     connected.unwrap_or_else(|_| Err(format!("no answer within {timeout:?}")))
 }
 
-/// Listens on loopback, at a port that the system chooses.
+/// Listens on an ephemeral loopback port.
 pub(crate) async fn listen() -> Result<(TcpListener, SocketAddr), Failure> {
     let failed = |error| Failure::new(format!("cannot listen on loopback: {error}"));
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(failed)?;
@@ -93,7 +94,7 @@ pub(crate) async fn listen() -> Result<(TcpListener, SocketAddr), Failure> {
     Ok((listener, address))
 }
 
-/// Accepts connections and carries each to a pod, until the listener breaks.
+/// Accepts connections and forwards each to a pod, until the listener fails.
 pub(crate) async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Failure {
     let mut connections = JoinSet::new();
     loop {
@@ -110,7 +111,7 @@ pub(crate) async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Fai
     }
 }
 
-/// Carries one connection to the first pod that takes it.
+/// Forwards one connection to the first pod that accepts it.
 async fn carry(mut local: TcpStream, backend: &Backend) {
     for pod in &backend.names {
         let mut forwarder = match backend.pods.portforward(pod, &[backend.port]).await {
@@ -122,7 +123,7 @@ async fn carry(mut local: TcpStream, backend: &Backend) {
         };
         let Some(mut remote) = forwarder.take_stream(backend.port) else { continue };
         let failed = forwarder.take_error(backend.port);
-        // Either side ending ends the connection; the shell tells its user what that means.
+        // The connection ends when either side closes. The shell reports that to the user.
         drop(tokio::io::copy_bidirectional(&mut local, &mut remote).await);
         drop(remote);
         if let Some(message) = failed.and_then(|failed| failed.now_or_never()).flatten() {
@@ -136,7 +137,7 @@ async fn carry(mut local: TcpStream, backend: &Backend) {
 fn warn(pod: &str, cause: &str) {
     use std::io::Write as _;
     let text = format!("warning: cannot forward to pod {pod}: {}\n", cause.trim());
-    // Without a stderr there is nobody to tell.
+    // A failure to write to stderr cannot be reported.
     drop(std::io::stderr().write_all(text.as_bytes()));
 }
 

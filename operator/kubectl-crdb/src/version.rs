@@ -1,4 +1,4 @@
-//! `kubectl crdb version`: which versions are at work.
+//! `kubectl crdb version`: the versions of the plugin, the operator and the clusters.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use crate::failure::{Failure, told};
 /// Label selector of the operator's Deployment, as its chart writes it.
 const OPERATOR: &str = "app.kubernetes.io/name=crdb-operator";
 
-/// The text of `version`.
+/// Returns the output of `version`.
 pub(crate) async fn text(common: &Common, args: &VersionArgs) -> Result<String, Failure> {
     let mut text = format!("Plugin:    v{}\n", env!("CARGO_PKG_VERSION"));
     if args.client {

@@ -1,4 +1,4 @@
-//! `kubectl crdb why`: what is waited for, in words.
+//! `kubectl crdb why`: explains what the operator is waiting for.
 
 use std::process::ExitCode;
 

@@ -1,4 +1,4 @@
-//! The syntax of `\copy`, which is that of COPY with a file of the client in place of STDIN.
+//! Parser for `\copy`, whose syntax is that of COPY with a client-side file in place of STDIN.
 //!
 //! Only the file is parsed here. The table, the query and the options go to the server unchanged.
 
@@ -9,14 +9,14 @@ use crate::split::{split, words};
 const USAGE: &str =
     "\\copy needs a table or (query), FROM or TO, and a file, stdin or stdout; see \\h COPY";
 
-/// The client's end of a `\copy`.
+/// The client-side source or destination of a `\copy`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Endpoint {
     /// `FROM 'file'`.
     FromFile(PathBuf),
     /// `FROM stdin`: the lines that follow the command.
     FromScript,
-    /// `FROM pstdin`: standard input, also when the command stands in a file.
+    /// `FROM pstdin`: standard input, even if the command is in a file.
     FromStdin,
     /// `TO 'file'`.
     ToFile(PathBuf),
@@ -76,7 +76,8 @@ pub(crate) fn is_copy_from_stdin(statement: &str) -> bool {
             .is_some_and(|(_, is_from, tail)| is_from && starts_with(tail, "STDIN"))
 }
 
-/// The text before the first FROM or TO outside parentheses, whether it is FROM, and the rest.
+/// Splits at the first FROM or TO outside parentheses. Returns the text before it, whether it is
+/// FROM, and the text after it.
 fn split_at_direction(text: &str) -> Option<(&str, bool, &str)> {
     let (mut depth, mut previous) = (0_usize, "");
     for (at, word) in words(text) {
@@ -94,7 +95,8 @@ fn split_at_direction(text: &str) -> Option<(&str, bool, &str)> {
     None
 }
 
-/// The name at the start of the text, whether it was quoted, and the rest.
+/// Parses a file name at the start of `text`. Returns it, whether it was quoted, and the remaining
+/// text.
 fn file_name(text: &str) -> Result<(String, bool, &str), String> {
     let Some(quote) = ["'", "\""].into_iter().find(|quote| text.starts_with(quote)) else {
         let end = text.find(|c: char| c.is_whitespace() || c == ';').unwrap_or(text.len());

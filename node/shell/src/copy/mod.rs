@@ -1,7 +1,7 @@
-//! The client's side of COPY: the source of the rows that are sent, and the file for rows received.
+//! The client side of COPY: the sources of rows to send, and the file for rows received.
 //!
 //! Invariants:
-//! 1. A COPY is completed only if its source was read to the end; otherwise it is failed, and the
+//! 1. A COPY is completed only if its source was read to the end. Otherwise it is aborted, and the
 //!    server keeps none of its rows.
 //! 2. The rows that follow a COPY in a script never run as SQL, even if the COPY fails.
 //! 3. An existing file is overwritten only once the server has accepted the COPY.
@@ -16,7 +16,7 @@ pub(crate) use command::{CopyCommand, Endpoint, is_copy_from_stdin};
 
 use crate::input::{Chunks, Script};
 
-/// The client's end of a statement's COPY data.
+/// The source or destination of a statement's COPY data.
 pub(crate) enum CopyIo<'a, 's> {
     /// Nothing to send. Rows received go to standard output, followed by the command tag.
     None,
@@ -28,9 +28,9 @@ pub(crate) enum CopyIo<'a, 's> {
     ToFile(&'a mut OutputFile),
 }
 
-/// The rows of a `COPY ... FROM STDIN`.
+/// The source of the rows for a `COPY ... FROM STDIN`.
 pub(crate) enum Source<'a> {
-    /// A file, sent as it is: the server decodes it.
+    /// A file, sent unchanged for the server to decode.
     File { name: String, chunks: Chunks },
     /// The lines of a script up to `\.`, or to its end.
     Inline { script: &'a mut Script, ended: bool },
@@ -53,12 +53,13 @@ impl<'a> Source<'a> {
         Self::Inline { script, ended: false }
     }
 
-    /// Whether a person types the rows. [`Self::next`] must not be dropped then.
+    /// Whether the rows are typed at a terminal. If so, the future of [`Self::next`] must not be
+    /// dropped.
     pub(crate) fn is_terminal(&self) -> bool {
         matches!(self, Self::Inline { script, .. } if script.is_terminal())
     }
 
-    /// The next piece of data; `None` at the end. Dropping the future loses nothing.
+    /// Returns the next chunk of data, or `None` at the end. Cancel-safe, except on a terminal.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, String> {
         match self {
             Self::File { name, chunks } => chunks.next().await.map_err(|e| unreadable(name, &e)),
@@ -75,7 +76,7 @@ impl<'a> Source<'a> {
     pub(crate) async fn skip_rest(&mut self) -> Result<(), String> {
         match self {
             Self::File { .. } | Self::Inline { ended: true, .. } => {}
-            // Only pasted rows are skipped: a person sees the error and stops typing.
+            // Skip only pasted rows. A user who types sees the error and stops.
             Self::Inline { script, .. } if script.is_terminal() => {
                 while script.buffered_line().is_ok_and(|it| it.is_some_and(|it| !is_end_marker(it)))
                 {
@@ -87,7 +88,7 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Waits for one row and adds those that have been read with it. Sets `ended` at `\.`.
+/// Waits for one row, and appends the rows that are already buffered. Sets `ended` at `\.`.
 async fn inline_rows(script: &mut Script, ended: &mut bool) -> io::Result<Option<Vec<u8>>> {
     let Some(mut rows) = script.next_line().await?.filter(|line| !is_end_marker(line)) else {
         return Ok(None);
@@ -102,16 +103,17 @@ async fn inline_rows(script: &mut Script, ended: &mut bool) -> io::Result<Option
     Ok(Some(rows.into_bytes()))
 }
 
-/// The file of a `\copy ... TO`.
+/// The output file of a `\copy ... TO`.
 pub(crate) struct OutputFile {
     name: String,
     writer: BufWriter<File>,
-    /// Whether the previous content is gone.
+    /// Whether the file has been truncated.
     started: bool,
 }
 
 impl OutputFile {
-    /// Opens the file before the statement runs, since that may delete the rows that it returns.
+    /// Opens the file without truncating it. Call this before the statement runs, because the
+    /// statement may delete the rows that it returns.
     pub(crate) fn open(path: &Path) -> Result<Self, String> {
         let name = path.display().to_string();
         match OpenOptions::new().write(true).create(true).truncate(false).open(path) {
@@ -120,25 +122,25 @@ impl OutputFile {
         }
     }
 
-    /// Appends data; the first call empties the file.
+    /// Appends data. The first call truncates the file.
     pub(crate) fn write(&mut self, data: &[u8]) -> Result<(), String> {
         let written = self.start().and_then(|()| self.writer.write_all(data));
         written.map_err(|error| self.unwritable(&error))
     }
 
-    /// Completes the file, which may have no rows.
+    /// Flushes the file, truncating it if there were no rows.
     pub(crate) fn finish(&mut self) -> Result<(), String> {
         self.start().and_then(|()| self.writer.flush()).map_err(|error| self.unwritable(&error))
     }
 
-    /// The warning after a failure, if the file was changed.
+    /// Returns the warning to print after a failure, if the file was changed.
     pub(crate) fn incomplete(&self) -> Option<String> {
         self.started.then(|| format!("warning: {} is incomplete", self.name))
     }
 
     fn start(&mut self) -> io::Result<()> {
         let file = self.writer.get_ref();
-        // Pipes and devices have no length.
+        // Pipes and devices cannot be truncated.
         if !std::mem::replace(&mut self.started, true) && file.metadata()?.is_file() {
             file.set_len(0)?;
         }

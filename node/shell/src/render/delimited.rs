@@ -16,7 +16,7 @@ fn line<'a>(fields: impl Iterator<Item = Option<&'a str>>, separator: char) -> S
         if index > 0 {
             text.push(separator);
         }
-        // The quotes tell the text NULL from a NULL.
+        // Quotes distinguish the string "NULL" from a NULL.
         let spells_null = field == Some(NULL);
         let field = field.unwrap_or(NULL);
         if spells_null || field.contains([separator, '"', '\n', '\r']) {

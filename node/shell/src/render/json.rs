@@ -1,7 +1,7 @@
 //! The `json` and `ndjson` formats.
 //!
-//! Numbers, booleans and JSON documents keep their kind when their text is valid JSON (`NaN` and
-//! `Infinity` are not and become strings); everything else is a string.
+//! Numbers, booleans and JSON documents keep their type if their text is valid JSON. Everything
+//! else, including `NaN` and `Infinity`, becomes a string.
 
 use serde_json::Value;
 
@@ -21,7 +21,7 @@ fn value(kind: ValueKind, cell: &Cell) -> String {
     match kind {
         ValueKind::Bool if text == "t" || text == "true" => "true".to_owned(),
         ValueKind::Bool if text == "f" || text == "false" => "false".to_owned(),
-        // The text itself is kept: parsing a number and printing it again would lose digits.
+        // Keep the text, because parsing and printing a number could lose digits.
         ValueKind::Number if matches!(serde_json::from_str(text), Ok(Value::Number(_))) => {
             text.clone()
         }

@@ -1,8 +1,7 @@
-//! Turns results into text.
+//! Pure formatting of query results.
 //!
-//! Pure: columns and cells in, text out. [`ResultText`] takes one result set; formats that need
-//! no look-ahead give each row's text at once, `table` keeps the rows until the end because the
-//! widths of its columns depend on all of them.
+//! [`ResultText`] formats one result set. Most formats stream row by row; `table` buffers all rows,
+//! because its column widths depend on them.
 //!
 //! | format  | rows                        | NULL   | result without rows      |
 //! |---------|-----------------------------|--------|--------------------------|
@@ -23,13 +22,13 @@ mod vertical;
 
 pub use table::Border;
 
-/// Value of a cell as the server sent it; `None` is NULL.
+/// A value in the server's text format. `None` is NULL.
 pub type Cell = Option<String>;
 
-/// Text of NULL in every format but the JSON ones.
+/// The text for NULL in all formats except JSON.
 pub(crate) const NULL: &str = "NULL";
 
-/// How results are printed.
+/// An output format for results.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, clap::ValueEnum)]
 pub enum Format {
     /// Aligned columns with a header and a row count.
@@ -80,19 +79,19 @@ impl std::str::FromStr for Format {
     }
 }
 
-/// Side of a column to which a table moves its cells.
+/// The alignment of a column's cells in a table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Align {
-    /// Text.
+    /// For text.
     #[default]
     Left,
-    /// Numbers.
+    /// For numbers.
     Right,
-    /// Short words such as booleans in administrative tables.
+    /// For short words, such as booleans in administrative tables.
     Center,
 }
 
-/// What a cell's text stands for, as far as rendering cares.
+/// The class of a column's SQL type, as far as it affects rendering.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum ValueKind {
     /// Integers and decimals.
@@ -101,7 +100,7 @@ pub enum ValueKind {
     Bool,
     /// JSON documents.
     Json,
-    /// All else.
+    /// All other types.
     #[default]
     Text,
 }
@@ -109,34 +108,34 @@ pub enum ValueKind {
 /// One column of a result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Column {
-    /// Name in the header.
+    /// The name in the header.
     pub name: String,
-    /// Alignment of the cells in a table.
+    /// The alignment of the cells in a table.
     pub align: Align,
-    /// What the cells hold.
+    /// The class of the column's type.
     pub kind: ValueKind,
 }
 
 impl Column {
-    /// A column of text.
+    /// Creates a text column.
     #[must_use]
     pub fn text(name: &str) -> Self {
         Self { name: name.to_owned(), align: Align::Left, kind: ValueKind::Text }
     }
 
-    /// A column of numbers.
+    /// Creates a numeric column.
     #[must_use]
     pub fn number(name: &str) -> Self {
         Self { name: name.to_owned(), align: Align::Right, kind: ValueKind::Number }
     }
 
-    /// The same column with another alignment.
+    /// Overrides the column's alignment.
     #[must_use]
     pub fn aligned(self, align: Align) -> Self {
         Self { align, ..self }
     }
 
-    /// A column of the type with this object id.
+    /// Creates a column for the PostgreSQL type with this OID.
     #[must_use]
     pub fn of_type(name: &str, oid: u32) -> Self {
         let kind = match oid {
@@ -150,7 +149,7 @@ impl Column {
     }
 }
 
-/// Text of one result set, produced as its rows arrive.
+/// An incremental formatter for one result set.
 #[derive(Debug)]
 pub struct ResultText {
     format: Format,
@@ -161,7 +160,7 @@ pub struct ResultText {
 }
 
 impl ResultText {
-    /// Starts a result; the text goes before that of the rows.
+    /// Starts a result. Also returns the header text to print before the rows.
     #[must_use]
     pub fn begin(format: Format, border: Border, columns: Vec<Column>) -> (Self, String) {
         let head = match format {
@@ -176,7 +175,7 @@ impl ResultText {
         (Self { format, border, columns, rows: Vec::new(), count: 0 }, head)
     }
 
-    /// Adds a row; gives the text that may be printed now.
+    /// Adds a row, and returns the text that can be printed now.
     #[must_use]
     pub fn row(&mut self, cells: Vec<Cell>) -> String {
         self.count += 1;
@@ -199,8 +198,8 @@ impl ResultText {
         }
     }
 
-    /// Ends a result that an error cut off: closes what is open, and counts no rows where none
-    /// came.
+    /// Ends a result that an error cut short. Closes any open markup, but does not print `(0
+    /// rows)`.
     #[must_use]
     pub fn end_early(self) -> String {
         match self.format {
@@ -209,7 +208,7 @@ impl ResultText {
         }
     }
 
-    /// Ends the result; gives the text that remains.
+    /// Ends the result, and returns the remaining text.
     #[must_use]
     pub fn end(self) -> String {
         let plural = plural(self.count);
@@ -227,7 +226,7 @@ impl ResultText {
     }
 }
 
-/// Text of a statement that returns no rows.
+/// Formats the command tag of a statement that returns no rows.
 #[must_use]
 pub fn command_tag(format: Format, tag: &str) -> String {
     match format {
@@ -239,7 +238,7 @@ pub fn command_tag(format: Format, tag: &str) -> String {
     }
 }
 
-/// Text of a result that is known whole.
+/// Formats a complete result.
 #[must_use]
 pub fn render(format: Format, columns: Vec<Column>, rows: Vec<Vec<Cell>>) -> String {
     let (mut result, mut text) = ResultText::begin(format, Border::default(), columns);
@@ -259,7 +258,7 @@ mod tests {
 
     use super::*;
 
-    /// Tabs as a word, for people who read the expected text.
+    /// Makes tabs visible in the expected text.
     fn visible(text: &str) -> String {
         text.replace('\t', "<tab>")
     }

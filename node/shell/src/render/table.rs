@@ -1,37 +1,37 @@
 //! The `table` format.
 //!
-//! Two blanks stand before the first column, ` | ` between columns, headers are centred, and the
-//! rule under the headers is one dash wider than the last column, as the shell's users know it.
-//! A cell with line breaks continues on the following lines.
+//! The layout follows `cockroach sql`: two spaces before the first column, ` | ` between columns,
+//! centred headers, and a rule under the headers that is one dash wider than the last column. A
+//! cell with line breaks continues on the following lines.
 
 use unicode_width::UnicodeWidthStr;
 
 use super::{Align, Cell, Column, NULL, plural};
 
-/// Lines a table draws besides the one under its header.
+/// The optional lines of a table, in addition to the rule under its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Border {
-    /// Whether a rule stands between any two rows.
+    /// Whether a rule separates the rows.
     pub inside: bool,
     /// Whether a frame surrounds the table.
     pub outside: bool,
 }
 
 impl Border {
-    /// The border with the number that `\set border` takes: 0 none, 1 inside, 2 outside, 3 both.
+    /// Parses the argument of `\set border`: 0 none, 1 inside, 2 outside, 3 both.
     #[must_use]
     pub fn from_number(number: u8) -> Option<Self> {
         (number <= 3).then_some(Self { inside: number & 1 != 0, outside: number & 2 != 0 })
     }
 
-    /// The number that `\set border` takes.
+    /// The argument of `\set border` that selects this border.
     #[must_use]
     pub fn number(self) -> u8 {
         u8::from(self.inside) + 2 * u8::from(self.outside)
     }
 }
 
-/// The whole text of a table and its row count.
+/// Formats a table and its row count.
 pub(super) fn table(columns: &[Column], rows: &[Vec<Cell>], border: Border) -> String {
     let count = rows.len() as u64;
     let footer = format!("({count} row{})\n", plural(count));
@@ -71,7 +71,7 @@ pub(super) fn table(columns: &[Column], rows: &[Vec<Cell>], border: Border) -> S
     text + &footer
 }
 
-/// Lines of a cell, tabs widened and control characters made visible.
+/// Splits a cell into lines, expanding tabs and escaping control characters.
 fn lines(cell: &str) -> Vec<String> {
     let line = |line: &str| {
         let mut text = String::with_capacity(line.len());

@@ -1,5 +1,5 @@
-//! `kubectl crdb zones conformance`: is the data where it should be, was a copy ever elsewhere,
-//! and how does the database know.
+//! `kubectl crdb zones conformance`: reports whether data satisfies its placement constraints,
+//! whether a copy was ever outside them, and how that was checked.
 
 use std::process::ExitCode;
 
@@ -37,7 +37,8 @@ pub(super) async fn run(
     Ok(if report.zones.iter().all(conforms) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Whether all is known to be well now. A removed zone counts until its rows are collected.
+/// Whether a zone is known to conform now. A removed zone is still checked until its rows are
+/// garbage-collected.
 fn conforms(zone: &ZoneConformance) -> bool {
     use ResidencyVerdict::{AlwaysInside, Inside, Unconstrained};
     let verdict = zone.residency.as_ref().map(|residency| residency.verdict());
@@ -46,7 +47,7 @@ fn conforms(zone: &ZoneConformance) -> bool {
     removed || (inside && zone.violations.is_empty())
 }
 
-/// The time, in whole seconds; none for 0.
+/// Formats a timestamp in whole seconds, or returns `None` for 0.
 fn time(nanos: u64) -> Option<String> {
     let second = i64::try_from(nanos / 1_000_000_000).ok().filter(|_| nanos > 0)?;
     Some(Timestamp::from_second(second).ok()?.to_string())

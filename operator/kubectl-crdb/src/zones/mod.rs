@@ -1,7 +1,7 @@
 //! `kubectl crdb zones`: declared and live zone configurations.
 //!
 //! `show` and `diff` read the cluster's status, `set` and `unset` patch its spec, and `conformance`
-//! asks the database over a forwarded port.
+//! queries the database over a forwarded port.
 
 mod conformance;
 mod set;
@@ -18,14 +18,14 @@ use crate::cluster;
 use crate::failure::Failure;
 use crate::output::Listing;
 
-/// What to do about zone configurations.
+/// The subcommands of `zones`.
 #[derive(Debug, Clone, clap::Subcommand)]
 pub(crate) enum ZonesCommand {
-    /// List the configurations that the database has, and how far ranges have followed them
+    /// List the live zone configurations, and how many ranges have yet to follow each
     Show(Selection),
-    /// Declare fields of an object's configuration; the other fields stay
+    /// Set fields of an object's zone configuration; other fields are unchanged
     Set(Box<set::SetArgs>),
-    /// Remove the declaration of an object, so that it inherits again
+    /// Remove an object's declared zone configuration, so that it inherits again
     Unset {
         /// The object, such as "TABLE shop.users"
         #[arg(value_parser = target)]
@@ -33,12 +33,12 @@ pub(crate) enum ZonesCommand {
         #[command(flatten)]
         changing: Changing,
     },
-    /// Compare the database with the spec; the exit status is 1 if they differ
+    /// Compare the live configurations with the spec; the exit status is 1 if they differ
     Diff,
-    /// Ask whether data is where it should be, and whether a copy was ever elsewhere; the exit
-    /// status is 1 unless all is known to be well now
+    /// Check that data satisfies its placement constraints, and whether a copy was ever outside
+    /// them; the exit status is 1 unless all zones are known to conform now
     Conformance {
-        /// Also list every change, every copy outside, and every gap in the record
+        /// Also list each configuration change, each copy outside, and each gap in the record
         #[arg(long)]
         history: bool,
         #[command(flatten)]
@@ -46,10 +46,10 @@ pub(crate) enum ZonesCommand {
     },
 }
 
-/// Which zones to print, and how.
+/// The flags that select zones and the output format.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Selection {
-    /// Only this object and those within it, such as "DATABASE shop"
+    /// Show only this object and the objects in it, such as "DATABASE shop"
     #[arg(long, value_parser = target)]
     target: Option<ZoneTarget>,
     #[command(flatten)]
@@ -63,8 +63,8 @@ impl Selection {
     }
 }
 
-/// Reads an object in its SQL form, or in the short form of `crdb zone`. Rows that await garbage
-/// collection count as part of the object that they were in.
+/// Parses an object in its SQL form, or in the short form of `crdb zone`. Rows that await garbage
+/// collection count as part of their former object.
 fn target(text: &str) -> Result<ZoneTarget, String> {
     let text = text.trim_end_matches(" (dropped)").trim_end_matches(" (old rows)");
     text.parse().or_else(|error| text.parse::<Zone>().map_err(|_| error)?.sql().parse())
@@ -108,12 +108,12 @@ fn show(cluster: &CrdbCluster, selection: &Selection) -> Result<String, Failure>
     })
 }
 
-/// What keeps a configuration from taking effect; empty if nothing does.
+/// Returns the reason why a configuration is not in effect, or an empty string.
 fn remark(row: &ZoneStatus) -> &str {
     if row.message.is_empty() { &row.unsatisfiable } else { &row.message }
 }
 
-/// Each object whose live fields are not the declared ones, as `field: live -> declared`.
+/// Lists the fields whose live value differs from the declared one, as `field: live -> declared`.
 fn diff(cluster: &CrdbCluster) -> String {
     let declared = Declared::of(&cluster.spec);
     let mut findings = std::collections::BTreeMap::<String, Vec<String>>::new();

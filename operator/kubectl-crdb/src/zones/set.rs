@@ -1,4 +1,5 @@
-//! `kubectl crdb zones set` and `unset`: edit `spec.replication`, and watch the ranges follow.
+//! `kubectl crdb zones set` and `unset`: edit `spec.replication`, and wait for the ranges to
+//! conform.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -28,32 +29,32 @@ pub(crate) struct SetArgs {
     changing: Changing,
 }
 
-// Behind an alias clap takes a list for one value, not for a flag that may be repeated.
+// The aliases make clap treat each list as one value, and not as a repeatable flag.
 type ConstraintSets = Vec<ConstraintSet>;
 type LeasePreferences = Vec<Vec<String>>;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 #[group(required = true, multiple = true)]
 struct Fields {
-    /// Replicas of each range
+    /// Number of replicas of each range
     #[arg(long)]
     num_replicas: Option<i32>,
-    /// How many of the replicas vote
+    /// Number of voting replicas
     #[arg(long)]
     num_voters: Option<i32>,
-    /// Where replicas may be, written as in CONFIGURE ZONE
+    /// Placement constraints for all replicas, as in CONFIGURE ZONE
     #[arg(long, value_parser = constraint_sets)]
     constraints: Option<ConstraintSets>,
-    /// Where the voting replicas must be, written as in CONFIGURE ZONE
+    /// Placement constraints for voting replicas, as in CONFIGURE ZONE
     #[arg(long, value_parser = constraint_sets)]
     voter_constraints: Option<ConstraintSets>,
-    /// Where the lease should be, written as in CONFIGURE ZONE
+    /// Preferred locations of the leaseholder, as in CONFIGURE ZONE
     #[arg(long, value_parser = lease_preferences)]
     lease_preferences: Option<LeasePreferences>,
-    /// How long overwritten versions are kept
+    /// Seconds for which overwritten versions are kept
     #[arg(long)]
     gc_ttl_seconds: Option<i32>,
-    /// Replace a configuration that somebody set by SQL
+    /// Replace a configuration that was set through SQL
     #[arg(long)]
     take_over: bool,
 }
@@ -134,7 +135,8 @@ async fn change(
     }
 }
 
-/// `spec.replication` with the fields set, or without the target if there are none.
+/// Returns `spec.replication` with `fields` set for the target, or without the target if `fields`
+/// is `None`.
 fn edited(
     cluster: &CrdbCluster,
     target: &ZoneTarget,
