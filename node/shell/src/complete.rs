@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn completes_nothing_out_of_nothing() {
+    fn an_empty_or_unknown_word_has_no_completions() {
         assert_eq!(candidates("select ", 7), (7, vec![]));
         assert_eq!(candidates("xyzzy", 5), (0, vec![]));
         assert_eq!(candidates("é", 1), (1, vec![]));

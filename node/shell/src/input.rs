@@ -23,11 +23,11 @@ const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 /// The prompt for the rows of a COPY.
 const COPY_PROMPT: &str = ">> ";
 
-type Open = Box<dyn FnOnce() -> io::Result<Box<dyn Read>> + Send>;
+type OpenReader = Box<dyn FnOnce() -> io::Result<Box<dyn Read>> + Send>;
 
 /// The bytes of a file or pipe, read by a thread that starts with the first call of `next`.
 pub(crate) struct Chunks {
-    unstarted: Option<(Open, mpsc::Sender<io::Result<Vec<u8>>>)>,
+    unstarted: Option<(OpenReader, mpsc::Sender<io::Result<Vec<u8>>>)>,
     receiver: mpsc::Receiver<io::Result<Vec<u8>>>,
 }
 
@@ -41,7 +41,7 @@ impl Chunks {
         Self::opened_by(Box::new(|| Ok(Box::new(File::open(path)?))))
     }
 
-    fn opened_by(open: Open) -> Self {
+    fn opened_by(open: OpenReader) -> Self {
         let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
         Self { unstarted: Some((open, sender)), receiver }
     }

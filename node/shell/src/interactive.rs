@@ -8,7 +8,7 @@ use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 
 use crate::complete::SqlHelper;
-use crate::session::{Session, Stop};
+use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
 
@@ -16,7 +16,7 @@ use crate::wire::TransactionState;
 const HISTORY_ENTRIES_MAX: usize = 10_000;
 
 /// Reads and runs statements from the terminal until the user quits.
-pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Result<(), Stop> {
+pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Result<(), EarlyExit> {
     greet(&mut shell.session).await?;
     let mut editor = Some(open_editor().map_err(terminal_error)?);
     if let (Some(path), Some(editor)) = (&history, &mut editor) {
@@ -40,7 +40,7 @@ pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Res
                 if shell.is_mid_statement() {
                     entered.push('\n');
                 } else {
-                    remember(&mut returned, history.as_ref(), &entered);
+                    add_to_history(&mut returned, history.as_ref(), &entered);
                     entered.clear();
                 }
                 flow
@@ -55,17 +55,17 @@ pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Res
         };
         editor = Some(returned);
         match flow {
-            Ok(Flow::Continue) => look_for_database(&mut shell.session).await,
+            Ok(Flow::Continue) => refresh_database(&mut shell.session).await,
             Ok(Flow::Quit | Flow::Failed) => return Ok(()),
             // The user abandoned the statement, not the shell.
-            Err(Stop::Interrupted) if !shell.session.settings.errexit => {}
+            Err(EarlyExit::Interrupted) if !shell.session.settings.errexit => {}
             Err(stop) => return Err(stop),
         }
     }
 }
 
 /// Runs the editor's input, which is one line, or several if they were pasted.
-async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, Stop> {
+async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, EarlyExit> {
     // Go through the script, so that a COPY can take the rows that were pasted with it.
     shell.stdin.enter(text);
     while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
@@ -97,7 +97,11 @@ fn terminal_error(error: ReadlineError) -> std::io::Error {
     }
 }
 
-fn remember(editor: &mut Editor<SqlHelper, FileHistory>, path: Option<&PathBuf>, entry: &str) {
+fn add_to_history(
+    editor: &mut Editor<SqlHelper, FileHistory>,
+    path: Option<&PathBuf>,
+    entry: &str,
+) {
     let entry = entry.trim();
     if entry.is_empty() {
         return;
@@ -123,12 +127,12 @@ fn continuation_prompt(prompt: &str) -> String {
     format!("{}-> ", " ".repeat(width))
 }
 
-async fn greet(session: &mut Session) -> Result<(), Stop> {
-    let version = match session.ask("SELECT version()").await {
+async fn greet(session: &mut Session) -> Result<(), EarlyExit> {
+    let version = match session.query_value("SELECT version()").await {
         Some(version) => Some(version),
         None => session.connection.parameter("server_version").map(ToOwned::to_owned),
     };
-    let cluster = session.ask("SELECT crdb_internal.cluster_id()").await;
+    let cluster = session.query_value("SELECT crdb_internal.cluster_id()").await;
     session.print(&welcome(version.as_deref(), cluster.as_deref()))?;
     session.streams.out.flush()?;
     Ok(())
@@ -151,11 +155,11 @@ fn welcome(version: Option<&str>, cluster: Option<&str>) -> String {
 }
 
 /// Refreshes the database name in the prompt if a statement may have changed it.
-async fn look_for_database(session: &mut Session) {
+async fn refresh_database(session: &mut Session) {
     let idle = session.connection.transaction() == TransactionState::Idle;
     if session.database_may_have_changed && idle && !session.connection.is_broken() {
         session.database_may_have_changed = false;
-        if let Some(database) = session.ask("SHOW database").await {
+        if let Some(database) = session.query_value("SHOW database").await {
             session.database = database;
         }
     }
@@ -168,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_welcome_leaves_out_what_the_server_does_not_say() {
+    fn the_welcome_omits_what_the_server_does_not_report() {
         expect![[r#"
             #
             # Welcome to the crdb SQL shell.

@@ -39,7 +39,7 @@ mod target;
 mod tests;
 mod wire;
 
-pub use query::{Answer, Client, QueryError};
+pub use query::{Client, QueryError, QueryResult};
 pub use run::{ShellArgs, ShellExit, run};
 pub use session::{Interrupt, Streams};
 pub use target::{

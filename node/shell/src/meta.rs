@@ -4,7 +4,7 @@ use crate::copy::CopyCommand;
 
 /// A parsed meta-command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Meta {
+pub(crate) enum MetaCommand {
     /// `\q`: exits the shell.
     Quit,
     /// `\?`: lists the commands.
@@ -47,11 +47,11 @@ pub(crate) enum Meta {
 /// # Errors
 ///
 /// The command is unknown, or has invalid arguments.
-pub(crate) fn parse(line: &str) -> Option<Result<Meta, String>> {
+pub(crate) fn parse(line: &str) -> Option<Result<MetaCommand, String>> {
     let line = line.trim();
     match line.trim_end_matches(';').trim_end() {
-        "quit" | "exit" => return Some(Ok(Meta::Quit)),
-        "help" => return Some(Ok(Meta::Help)),
+        "quit" | "exit" => return Some(Ok(MetaCommand::Quit)),
+        "help" => return Some(Ok(MetaCommand::Help)),
         _ => {}
     }
     let command = line.strip_prefix('\\')?;
@@ -63,47 +63,49 @@ pub(crate) fn parse(line: &str) -> Option<Result<Meta, String>> {
     Some(parse_command(name, arguments.trim()))
 }
 
-fn parse_command(name: &str, arguments: &str) -> Result<Meta, String> {
+fn parse_command(name: &str, arguments: &str) -> Result<MetaCommand, String> {
     // Ignore a habitual trailing semicolon, except in text that is passed on verbatim.
     let trimmed = arguments.trim_end_matches(';').trim_end();
-    let none = |meta: Meta| {
+    let none = |meta: MetaCommand| {
         if trimmed.is_empty() { Ok(meta) } else { Err(format!("\\{name} takes no argument")) }
     };
     let required = |what: &str| {
         if trimmed.is_empty() { Err(format!("\\{name} needs {what}")) } else { Ok(trimmed) }
     };
     match name.trim_end_matches(';') {
-        "q" => none(Meta::Quit),
-        "?" | "help" => none(Meta::Help),
-        "h" => Ok(Meta::SqlHelp(trimmed.to_owned())),
-        "l" => none(Meta::Statement("SHOW DATABASES".to_owned())),
-        "dt" => none(Meta::Statement("SHOW TABLES".to_owned())),
-        "d" if trimmed.is_empty() => Ok(Meta::Statement("SHOW TABLES".to_owned())),
-        "d" => Ok(Meta::Statement(format!("SHOW COLUMNS FROM {}", table_name(trimmed)?))),
+        "q" => none(MetaCommand::Quit),
+        "?" | "help" => none(MetaCommand::Help),
+        "h" => Ok(MetaCommand::SqlHelp(trimmed.to_owned())),
+        "l" => none(MetaCommand::Statement("SHOW DATABASES".to_owned())),
+        "dt" => none(MetaCommand::Statement("SHOW TABLES".to_owned())),
+        "d" if trimmed.is_empty() => Ok(MetaCommand::Statement("SHOW TABLES".to_owned())),
+        "d" => Ok(MetaCommand::Statement(format!("SHOW COLUMNS FROM {}", table_name(trimmed)?))),
         "d+" => {
             let table = table_name(required("a table")?)?;
-            Ok(Meta::Statement(format!("SHOW CREATE TABLE {table}")))
+            Ok(MetaCommand::Statement(format!("SHOW CREATE TABLE {table}")))
         }
-        "c" | "connect" => Ok(Meta::Connect(words(trimmed))),
+        "c" | "connect" => Ok(MetaCommand::Connect(words(trimmed))),
         "x" => match trimmed {
-            "" => Ok(Meta::Expanded(None)),
-            "on" | "true" | "1" => Ok(Meta::Expanded(Some(true))),
-            "off" | "false" | "0" => Ok(Meta::Expanded(Some(false))),
+            "" => Ok(MetaCommand::Expanded(None)),
+            "on" | "true" | "1" => Ok(MetaCommand::Expanded(Some(true))),
+            "off" | "false" | "0" => Ok(MetaCommand::Expanded(Some(false))),
             other => Err(format!("\\x is on or off, not {other:?}")),
         },
-        "set" => Ok(Meta::Set(assignment(trimmed))),
-        "unset" => Ok(Meta::Unset(required("an option")?.to_owned())),
-        "i" | "ir" => Ok(Meta::Include {
+        "set" => Ok(MetaCommand::Set(assignment(trimmed))),
+        "unset" => Ok(MetaCommand::Unset(required("an option")?.to_owned())),
+        "i" | "ir" => Ok(MetaCommand::Include {
             path: required("a file")?.trim_matches(['\'', '"']).to_owned(),
             relative: name == "ir",
         }),
-        copy if copy.eq_ignore_ascii_case("copy") => CopyCommand::parse(arguments).map(Meta::Copy),
-        "!" => Ok(Meta::Run(arguments.to_owned())),
+        copy if copy.eq_ignore_ascii_case("copy") => {
+            CopyCommand::parse(arguments).map(MetaCommand::Copy)
+        }
+        "!" => Ok(MetaCommand::Run(arguments.to_owned())),
         "|" if arguments.is_empty() => Err("\\| needs a command".to_owned()),
-        "|" => Ok(Meta::RunOutput(arguments.to_owned())),
-        "echo" => Ok(Meta::Echo(arguments.to_owned())),
-        "p" => none(Meta::Print),
-        "r" => none(Meta::Reset),
+        "|" => Ok(MetaCommand::RunOutput(arguments.to_owned())),
+        "echo" => Ok(MetaCommand::Echo(arguments.to_owned())),
+        "p" => none(MetaCommand::Print),
+        "r" => none(MetaCommand::Reset),
         unknown => Err(format!("unknown command \\{unknown}; \\? lists the commands")),
     }
 }
@@ -225,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn errors_name_the_problem() {
         let mut text = String::new();
         for line in [
             "\\foo",
@@ -258,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn sql_is_no_command() {
+    fn sql_is_not_a_command() {
         for line in ["", "select 1", "exit_code", "helpful", "-- \\q"] {
             assert_eq!(parse(line), None, "{line}");
         }

@@ -4,14 +4,14 @@
 use std::io::{self, Write as _};
 
 use crate::render::Cell;
-use crate::run::connect_patiently;
+use crate::run::connect_retrying;
 use crate::session::{Interrupt, connect_failure};
 use crate::target::Target;
 use crate::wire::{Connection, Event, NO_COPY_DATA};
 
 /// The result of a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct QueryResult {
     /// The rows.
     pub rows: Vec<Vec<Cell>>,
     /// The command tag, such as `CONFIGURE ZONE 1`.
@@ -45,7 +45,7 @@ impl Client {
     /// The server is unreachable or refuses the login.
     pub async fn connect(target: &Target) -> Result<Self, QueryError> {
         let mut err: Box<dyn io::Write + Send> = Box::new(io::stderr());
-        match connect_patiently(target, &Interrupt::Signal, &mut err).await {
+        match connect_retrying(target, &Interrupt::Signal, &mut err).await {
             Ok(Ok(connection)) => Ok(Self(connection)),
             Ok(Err(error)) => {
                 let text = connect_failure(&error);
@@ -64,15 +64,15 @@ impl Client {
     ///
     /// # Errors
     /// The statement failed, or the connection was lost, in which case its outcome is unknown.
-    pub async fn run(&mut self, statement: &str) -> Result<Answer, QueryError> {
+    pub async fn run(&mut self, statement: &str) -> Result<QueryResult, QueryError> {
         let lost = |error: io::Error| QueryError::new(format!("the connection was lost: {error}"));
         self.0.send(statement).await.map_err(lost)?;
-        let mut answer = Answer::default();
+        let mut result = QueryResult::default();
         let mut failed = None;
         loop {
             match self.0.next().await.map_err(lost)? {
-                Event::Row(row) => answer.rows.push(row),
-                Event::Complete(tag) => answer.tag = tag,
+                Event::Row(row) => result.rows.push(row),
+                Event::Complete(tag) => result.tag = tag,
                 Event::Error(error) => {
                     failed = Some(QueryError { message: error.message, hint: error.hint });
                 }
@@ -80,7 +80,7 @@ impl Client {
                 Event::Notice(notice) => writeln!(io::stderr(), "{notice}").unwrap_or_default(),
                 Event::CopyIn => self.0.copy_fail(NO_COPY_DATA).map_err(lost)?,
                 Event::Columns(_) | Event::Empty | Event::CopyData(_) => {}
-                Event::Ready => return failed.map_or(Ok(answer), Err),
+                Event::Ready => return failed.map_or(Ok(result), Err),
             }
         }
     }

@@ -8,14 +8,14 @@ use crate::input::Script;
 use crate::interactive::interact;
 use crate::meta;
 use crate::render::Format;
-use crate::session::{Interrupt, Session, Stop, Streams, connect_failure, now};
+use crate::session::{EarlyExit, Interrupt, Session, Streams, connect_failure, now};
 use crate::settings::Settings;
 use crate::shell::{Flow, Shell};
 use crate::target::{Target, process_environment};
 use crate::wire::{ConnectError, Connection};
 
 /// The time for which a connection is retried while the node does not serve SQL yet.
-const NOT_READY_PATIENCE: Duration = Duration::from_secs(30);
+const NOT_READY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause between those attempts.
 const NOT_READY_PAUSE: Duration = Duration::from_millis(500);
@@ -79,9 +79,9 @@ pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
         if interactive { Script::terminal() } else { Script::stream("the input", io::stdin()) };
     match run_with(args, target, settings, streams, Interrupt::Signal, input).await {
         Ok(exit) => exit,
-        Err(Stop::Interrupted) => ShellExit::Interrupted,
+        Err(EarlyExit::Interrupted) => ShellExit::Interrupted,
         // The reader of the output has exited, so there is nowhere to report this.
-        Err(Stop::Output(_)) => ShellExit::Failure,
+        Err(EarlyExit::Output(_)) => ShellExit::Failure,
     }
 }
 
@@ -93,12 +93,12 @@ pub(crate) async fn run_with(
     mut streams: Streams,
     interrupt: Interrupt,
     input: Script,
-) -> Result<ShellExit, Stop> {
+) -> Result<ShellExit, EarlyExit> {
     if let Err(error) = apply(args, &mut settings) {
         writeln!(streams.err, "ERROR: {error}")?;
         return Ok(ShellExit::Failure);
     }
-    let connection = match connect_patiently(&target, &interrupt, &mut streams.err).await? {
+    let connection = match connect_retrying(&target, &interrupt, &mut streams.err).await? {
         Ok(connection) => connection,
         Err(error) => {
             writeln!(streams.err, "{}", connect_failure(&error))?;
@@ -118,7 +118,7 @@ pub(crate) async fn run_with(
     Ok(if shell.failed { ShellExit::Failure } else { ShellExit::Success })
 }
 
-async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
+async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit> {
     if !args.execute.is_empty() {
         return execute(shell, args).await;
     }
@@ -150,13 +150,13 @@ fn apply(args: &ShellArgs, settings: &mut Settings) -> Result<(), String> {
 }
 
 /// Connects, retrying while the node runs but does not serve SQL yet, as before initialization.
-pub(crate) async fn connect_patiently(
+pub(crate) async fn connect_retrying(
     target: &Target,
     interrupt: &Interrupt,
     err: &mut Box<dyn Write + Send>,
-) -> Result<Result<Connection, ConnectError>, Stop> {
+) -> Result<Result<Connection, ConnectError>, EarlyExit> {
     let start = now();
-    let mut told = false;
+    let mut has_reported = false;
     loop {
         let error = match Connection::open(target).await {
             Ok((connection, notices)) => {
@@ -167,22 +167,22 @@ pub(crate) async fn connect_patiently(
             }
             Err(error) => error,
         };
-        if !error.is_not_ready() || now().saturating_duration_since(start) > NOT_READY_PATIENCE {
+        if !error.is_not_ready() || now().saturating_duration_since(start) > NOT_READY_TIMEOUT {
             return Ok(Err(error));
         }
-        if !told {
-            told = true;
-            let seconds = NOT_READY_PATIENCE.as_secs();
+        if !has_reported {
+            has_reported = true;
+            let seconds = NOT_READY_TIMEOUT.as_secs();
             writeln!(err, "{error}\ntrying again for {seconds} s")?;
         }
         tokio::select! {
             () = tokio::time::sleep(NOT_READY_PAUSE) => {}
-            () = interrupt.wait() => return Err(Stop::Interrupted),
+            () = interrupt.wait() => return Err(EarlyExit::Interrupted),
         }
     }
 }
 
-async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
+async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit> {
     let interrupt = shell.session.interrupt();
     loop {
         for text in &args.execute {
@@ -197,7 +197,7 @@ async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
         shell.session.streams.out.flush()?;
         tokio::select! {
             () = tokio::time::sleep(interval) => {}
-            () = interrupt.wait() => return Err(Stop::Interrupted),
+            () = interrupt.wait() => return Err(EarlyExit::Interrupted),
         }
     }
 }

@@ -30,7 +30,7 @@ const SERVER_TIME: &str = "SHOW LAST QUERY STATISTICS RETURNING service_latency"
 
 /// The reason why the shell exits early.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum Stop {
+pub(crate) enum EarlyExit {
     /// The output stream failed.
     #[error("cannot print: {0}")]
     Output(#[from] io::Error),
@@ -115,14 +115,14 @@ impl Session {
     }
 
     /// Prints a line to the error stream, after flushing the results.
-    pub(crate) fn complain(&mut self, text: &str) -> Result<(), Stop> {
+    pub(crate) fn print_message(&mut self, text: &str) -> Result<(), EarlyExit> {
         self.streams.out.flush()?;
         writeln!(self.streams.err, "{text}")?;
         Ok(())
     }
 
     /// Prints text to the result stream.
-    pub(crate) fn print(&mut self, text: &str) -> Result<(), Stop> {
+    pub(crate) fn print(&mut self, text: &str) -> Result<(), EarlyExit> {
         self.streams.out.write_all(text.as_bytes())?;
         Ok(())
     }
@@ -132,16 +132,16 @@ impl Session {
         &mut self,
         statement: &str,
         mut copy: CopyIo<'_, '_>,
-    ) -> Result<Outcome, Stop> {
+    ) -> Result<Outcome, EarlyExit> {
         if self.settings.echo {
-            self.complain(&format!("> {statement}"))?;
+            self.print_message(&format!("> {statement}"))?;
         }
         if self.connection.is_broken() && self.reopen().await? == Outcome::Failed {
             return Ok(Outcome::Failed);
         }
         let start = now();
         let outcome = match self.connection.send(statement).await {
-            Ok(()) => self.print_answers(&mut copy).await?,
+            Ok(()) => self.print_responses(&mut copy).await?,
             Err(error) => {
                 self.report_lost(&error)?;
                 Outcome::Failed
@@ -156,12 +156,16 @@ impl Session {
         Ok(outcome)
     }
 
-    async fn print_answers(&mut self, copy: &mut CopyIo<'_, '_>) -> Result<Outcome, Stop> {
+    async fn print_responses(&mut self, copy: &mut CopyIo<'_, '_>) -> Result<Outcome, EarlyExit> {
         let interrupt = self.interrupt.clone();
         let mut interrupted = pin!(interrupt.wait());
         let mut interrupts = 0;
-        let mut progress =
-            Progress { outcome: Outcome::Ok, result: None, wants_data: false, prompted: false };
+        let mut state = StatementState {
+            outcome: Outcome::Ok,
+            result: None,
+            wants_data: false,
+            prompted: false,
+        };
         loop {
             // Check for the interrupt first, because events never pause during a large COPY.
             let event = tokio::select! {
@@ -171,73 +175,73 @@ impl Session {
                     // The first interrupt only cancels, so that the server still reports the
                     // outcome.
                     if interrupts > 1 {
-                        self.complain("gave up waiting for the statement; whether it took effect is unknown")?;
+                        self.print_message("gave up waiting for the statement; whether it took effect is unknown")?;
                         self.connection.abandon();
-                        return Err(Stop::Interrupted);
+                        return Err(EarlyExit::Interrupted);
                     }
                     interrupted.set(interrupt.wait());
-                    progress.wants_data = false;
+                    state.wants_data = false;
                     self.connection.copy_fail("canceled by the user")?;
                     self.cancel().await?;
                     continue;
                 }
                 event = self.connection.next() => event,
-                data = next_data(copy), if progress.wants_data => {
-                    progress.wants_data = false;
+                data = next_data(copy), if state.wants_data => {
+                    state.wants_data = false;
                     self.send_data(data)?;
                     continue;
                 }
             };
             match event {
                 Ok(Event::Ready) => break,
-                Ok(event) => self.handle(event, &mut progress, copy).await?,
+                Ok(event) => self.handle(event, &mut state, copy).await?,
                 Err(error) => {
                     self.report_lost(&error)?;
                     return Ok(Outcome::Failed);
                 }
             }
         }
-        if interrupts > 0 && progress.outcome == Outcome::Failed && self.settings.errexit {
-            return Err(Stop::Interrupted);
+        if interrupts > 0 && state.outcome == Outcome::Failed && self.settings.errexit {
+            return Err(EarlyExit::Interrupted);
         }
-        Ok(progress.outcome)
+        Ok(state.outcome)
     }
 
     async fn handle(
         &mut self,
         event: Event,
-        progress: &mut Progress,
+        state: &mut StatementState,
         copy: &mut CopyIo<'_, '_>,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), EarlyExit> {
         match (event, copy) {
             (Event::Columns(columns), _) => {
                 let (text, head) =
                     ResultText::begin(self.settings.display_format, self.settings.border, columns);
                 self.print(&head)?;
-                progress.result = Some(text);
+                state.result = Some(text);
             }
             (Event::Row(cells), _) => {
-                if let Some(text) = progress.result.as_mut().map(|result| result.row(cells)) {
+                if let Some(text) = state.result.as_mut().map(|result| result.row(cells)) {
                     self.print(&text)?;
                 }
             }
             (Event::CopyIn, CopyIo::From(source)) if source.is_terminal() => {
-                if !std::mem::replace(&mut progress.prompted, true) {
-                    self.complain(
+                if !std::mem::replace(&mut state.prompted, true) {
+                    self.print_message(
                         "Enter the rows, and end with \\. on a line by itself or Ctrl-D.",
                     )?;
                 }
                 let data = source.next().await;
                 self.send_data(data)?;
             }
-            (Event::CopyIn, _) => progress.wants_data = true,
+            (Event::CopyIn, _) => state.wants_data = true,
             // After a write error on the file, discard the remaining rows.
             (Event::CopyData(_) | Event::Complete(_), CopyIo::ToFile(_))
-                if progress.outcome == Outcome::Failed => {}
+                if state.outcome == Outcome::Failed => {}
             (Event::CopyData(bytes), CopyIo::ToFile(file)) => {
                 if let Err(error) = file.write(&bytes) {
-                    self.complain(&format!("ERROR: {error}"))?;
-                    progress.outcome = Outcome::Failed;
+                    self.print_message(&format!("ERROR: {error}"))?;
+                    state.outcome = Outcome::Failed;
                     self.cancel().await?;
                 }
             }
@@ -245,23 +249,23 @@ impl Session {
             (Event::Complete(tag), CopyIo::ToFile(file)) => match file.finish() {
                 Ok(()) => self.print_tag(&tag)?,
                 Err(error) => {
-                    self.complain(&format!("ERROR: {error}"))?;
-                    progress.outcome = Outcome::Failed;
+                    self.print_message(&format!("ERROR: {error}"))?;
+                    state.outcome = Outcome::Failed;
                 }
             },
             (Event::Complete(_), CopyIo::ToStdout) | (Event::Empty | Event::Ready, _) => {}
-            (Event::Complete(tag), _) => match progress.result.take() {
+            (Event::Complete(tag), _) => match state.result.take() {
                 Some(result) => self.print(&result.end())?,
                 None => self.print_tag(&tag)?,
             },
-            (Event::Notice(notice), _) => self.complain(&notice.to_string())?,
+            (Event::Notice(notice), _) => self.print_message(&notice.to_string())?,
             (Event::Error(error), _) => {
-                if let Some(result) = progress.result.take() {
+                if let Some(result) = state.result.take() {
                     self.print(&result.end_early())?;
                 }
-                self.complain(&error.to_string())?;
-                progress.outcome = Outcome::Failed;
-                progress.wants_data = false;
+                self.print_message(&error.to_string())?;
+                state.outcome = Outcome::Failed;
+                state.wants_data = false;
             }
         }
         Ok(())
@@ -279,40 +283,41 @@ impl Session {
         }
     }
 
-    fn print_tag(&mut self, tag: &str) -> Result<(), Stop> {
+    fn print_tag(&mut self, tag: &str) -> Result<(), EarlyExit> {
         let word = tag.split_whitespace().next().unwrap_or_default();
         self.database_may_have_changed |= matches!(word, "SET" | "RESET" | "DISCARD" | "USE");
         self.print(&render::command_tag(self.settings.display_format, tag))
     }
 
-    async fn cancel(&mut self) -> Result<(), Stop> {
+    async fn cancel(&mut self) -> Result<(), EarlyExit> {
         let Some(key) = self.connection.cancel_key() else {
-            return self.complain("the server gave no key to cancel with; Ctrl-C again gives up");
+            return self
+                .print_message("the server gave no key to cancel with; Ctrl-C again gives up");
         };
-        self.complain("attempting to cancel the statement; Ctrl-C again gives up waiting")?;
+        self.print_message("attempting to cancel the statement; Ctrl-C again gives up waiting")?;
         match tokio::time::timeout(CANCEL_TIMEOUT, key.cancel()).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => {
-                self.complain(&format!("warning: cannot deliver the cancel request: {error}"))
+                self.print_message(&format!("warning: cannot deliver the cancel request: {error}"))
             }
-            Err(_) => self.complain("warning: the cancel request is not answered"),
+            Err(_) => self.print_message("warning: the cancel request is not answered"),
         }
     }
 
     /// Reports that the connection broke during a statement.
-    fn report_lost(&mut self, error: &io::Error) -> Result<(), Stop> {
+    fn report_lost(&mut self, error: &io::Error) -> Result<(), EarlyExit> {
         if error.kind() == io::ErrorKind::InvalidInput && !self.connection.is_broken() {
             // Nothing was sent, because the text cannot be encoded as a message.
-            return self.complain(&format!("ERROR: {error}"));
+            return self.print_message(&format!("ERROR: {error}"));
         }
-        self.complain(&format!(
+        self.print_message(&format!(
             "ERROR: connection to {} lost: {error}\nHINT: whether the statement took effect is unknown; check before repeating it.",
             self.target.address()
         ))
     }
 
-    async fn reopen(&mut self) -> Result<Outcome, Stop> {
-        self.complain(
+    async fn reopen(&mut self) -> Result<Outcome, EarlyExit> {
+        self.print_message(
             "warning: connection lost; opening a new one, without the session's settings and transaction",
         )?;
         let target = Target { database: self.database.clone(), ..self.target.clone() };
@@ -320,7 +325,7 @@ impl Session {
     }
 
     /// Replaces the connection, or keeps the old one if the new one fails.
-    pub(crate) async fn connect(&mut self, target: Target) -> Result<Outcome, Stop> {
+    pub(crate) async fn connect(&mut self, target: Target) -> Result<Outcome, EarlyExit> {
         match Connection::open(&target).await {
             Ok((connection, notices)) => {
                 let old = std::mem::replace(&mut self.connection, connection);
@@ -328,7 +333,7 @@ impl Session {
                     old.close().await;
                 }
                 for notice in notices {
-                    self.complain(&notice.to_string())?;
+                    self.print_message(&notice.to_string())?;
                 }
                 target.database.clone_into(&mut self.database);
                 self.server_times = true;
@@ -336,14 +341,14 @@ impl Session {
                 Ok(Outcome::Ok)
             }
             Err(error) => {
-                self.complain(&connect_failure(&error))?;
+                self.print_message(&connect_failure(&error))?;
                 Ok(Outcome::Failed)
             }
         }
     }
 
     /// Runs an internal query and returns its first cell, or `None` on any failure.
-    pub(crate) async fn ask(&mut self, statement: &str) -> Option<String> {
+    pub(crate) async fn query_value(&mut self, statement: &str) -> Option<String> {
         self.connection.send(statement).await.ok()?;
         let mut first: Option<Vec<Cell>> = None;
         loop {
@@ -368,8 +373,8 @@ impl Session {
         if !self.server_times || self.connection.is_broken() {
             return None;
         }
-        let answer = self.ask(SERVER_TIME).await;
-        let time = answer.as_deref().and_then(clock_span);
+        let answer = self.query_value(SERVER_TIME).await;
+        let time = answer.as_deref().and_then(parse_clock_time);
         self.server_times = time.is_some();
         time
     }
@@ -380,7 +385,7 @@ impl Session {
 }
 
 /// The state of a statement while its responses arrive.
-struct Progress {
+struct StatementState {
     outcome: Outcome,
     /// The result set that is being printed.
     result: Option<ResultText>,
@@ -452,7 +457,7 @@ fn time_line(total: Duration, server: Option<Duration>) -> String {
 }
 
 /// Parses a duration of the form `00:00:00.001234`.
-fn clock_span(text: &str) -> Option<Duration> {
+fn parse_clock_time(text: &str) -> Option<Duration> {
     let mut parts = text.split(':');
     let (hours, minutes) = (parts.next()?.parse::<u64>().ok()?, parts.next()?.parse::<u64>().ok()?);
     let seconds = Duration::try_from_secs_f64(parts.next()?.parse().ok()?).ok()?;
@@ -468,12 +473,12 @@ mod tests {
     fn the_time_line_splits_the_time_when_the_server_knows_its_share() {
         let ms = Duration::from_millis;
         assert_eq!(time_line(ms(10), None), "Time: 10ms");
-        let line = time_line(ms(10), clock_span("00:00:00.009000"));
+        let line = time_line(ms(10), parse_clock_time("00:00:00.009000"));
         assert_eq!(line, "Time: 10ms total (execution 9ms / network 1ms)");
         assert_eq!(time_line(ms(1), Some(ms(2))), "Time: 1ms total (execution 1ms / network 0µs)");
-        assert_eq!(clock_span("01:02:03.5"), Some(ms(3_723_500)));
+        assert_eq!(parse_clock_time("01:02:03.5"), Some(ms(3_723_500)));
         for bad in ["", "1", "1:2", "1:2:x", "1:2:3:4", "1:2:-3", "99999999999999999999:0:0"] {
-            assert_eq!(clock_span(bad), None, "{bad}");
+            assert_eq!(parse_clock_time(bad), None, "{bad}");
         }
     }
 

@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_options_are_named() {
+    fn invalid_options_are_reported() {
         let mut settings = Settings::new(true, true);
         for (name, value, expected) in [
             ("colour", Some("red"), "unknown option \"colour\""),
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn the_prompt_shows_where_the_session_stands() {
+    fn the_prompt_shows_the_connection_and_transaction_state() {
         let target = Target {
             host: "localhost".to_owned(),
             port: 26257,

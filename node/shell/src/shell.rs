@@ -9,9 +9,9 @@ use std::process::{Command, Stdio};
 use crate::copy::{CopyCommand, CopyIo, Endpoint, OutputFile, Source, is_copy_from_stdin};
 use crate::help;
 use crate::input::{Script, check_encoding};
-use crate::meta::{self, Meta};
+use crate::meta::{self, MetaCommand};
 use crate::render::{self, Column};
-use crate::session::{Outcome, Session, Stop};
+use crate::session::{EarlyExit, Outcome, Session};
 use crate::split::Splitter;
 use crate::target::{ConnectionArgs, Target, parse_address};
 
@@ -54,7 +54,7 @@ impl Shell {
 
     /// Processes one line, including its line end: runs it as a meta-command, or runs the
     /// statements that it completes.
-    pub(crate) async fn line(&mut self, line: &str) -> Result<Flow, Stop> {
+    pub(crate) async fn line(&mut self, line: &str) -> Result<Flow, EarlyExit> {
         // Concatenated files may have a byte order mark at the start of any statement.
         let is_idle = self.buffer.open().is_none() && !self.buffer.is_statement();
         let line = line.strip_prefix('\u{feff}').filter(|_| is_idle).unwrap_or(line);
@@ -65,7 +65,7 @@ impl Shell {
             return match parsed {
                 Ok(meta) => Box::pin(self.command(meta)).await,
                 Err(error) => {
-                    self.session.complain(&format!("ERROR: {error}"))?;
+                    self.session.print_message(&format!("ERROR: {error}"))?;
                     Ok(self.after(Outcome::Failed))
                 }
             };
@@ -84,10 +84,10 @@ impl Shell {
     }
 
     /// Runs a final statement that lacks its semicolon, at the end of an input.
-    pub(crate) async fn end_of_input(&mut self) -> Result<Flow, Stop> {
+    pub(crate) async fn end_of_input(&mut self) -> Result<Flow, EarlyExit> {
         let buffer = std::mem::take(&mut self.buffer);
         if buffer.open().is_some() {
-            self.session.complain("ERROR: the input ends within a quote or a comment")?;
+            self.session.print_message("ERROR: the input ends within a quote or a comment")?;
             return Ok(self.after(Outcome::Failed));
         }
         if !buffer.is_statement() {
@@ -98,7 +98,7 @@ impl Shell {
     }
 
     /// Runs the text of an `-e`.
-    pub(crate) async fn text(&mut self, text: &str) -> Result<Flow, Stop> {
+    pub(crate) async fn text(&mut self, text: &str) -> Result<Flow, EarlyExit> {
         for line in crdb_text::split_lines(text) {
             let flow = self.line(line).await?;
             if flow != Flow::Continue {
@@ -109,13 +109,13 @@ impl Shell {
     }
 
     /// Runs a file, which may include others.
-    pub(crate) async fn file(&mut self, path: &Path) -> Result<Flow, Stop> {
+    pub(crate) async fn file(&mut self, path: &Path) -> Result<Flow, EarlyExit> {
         self.nested(Script::file(path)).await
     }
 
     /// Runs a nested script with a fresh buffer, and restores the incomplete outer statement
     /// afterwards.
-    async fn nested(&mut self, script: Script) -> Result<Flow, Stop> {
+    async fn nested(&mut self, script: Script) -> Result<Flow, EarlyExit> {
         if self.scripts.len() >= INCLUDE_DEPTH_MAX {
             return self.fail(&format!("files include each other {INCLUDE_DEPTH_MAX} deep"));
         }
@@ -128,14 +128,14 @@ impl Shell {
     }
 
     /// Runs the innermost script, or else standard input, line by line as it arrives.
-    pub(crate) async fn run_script(&mut self) -> Result<Flow, Stop> {
+    pub(crate) async fn run_script(&mut self) -> Result<Flow, EarlyExit> {
         let interrupt = self.session.interrupt();
         loop {
             let script = self.scripts.last_mut().unwrap_or(&mut self.stdin);
             let line = tokio::select! {
                 biased;
                 line = script.next_line() => line,
-                () = interrupt.wait() => return Err(Stop::Interrupted),
+                () = interrupt.wait() => return Err(EarlyExit::Interrupted),
             };
             let flow = match line {
                 Ok(Some(line)) => self.line(&line).await?,
@@ -152,7 +152,7 @@ impl Shell {
     }
 
     /// Runs a statement. The rows of a `COPY ... FROM STDIN` follow it in its script.
-    async fn execute(&mut self, statement: &str) -> Result<Outcome, Stop> {
+    async fn execute(&mut self, statement: &str) -> Result<Outcome, EarlyExit> {
         if !is_copy_from_stdin(statement) {
             return self.session.execute(statement, CopyIo::None).await;
         }
@@ -160,7 +160,7 @@ impl Shell {
         self.copy(&copy).await
     }
 
-    async fn copy(&mut self, copy: &CopyCommand) -> Result<Outcome, Stop> {
+    async fn copy(&mut self, copy: &CopyCommand) -> Result<Outcome, EarlyExit> {
         let Self { session, scripts, stdin, .. } = self;
         let mut source = match &copy.endpoint {
             Endpoint::ToStdout => return session.execute(&copy.statement, CopyIo::ToStdout).await,
@@ -175,19 +175,19 @@ impl Shell {
             tokio::select! {
                 biased;
                 skipped = source.skip_rest() => if let Err(error) = skipped {
-                    session.complain(&format!("ERROR: {error}"))?;
+                    session.print_message(&format!("ERROR: {error}"))?;
                 },
-                () = interrupt.wait() => return Err(Stop::Interrupted),
+                () = interrupt.wait() => return Err(EarlyExit::Interrupted),
             }
         }
         Ok(outcome)
     }
 
-    async fn copy_to_file(&mut self, statement: &str, path: &Path) -> Result<Outcome, Stop> {
+    async fn copy_to_file(&mut self, statement: &str, path: &Path) -> Result<Outcome, EarlyExit> {
         let mut file = match OutputFile::open(path) {
             Ok(file) => file,
             Err(error) => {
-                self.session.complain(&format!("ERROR: {error}"))?;
+                self.session.print_message(&format!("ERROR: {error}"))?;
                 return Ok(Outcome::Failed);
             }
         };
@@ -195,14 +195,14 @@ impl Shell {
         if !matches!(outcome, Ok(Outcome::Ok))
             && let Some(warning) = file.incomplete()
         {
-            self.session.complain(&warning)?;
+            self.session.print_message(&warning)?;
         }
         outcome
     }
 
     /// Prints an error of the shell itself.
-    fn fail(&mut self, message: &str) -> Result<Flow, Stop> {
-        self.session.complain(&format!("ERROR: {message}"))?;
+    fn fail(&mut self, message: &str) -> Result<Flow, EarlyExit> {
+        self.session.print_message(&format!("ERROR: {message}"))?;
         Ok(self.after(Outcome::Failed))
     }
 
@@ -212,51 +212,55 @@ impl Shell {
         if failed && self.session.settings.errexit { Flow::Failed } else { Flow::Continue }
     }
 
-    async fn command(&mut self, command: Meta) -> Result<Flow, Stop> {
+    async fn command(&mut self, command: MetaCommand) -> Result<Flow, EarlyExit> {
         let result = match command {
-            Meta::Quit => return Ok(Flow::Quit),
-            Meta::Statement(sql) => {
+            MetaCommand::Quit => return Ok(Flow::Quit),
+            MetaCommand::Statement(sql) => {
                 let outcome = self.execute(&sql).await?;
                 return Ok(self.after(outcome));
             }
-            Meta::Include { path, relative } => {
+            MetaCommand::Include { path, relative } => {
                 let path = self.resolve(&path, relative);
                 return self.file(&path).await;
             }
-            Meta::RunOutput(command) => return self.run_output(&command).await,
-            Meta::Connect(arguments) => {
+            MetaCommand::RunOutput(command) => return self.run_output(&command).await,
+            MetaCommand::Connect(arguments) => {
                 let outcome = self.connect(&arguments).await?;
                 return Ok(self.after(outcome));
             }
-            Meta::Copy(copy) => {
+            MetaCommand::Copy(copy) => {
                 let outcome = self.copy(&copy).await?;
                 return Ok(self.after(outcome));
             }
-            Meta::Run(command) => self.run(command).await?,
-            Meta::Help => self.session.print(help::COMMANDS).map(Ok)?,
-            Meta::SqlHelp(words) => self.session.print(&help::statement_help(&words)).map(Ok)?,
-            Meta::Echo(text) => self.session.print(&format!("{text}\n")).map(Ok)?,
-            Meta::Print => {
+            MetaCommand::Run(command) => self.run(command).await?,
+            MetaCommand::Help => self.session.print(help::COMMANDS).map(Ok)?,
+            MetaCommand::SqlHelp(words) => {
+                self.session.print(&help::statement_help(&words)).map(Ok)?
+            }
+            MetaCommand::Echo(text) => self.session.print(&format!("{text}\n")).map(Ok)?,
+            MetaCommand::Print => {
                 let text = self.buffer.text().to_owned();
                 self.session.print(&text).map(Ok)?
             }
-            Meta::Reset => {
+            MetaCommand::Reset => {
                 self.buffer.clear();
                 Ok(())
             }
-            Meta::Expanded(on) => {
+            MetaCommand::Expanded(on) => {
                 self.set_expanded(on);
                 Ok(())
             }
-            Meta::Set(None) => self.list_settings().map(Ok)?,
-            Meta::Set(Some((name, value))) => self.session.settings.set(&name, value.as_deref()),
-            Meta::Unset(name) => self.session.settings.unset(&name),
+            MetaCommand::Set(None) => self.list_settings().map(Ok)?,
+            MetaCommand::Set(Some((name, value))) => {
+                self.session.settings.set(&name, value.as_deref())
+            }
+            MetaCommand::Unset(name) => self.session.settings.unset(&name),
         };
         self.session.streams.out.flush()?;
         match result {
             Ok(()) => Ok(Flow::Continue),
             Err(error) => {
-                self.session.complain(&format!("ERROR: {error}"))?;
+                self.session.print_message(&format!("ERROR: {error}"))?;
                 Ok(self.after(Outcome::Failed))
             }
         }
@@ -268,7 +272,7 @@ impl Shell {
         *format = if on { render::Format::Records } else { render::Format::Table };
     }
 
-    fn list_settings(&mut self) -> Result<(), Stop> {
+    fn list_settings(&mut self) -> Result<(), EarlyExit> {
         let columns = ["option", "value", "description"].map(Column::text).to_vec();
         let list = self.session.settings.list();
         let rows = list.into_iter().map(|row| row.map(Some).to_vec()).collect();
@@ -284,7 +288,7 @@ impl Shell {
         }
     }
 
-    async fn connect(&mut self, arguments: &[String]) -> Result<Outcome, Stop> {
+    async fn connect(&mut self, arguments: &[String]) -> Result<Outcome, EarlyExit> {
         if arguments.is_empty() {
             let target =
                 Target { database: self.session.database.clone(), ..self.session.target.clone() };
@@ -301,14 +305,14 @@ impl Shell {
         match new_target(&self.session.target, &self.session.database, arguments) {
             Ok(target) => self.session.connect(target).await,
             Err(error) => {
-                self.session.complain(&format!("ERROR: {error}"))?;
+                self.session.print_message(&format!("ERROR: {error}"))?;
                 Ok(Outcome::Failed)
             }
         }
     }
 
     /// Runs a shell command on the user's terminal.
-    async fn run(&mut self, command: String) -> Result<Result<(), String>, Stop> {
+    async fn run(&mut self, command: String) -> Result<Result<(), String>, EarlyExit> {
         self.session.streams.out.flush()?;
         let command = if command.is_empty() {
             std::env::var("SHELL").unwrap_or_else(|_| "sh".to_owned())
@@ -316,7 +320,7 @@ impl Shell {
             command
         };
         let status =
-            spawn_and_wait(move || Command::new("sh").arg("-c").arg(&command).status()).await;
+            run_blocking(move || Command::new("sh").arg("-c").arg(&command).status()).await;
         Ok(match status {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(format!("the command ended with {status}")),
@@ -324,10 +328,10 @@ impl Shell {
         })
     }
 
-    async fn run_output(&mut self, command: &str) -> Result<Flow, Stop> {
+    async fn run_output(&mut self, command: &str) -> Result<Flow, EarlyExit> {
         self.session.streams.out.flush()?;
         let owned = command.to_owned();
-        let output = spawn_and_wait(move || {
+        let output = run_blocking(move || {
             Command::new("sh").arg("-c").arg(&owned).stderr(Stdio::inherit()).output()
         })
         .await;
@@ -344,13 +348,13 @@ impl Shell {
             Ok(output) => format!("the command ended with {}; nothing was run", output.status),
             Err(error) => format!("cannot run the command: {error}"),
         };
-        self.session.complain(&format!("ERROR: {error}"))?;
+        self.session.print_message(&format!("ERROR: {error}"))?;
         Ok(self.after(Outcome::Failed))
     }
 }
 
 /// Runs a blocking action off the runtime's worker threads.
-async fn spawn_and_wait<T: Send + 'static>(
+async fn run_blocking<T: Send + 'static>(
     action: impl FnOnce() -> std::io::Result<T> + Send + 'static,
 ) -> std::io::Result<T> {
     tokio::task::spawn_blocking(action).await.unwrap_or_else(|error| Err(error.into()))

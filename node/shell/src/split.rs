@@ -26,12 +26,12 @@ pub(crate) struct Split {
     /// Whether the rest holds anything but white space and comments.
     pub rest_is_statement: bool,
     /// The unterminated quote or comment in which the rest ends, if any.
-    pub open: Option<Open>,
+    pub open: Option<Unterminated>,
 }
 
 /// A kind of unterminated quote or comment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Open {
+pub(crate) enum Unterminated {
     /// `'...`, with or without escapes.
     SingleQuote,
     /// `"...`.
@@ -67,7 +67,7 @@ pub(crate) struct Splitter {
     position: usize,
     has_content: bool,
     previous_is_word: bool,
-    open: Option<Open>,
+    open: Option<Unterminated>,
 }
 
 impl Splitter {
@@ -116,7 +116,7 @@ impl Splitter {
     }
 
     /// The unterminated quote or comment in which the pending input ends, if any.
-    pub(crate) fn open(&self) -> Option<Open> {
+    pub(crate) fn open(&self) -> Option<Unterminated> {
         self.open
     }
 
@@ -156,7 +156,7 @@ enum Kind {
 struct Token {
     kind: Kind,
     len: usize,
-    open: Option<Open>,
+    open: Option<Unterminated>,
 }
 
 fn is_word(c: char) -> bool {
@@ -169,22 +169,22 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
         ';' => Token { kind: Kind::Semicolon, len: 1, open: None },
         '\'' => {
             let (len, closed) = quoted(tail, 1, '\'', false);
-            content(len, (!closed).then_some(Open::SingleQuote))
+            content(len, (!closed).then_some(Unterminated::SingleQuote))
         }
         'e' | 'E' | 'b' | 'B' if !previous_is_word && tail.get(1..2) == Some("'") => {
             let (len, closed) = quoted(tail, 2, '\'', true);
-            content(len, (!closed).then_some(Open::SingleQuote))
+            content(len, (!closed).then_some(Unterminated::SingleQuote))
         }
         '"' => {
             let (len, closed) = quoted(tail, 1, '"', false);
-            content(len, (!closed).then_some(Open::DoubleQuote))
+            content(len, (!closed).then_some(Unterminated::DoubleQuote))
         }
         '$' if !previous_is_word => match dollar_tag(tail) {
             Some(tag) => {
                 let body = tail.get(tag.len()..).unwrap_or_default();
                 match body.find(tag) {
                     Some(at) => content(tag.len() * 2 + at, None),
-                    None => content(tail.len(), Some(Open::DollarQuote)),
+                    None => content(tail.len(), Some(Unterminated::DollarQuote)),
                 }
             }
             None => content(1, None),
@@ -195,7 +195,7 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
         }
         '/' if tail.starts_with("/*") => {
             let (len, closed) = comment(tail);
-            Token { kind: Kind::Blank, len, open: (!closed).then_some(Open::Comment) }
+            Token { kind: Kind::Blank, len, open: (!closed).then_some(Unterminated::Comment) }
         }
         c if c.is_whitespace() => Token { kind: Kind::Blank, len: c.len_utf8(), open: None },
         c => content(c.len_utf8(), None),
@@ -304,13 +304,13 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_input_says_what_it_leaves_open() {
+    fn an_unterminated_quote_or_comment_is_reported() {
         for (input, open) in [
-            ("select 'a", Some(Open::SingleQuote)),
-            ("select e'a\\'", Some(Open::SingleQuote)),
-            ("select \"a", Some(Open::DoubleQuote)),
-            ("select $x$ $$", Some(Open::DollarQuote)),
-            ("select 1 /* /* */", Some(Open::Comment)),
+            ("select 'a", Some(Unterminated::SingleQuote)),
+            ("select e'a\\'", Some(Unterminated::SingleQuote)),
+            ("select \"a", Some(Unterminated::DoubleQuote)),
+            ("select $x$ $$", Some(Unterminated::DollarQuote)),
+            ("select 1 /* /* */", Some(Unterminated::Comment)),
             ("select 1", None),
         ] {
             let split = split(input);
@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn line_by_line_is_as_at_once() {
+    fn incremental_splitting_matches_splitting_at_once() {
         let input = "select 1; select\n'a;\n;b', $x$ ;\n$x$ -- c;\n, e'\\';\n' /* ;\n/* */ ; */\n; x\ny; z 'o";
         let whole = split(input);
         let mut splitter = Splitter::default();
@@ -331,12 +331,12 @@ mod tests {
         assert_eq!(statements.len(), 3);
         assert_eq!(
             (splitter.text(), splitter.is_statement(), splitter.open()),
-            (&*whole.rest, true, Some(Open::SingleQuote))
+            (&*whole.rest, true, Some(Unterminated::SingleQuote))
         );
     }
 
     #[test]
-    fn a_statement_of_very_many_lines_is_no_burden() {
+    fn a_statement_of_many_lines_is_split_in_linear_time() {
         let mut splitter = Splitter::default();
         assert!(splitter.push("insert into t values\n").is_empty());
         for _ in 0..100_000 {

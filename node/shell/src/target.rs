@@ -427,7 +427,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_input_is_named() {
+    fn invalid_input_is_reported() {
         for (args, environment, expected) in [
             (with_url("mysql://db"), vec![], "does not start with postgresql://"),
             (with_url("postgresql://db?sslmode=maybe"), vec![], "unknown sslmode \"maybe\""),

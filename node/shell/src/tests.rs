@@ -16,7 +16,7 @@ use tokio::sync::Notify;
 use crate::input::Script;
 use crate::render::Format;
 use crate::run::{ShellArgs, ShellExit, run_with};
-use crate::session::{Interrupt, Stop, Streams};
+use crate::session::{EarlyExit, Interrupt, Streams};
 use crate::settings::Settings;
 use crate::target::Target;
 
@@ -66,7 +66,7 @@ fn greeting() -> Vec<u8> {
 }
 
 /// The server's reaction to a statement.
-enum Answer {
+enum Reply {
     /// Sends these bytes.
     Bytes(Vec<u8>),
     /// Closes the connection.
@@ -75,8 +75,8 @@ enum Answer {
     AwaitCancel,
 }
 
-fn answer(statement: &str) -> Answer {
-    Answer::Bytes(match statement {
+fn reply(statement: &str) -> Reply {
+    Reply::Bytes(match statement {
         "two rows" => [
             columns(&[("id", 20), ("name", 25)]),
             row(&[Some("1"), Some("x")]),
@@ -106,7 +106,7 @@ fn answer(statement: &str) -> Answer {
         ]
         .concat(),
         "copy in" | "COPY t FROM STDIN" => message(b'G', &[0, 0, 0]),
-        "COPY missing FROM STDIN" | "COPY missing TO STDOUT" => return answer("fail"),
+        "COPY missing FROM STDIN" | "COPY missing TO STDOUT" => return reply("fail"),
         "COPY strict FROM STDIN" => {
             let failed = message(b'E', b"SERROR\0C22P04\0Mbad row\0WCOPY strict, line 1\0\0");
             [message(b'G', &[0, 0, 0]), failed, ready(b'I')].concat()
@@ -121,8 +121,8 @@ fn answer(statement: &str) -> Answer {
         }
         "garbage" => vec![b'T', 0, 0, 0, 1],
         "huge" => vec![b'D', 0x7f, 255, 255, 255],
-        "close" => return Answer::Close,
-        "wait" => return Answer::AwaitCancel,
+        "close" => return Reply::Close,
+        "wait" => return Reply::AwaitCancel,
         other => panic!("the script does not know {other:?}"),
     })
 }
@@ -139,14 +139,14 @@ impl Server {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let thread = std::thread::spawn(move || {
-            let mut seen = Vec::new();
+            let mut received = Vec::new();
             for greeting in greetings {
                 let (mut stream, _) = listener.accept().unwrap();
                 read_startup(&mut stream);
                 stream.write_all(&greeting).unwrap();
-                serve(&mut stream, &listener, &mut seen);
+                serve(&mut stream, &listener, &mut received);
             }
-            seen
+            received
         });
         Self { port, thread }
     }
@@ -160,7 +160,7 @@ fn read_startup(stream: &mut TcpStream) -> Vec<u8> {
     body
 }
 
-fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>) {
+fn serve(stream: &mut TcpStream, listener: &TcpListener, received: &mut Vec<String>) {
     // The data received for the current COPY.
     let mut copied: Option<Vec<u8>> = None;
     loop {
@@ -178,7 +178,7 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>)
                 continue;
             }
             (b"c", Some(data)) => {
-                seen.push(format!("data {:?}", String::from_utf8_lossy(data)));
+                received.push(format!("data {:?}", String::from_utf8_lossy(data)));
                 stream.write_all(&[complete("COPY"), ready(b'I')].concat()).unwrap();
                 copied = None;
                 continue;
@@ -186,19 +186,19 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>)
             _ => copied = matches!(text.as_str(), "copy in" | "COPY t FROM STDIN").then(Vec::new),
         }
         if tag == *b"f" {
-            seen.push(format!("copy refused: {text}"));
+            received.push(format!("copy refused: {text}"));
             let failed = problem(b'E', "ERROR", "57014", "COPY failed", "no");
             stream.write_all(&[failed, ready(b'I')].concat()).unwrap();
             continue;
         }
-        seen.push(text.clone());
-        match answer(&text) {
-            Answer::Bytes(bytes) => stream.write_all(&bytes).unwrap(),
-            Answer::Close => return,
-            Answer::AwaitCancel => {
+        received.push(text.clone());
+        match reply(&text) {
+            Reply::Bytes(bytes) => stream.write_all(&bytes).unwrap(),
+            Reply::Close => return,
+            Reply::AwaitCancel => {
                 let (mut cancel, _) = listener.accept().unwrap();
                 let body = read_startup(&mut cancel);
-                seen.push(format!("cancel with key {}", body[11]));
+                received.push(format!("cancel with key {}", body[11]));
                 drop(cancel);
                 let failed = problem(b'E', "ERROR", "57014", "canceled", "-");
                 stream.write_all(&[failed, ready(b'I')].concat()).unwrap();
@@ -253,7 +253,7 @@ async fn shell(
     let exit = run_with(&args, target(port), settings, streams, interrupt, input).await;
     let exit = match exit {
         Ok(exit) => exit,
-        Err(Stop::Interrupted) => ShellExit::Interrupted,
+        Err(EarlyExit::Interrupted) => ShellExit::Interrupted,
         Err(stop) => panic!("{stop}"),
     };
     let text = format!("{}--\n{}-- {exit:?}\n", out.text(), err.text());
@@ -266,9 +266,9 @@ async fn run(args: ShellArgs, stdin: impl AsRef<[u8]>, greetings: Vec<Vec<u8>>) 
     let server = Server::start(greetings);
     let interrupt = Interrupt::Notify(Arc::new(Notify::new()));
     let printed = shell(args, stdin, server.port, interrupt).await;
-    let seen = server.thread.join().unwrap();
+    let received = server.thread.join().unwrap();
     // Make tabs visible in the expected text.
-    format!("{printed}-- saw [{}]\n", seen.join(" | ")).replace('\t', "<tab>")
+    format!("{printed}-- saw [{}]\n", received.join(" | ")).replace('\t', "<tab>")
 }
 
 async fn check(args: ShellArgs, stdin: &str, expected: &Expect) {
@@ -306,7 +306,7 @@ async fn statements_of_flags_run_in_order_until_one_fails() {
 }
 
 #[tokio::test]
-async fn times_are_shown_after_what_worked() {
+async fn times_are_shown_only_after_successful_statements() {
     let set = vec!["show_times=true".to_owned()];
     let args = ShellArgs { set, ..execute(&["create", "fail"]) };
     let text = run(args, "", vec![greeting()]).await;
@@ -389,7 +389,7 @@ async fn input_that_ends_within_a_quote_is_not_run() {
 }
 
 #[tokio::test]
-async fn a_lost_connection_leaves_the_outcome_open_and_is_not_repeated() {
+async fn a_lost_connection_reports_an_unknown_outcome_and_does_not_retry() {
     let set = vec!["errexit=false".to_owned()];
     let args = ShellArgs { set, ..execute(&["close", "create"]) };
     let text = run(args, "", vec![greeting(), greeting()]).await;
@@ -406,7 +406,7 @@ async fn a_lost_connection_leaves_the_outcome_open_and_is_not_repeated() {
 }
 
 #[tokio::test]
-async fn a_server_that_breaks_the_protocol_is_left() {
+async fn a_protocol_violation_closes_the_connection() {
     check(
         execute(&["garbage"]),
         "",
@@ -500,7 +500,7 @@ async fn refusals_say_why() {
 }
 
 #[tokio::test]
-async fn a_node_that_serves_no_sql_yet_is_asked_again() {
+async fn connecting_is_retried_while_the_node_is_not_ready() {
     let wait = problem(b'E', "FATAL", "57P03", "node is not initialized", "run crdb init");
     let text = run(execute(&["create"]), "", vec![wait, greeting()]).await;
     expect![[r#"
@@ -517,7 +517,7 @@ async fn a_node_that_serves_no_sql_yet_is_asked_again() {
 }
 
 #[tokio::test]
-async fn nobody_at_the_address() {
+async fn a_refused_connection_is_reported() {
     let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
     let port = listener.local_addr().unwrap().port();
     drop(listener);
@@ -533,7 +533,7 @@ async fn nobody_at_the_address() {
 }
 
 #[tokio::test]
-async fn files_include_files_beside_them() {
+async fn includes_are_relative_to_the_including_file() {
     let folder = tempfile::tempdir().unwrap();
     let outer = folder.path().join("outer.sql");
     std::fs::write(&outer, "create;\n\\ir inner.sql\n\\ir missing.sql\n").unwrap();
@@ -555,7 +555,7 @@ async fn files_include_files_beside_them() {
 }
 
 #[tokio::test]
-async fn input_from_windows_loses_its_mark_and_keeps_its_strings() {
+async fn a_byte_order_mark_is_dropped_and_crlf_in_strings_is_kept() {
     let input = "\u{feff}create;\r\n\\echo hello\r\nsay 'a\r\nb';\r\n";
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("input.sql");

@@ -98,16 +98,10 @@ impl std::fmt::Display for ServerMessage {
 pub(crate) enum ConnectError {
     /// The TCP connection failed.
     #[error("cannot connect to {address}: {}", reason(error))]
-    Unreachable {
-        address: String,
-        error: io::Error,
-    },
+    Unreachable { address: String, error: io::Error },
     /// The login did not finish within the connect timeout.
     #[error("cannot connect to {address}: no answer within {timeout:?}")]
-    Timeout {
-        address: String,
-        timeout: Duration,
-    },
+    Timeout { address: String, timeout: Duration },
     /// The server refused the login.
     #[error("{0}")]
     Refused(Box<ServerMessage>),
@@ -122,10 +116,7 @@ pub(crate) enum ConnectError {
     },
     /// The server does not speak the PostgreSQL protocol.
     #[error("the server at {address} does not speak the PostgreSQL protocol: {error}")]
-    Protocol {
-        address: String,
-        error: io::Error,
-    },
+    Protocol { address: String, error: io::Error },
 }
 
 impl ConnectError {

@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_null_differs_from_its_spelling() {
+    fn null_differs_from_the_string_null() {
         assert_eq!(line([None, Some("NULL"), Some("")].into_iter(), ','), "NULL,\"NULL\",\n");
     }
 }
