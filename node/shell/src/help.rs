@@ -4,10 +4,10 @@
 pub(crate) const COMMANDS: &str = r"You are using the crdb SQL shell.
 
 General
-  \q, quit, exit    leave the shell (Ctrl-D as well)
-  \! [COMMAND]      run a command of the operating system, or a shell
+  \q, quit, exit    exit the shell (also Ctrl-D)
+  \! [COMMAND]      run a shell command, or start a shell
   \| COMMAND        run the SQL that a command prints
-  \echo TEXT        print a text
+  \echo TEXT        print TEXT
 
 Help
   \?, help          this text
@@ -15,16 +15,16 @@ Help
 
 Statement being entered
   \p                print it
-  \r                forget it (Ctrl-C as well; Ctrl-C cancels a statement that runs)
+  \r                discard it (also Ctrl-C, which cancels a running statement)
   \i FILE           run a file
-  \ir FILE          run a file, its path relative to the file that includes it
+  \ir FILE          run a file, with a path relative to the including file
 
 Import and export (\h COPY lists the options)
   \copy TABLE [(COLUMN, ...)] FROM FILE [OPTIONS]
-                    load a file of this machine; stdin for the next lines up to \.,
+                    load a local file; stdin for the next lines up to \.,
                     pstdin for standard input
   \copy {TABLE [(COLUMN, ...)] | (QUERY)} TO FILE [OPTIONS]
-                    write a file of this machine; stdout for standard output
+                    write a local file; stdout for standard output
 
 Informational
   \l                list the databases
@@ -36,13 +36,13 @@ Informational
 Connection
   \c                show the connection
   \c DB [USER [HOST [PORT]]]
-                    connect anew; - keeps what is there; a postgresql:// URL works as well
+                    reconnect; - keeps the current value; also accepts a postgresql:// URL
 
 Options
   \x [on|off]       print rows as records
   \set              list the options
   \set NAME [VALUE] set an option
-  \unset NAME       return an option to its default
+  \unset NAME       reset an option to its default
 ";
 
 /// Statements and their syntax, sorted.
@@ -94,7 +94,7 @@ pub(crate) fn statement_help(words: &str) -> String {
         .map(|(name, syntax)| format!("Command: {name}\nSyntax:\n{syntax}\n"))
         .collect();
     if found.is_empty() {
-        return format!("no help on {wanted:?}; \\h alone lists the statements\n");
+        return format!("no help on {wanted:?}; run \\h to list the statements\n");
     }
     found.join("\n")
 }

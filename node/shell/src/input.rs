@@ -196,7 +196,7 @@ async fn prompt() -> io::Result<Option<String>> {
         }
     };
     if line.as_ref().is_some_and(|line| line.len() >= TERMINAL_LINE_BYTES_MAX) {
-        return Err(io::Error::other("the row is longer than a terminal allows; use a file"));
+        return Err(io::Error::other("the row exceeds the line length of a terminal; use a file"));
     }
     Ok(line)
 }

@@ -89,7 +89,7 @@ fn parse_command(name: &str, arguments: &str) -> Result<MetaCommand, String> {
             "" => Ok(MetaCommand::Expanded(None)),
             "on" | "true" | "1" => Ok(MetaCommand::Expanded(Some(true))),
             "off" | "false" | "0" => Ok(MetaCommand::Expanded(Some(false))),
-            other => Err(format!("\\x is on or off, not {other:?}")),
+            other => Err(format!("\\x takes on or off, not {other:?}")),
         },
         "set" => Ok(MetaCommand::Set(assignment(trimmed))),
         "unset" => Ok(MetaCommand::Unset(required("an option")?.to_owned())),
@@ -138,7 +138,7 @@ fn table_name(text: &str) -> Result<&str, String> {
         || !split.statements.is_empty()
         || split.open.is_some()
     {
-        return Err(format!("{text:?} is not the name of a table"));
+        return Err(format!("{text:?} is not a valid table name"));
     }
     Ok(text)
 }
@@ -248,10 +248,10 @@ mod tests {
             \foo => unknown command \foo; \? lists the commands
             \ => unknown command \; \? lists the commands
             \q now => \q takes no argument
-            \d a;b => "a;b" is not the name of a table
-            \d a b => "a b" is not the name of a table
+            \d a;b => "a;b" is not a valid table name
+            \d a b => "a b" is not a valid table name
             \d+ => \d+ needs a table
-            \x maybe => \x is on or off, not "maybe"
+            \x maybe => \x takes on or off, not "maybe"
             \unset => \unset needs an option
             \i => \i needs a file
             \| => \| needs a command

@@ -19,7 +19,7 @@ pub fn node_id(text: &str) -> Option<u32> {
 /// The text has neither form.
 pub fn range_id(text: &str) -> Result<u64, String> {
     let number = text.strip_prefix('r').unwrap_or(text);
-    number.parse().map_err(|_| "a range is named by its id, as in 4 or r4".to_owned())
+    number.parse().map_err(|_| "expected a range id, such as 4 or r4".to_owned())
 }
 
 /// An object that can have a zone configuration. It parses from its short form or its SQL form, and
@@ -111,7 +111,7 @@ impl FromStr for Zone {
                 .any(|kind| words.first().is_some_and(|word| word.eq_ignore_ascii_case(kind)));
         let zone = if is_sql { Self::from_sql(&words) } else { Self::from_short(text) };
         zone.ok_or_else(|| {
-            "write DATABASE[.TABLE[@INDEX | .PARTITION]], .default, or as in SQL: 'TABLE db.table'"
+            "expected DATABASE[.TABLE[@INDEX | .PARTITION]], .default, or SQL like 'TABLE db.table'"
                 .to_owned()
         })
     }

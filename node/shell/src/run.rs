@@ -173,7 +173,7 @@ pub(crate) async fn connect_retrying(
         if !has_reported {
             has_reported = true;
             let seconds = NOT_READY_TIMEOUT.as_secs();
-            writeln!(err, "{error}\ntrying again for {seconds} s")?;
+            writeln!(err, "{error}\nretrying for {seconds} s")?;
         }
         tokio::select! {
             () = tokio::time::sleep(NOT_READY_PAUSE) => {}
@@ -230,12 +230,12 @@ pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
         "" | "s" => 1.0,
         "m" => 60.0,
         "h" => 3600.0,
-        _ => return Err(format!("unknown unit {unit:?}; known are ms, s, m, h")),
+        _ => return Err(format!("unknown unit {unit:?}; expected one of ms, s, m, h")),
     };
     let seconds = number.parse::<f64>().ok().filter(|seconds| *seconds > 0.0);
     seconds
         .and_then(|seconds| Duration::try_from_secs_f64(seconds * factor).ok())
-        .ok_or_else(|| "expected a time span above zero, such as 5s".to_owned())
+        .ok_or_else(|| "expected a positive duration, such as 5s".to_owned())
 }
 
 #[cfg(test)]

@@ -175,7 +175,7 @@ impl Session {
                     // The first interrupt only cancels, so that the server still reports the
                     // outcome.
                     if interrupts > 1 {
-                        self.print_message("gave up waiting for the statement; whether it took effect is unknown")?;
+                        self.print_message("stopped waiting for the statement; it may or may not have taken effect")?;
                         self.connection.abandon();
                         return Err(EarlyExit::Interrupted);
                     }
@@ -291,16 +291,19 @@ impl Session {
 
     async fn cancel(&mut self) -> Result<(), EarlyExit> {
         let Some(key) = self.connection.cancel_key() else {
-            return self
-                .print_message("the server gave no key to cancel with; Ctrl-C again gives up");
+            return self.print_message(
+                "the server does not support cancellation; press Ctrl-C again to stop waiting",
+            );
         };
-        self.print_message("attempting to cancel the statement; Ctrl-C again gives up waiting")?;
+        self.print_message(
+            "attempting to cancel the statement; press Ctrl-C again to stop waiting",
+        )?;
         match tokio::time::timeout(CANCEL_TIMEOUT, key.cancel()).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => {
                 self.print_message(&format!("warning: cannot deliver the cancel request: {error}"))
             }
-            Err(_) => self.print_message("warning: the cancel request is not answered"),
+            Err(_) => self.print_message("warning: the cancel request timed out"),
         }
     }
 
@@ -311,14 +314,14 @@ impl Session {
             return self.print_message(&format!("ERROR: {error}"));
         }
         self.print_message(&format!(
-            "ERROR: connection to {} lost: {error}\nHINT: whether the statement took effect is unknown; check before repeating it.",
+            "ERROR: connection to {} lost: {error}\nHINT: the statement may or may not have taken effect; check before retrying it.",
             self.target.address()
         ))
     }
 
     async fn reopen(&mut self) -> Result<Outcome, EarlyExit> {
         self.print_message(
-            "warning: connection lost; opening a new one, without the session's settings and transaction",
+            "warning: connection lost; reconnecting; session settings and any open transaction are lost",
         )?;
         let target = Target { database: self.database.clone(), ..self.target.clone() };
         self.connect(target).await
@@ -410,7 +413,7 @@ pub(crate) fn connect_failure(error: &ConnectError) -> String {
             ServerMessage { severity: severity.to_owned(), ..(**message).clone() }.to_string()
         }
         ConnectError::Unreachable { .. } => format!(
-            "ERROR: {error}\nHINT: is a node running there? --host and --port (or --url) say where to connect."
+            "ERROR: {error}\nHINT: is a node running there? Check --host and --port, or --url."
         ),
         ConnectError::Timeout { .. } => format!(
             "ERROR: {error}\nHINT: the node may be frozen, overloaded or cut off from its cluster; try another one."

@@ -63,7 +63,7 @@ impl Settings {
                 let number = text()?.parse().ok();
                 self.border = number
                     .and_then(Border::from_number)
-                    .ok_or_else(|| "border is a number from 0 to 3".to_owned())?;
+                    .ok_or_else(|| "border must be a number from 0 to 3".to_owned())?;
             }
             "echo" => self.echo = boolean(name, value)?,
             "errexit" => self.errexit = boolean(name, value)?,
@@ -150,12 +150,12 @@ fn boolean(name: &str, value: Option<&str>) -> Result<bool, String> {
     match value.map(str::to_ascii_lowercase).as_deref() {
         None | Some("true" | "on" | "yes" | "1" | "t" | "y") => Ok(true),
         Some("false" | "off" | "no" | "0" | "f" | "n") => Ok(false),
-        Some(other) => Err(format!("option {name} is true or false, not {other:?}")),
+        Some(other) => Err(format!("option {name} must be true or false, not {other:?}")),
     }
 }
 
 fn unknown(name: &str) -> String {
-    format!("unknown option {name:?}; \\set alone lists the options")
+    format!("unknown option {name:?}; run \\set to list the options")
 }
 
 #[cfg(test)]

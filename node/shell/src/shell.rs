@@ -87,7 +87,7 @@ impl Shell {
     pub(crate) async fn end_of_input(&mut self) -> Result<Flow, EarlyExit> {
         let buffer = std::mem::take(&mut self.buffer);
         if buffer.open().is_some() {
-            self.session.print_message("ERROR: the input ends within a quote or a comment")?;
+            self.session.print_message("ERROR: the input has an unterminated quote or comment")?;
             return Ok(self.after(Outcome::Failed));
         }
         if !buffer.is_statement() {
@@ -117,7 +117,7 @@ impl Shell {
     /// afterwards.
     async fn nested(&mut self, script: Script) -> Result<Flow, EarlyExit> {
         if self.scripts.len() >= INCLUDE_DEPTH_MAX {
-            return self.fail(&format!("files include each other {INCLUDE_DEPTH_MAX} deep"));
+            return self.fail(&format!("includes are nested more than {INCLUDE_DEPTH_MAX} deep"));
         }
         let outer = std::mem::take(&mut self.buffer);
         self.scripts.push(script);
@@ -323,7 +323,7 @@ impl Shell {
             run_blocking(move || Command::new("sh").arg("-c").arg(&command).status()).await;
         Ok(match status {
             Ok(status) if status.success() => Ok(()),
-            Ok(status) => Err(format!("the command ended with {status}")),
+            Ok(status) => Err(format!("the command failed with {status}")),
             Err(error) => Err(format!("cannot run the command: {error}")),
         })
     }
@@ -342,10 +342,10 @@ impl Shell {
                     let text = std::io::Cursor::new(output.stdout);
                     return self.nested(Script::stream("the command's output", text)).await;
                 }
-                Err(error) => format!("the command printed something other than text: {error}"),
+                Err(error) => format!("the output of the command is not valid text: {error}"),
             },
             // A command that failed may have printed only some of its statements.
-            Ok(output) => format!("the command ended with {}; nothing was run", output.status),
+            Ok(output) => format!("the command failed with {}; nothing was run", output.status),
             Err(error) => format!("cannot run the command: {error}"),
         };
         self.session.print_message(&format!("ERROR: {error}"))?;

@@ -216,7 +216,7 @@ impl Target {
         })?;
         if config.get_password().is_some() {
             return Err(TargetError::Url(
-                "it holds a password, but clusters without TLS take none".to_owned(),
+                "it contains a password, but clusters without TLS do not use passwords".to_owned(),
             ));
         }
         match config.get_hosts() {
@@ -317,7 +317,7 @@ pub fn parse_address(text: &str, default_port: u16) -> Result<(String, u16), Tar
     };
     let host = if host.is_empty() { "localhost" } else { host };
     if host.contains(char::is_whitespace) || host.contains('/') {
-        return Err(error("a host name holds neither blanks nor slashes"));
+        return Err(error("a host name cannot contain spaces or slashes"));
     }
     Ok((host.to_owned(), port))
 }
@@ -432,7 +432,7 @@ mod tests {
             (with_url("mysql://db"), vec![], "does not start with postgresql://"),
             (with_url("postgresql://db?sslmode=maybe"), vec![], "unknown sslmode \"maybe\""),
             (with_url("postgresql://db:x?sslmode=disable"), vec![], "invalid --url"),
-            (with_url("postgresql://u:pw@db?sslmode=disable"), vec![], "holds a password"),
+            (with_url("postgresql://u:pw@db?sslmode=disable"), vec![], "contains a password"),
             (with_url("postgresql://a,b/?sslmode=disable"), vec![], "more than one host"),
             (insecure(), vec![("CRDB_PORT", "many")], "\"many\" of environment variable CRDB_PORT"),
             (insecure(), vec![("COCKROACH_HOST", "a:b")], "invalid address \"a:b\""),

@@ -364,7 +364,7 @@ async fn standard_input_holds_statements_and_commands() {
         done
         CREATE TABLE
         --
-        ERROR: unknown option "colour"; \set alone lists the options
+        ERROR: unknown option "colour"; run \set to list the options
         -- Failure
         -- saw [two rows | two rows | create]
     "#]],
@@ -380,7 +380,7 @@ async fn input_that_ends_within_a_quote_is_not_run() {
         &expect![[r#"
         CREATE TABLE
         --
-        ERROR: the input ends within a quote or a comment
+        ERROR: the input has an unterminated quote or comment
         -- Failure
         -- saw [create]
     "#]],
@@ -397,8 +397,8 @@ async fn a_lost_connection_reports_an_unknown_outcome_and_does_not_retry() {
         CREATE TABLE
         --
         ERROR: connection to 127.0.0.1:PORT lost: the server closed the connection
-        HINT: whether the statement took effect is unknown; check before repeating it.
-        warning: connection lost; opening a new one, without the session's settings and transaction
+        HINT: the statement may or may not have taken effect; check before retrying it.
+        warning: connection lost; reconnecting; session settings and any open transaction are lost
         -- Failure
         -- saw [close | create]
     "#]]
@@ -413,7 +413,7 @@ async fn a_protocol_violation_closes_the_connection() {
         &expect![[r#"
         --
         ERROR: connection to 127.0.0.1:PORT lost: invalid message length: header length < 4
-        HINT: whether the statement took effect is unknown; check before repeating it.
+        HINT: the statement may or may not have taken effect; check before retrying it.
         -- Failure
         -- saw [garbage]
     "#]],
@@ -424,8 +424,8 @@ async fn a_protocol_violation_closes_the_connection() {
         "",
         &expect![[r#"
         --
-        ERROR: connection to 127.0.0.1:PORT lost: a message of 2147483647 bytes is announced
-        HINT: whether the statement took effect is unknown; check before repeating it.
+        ERROR: connection to 127.0.0.1:PORT lost: message too large: 2147483647 bytes
+        HINT: the statement may or may not have taken effect; check before retrying it.
         -- Failure
         -- saw [huge]
     "#]],
@@ -459,7 +459,7 @@ async fn an_interrupt_cancels_the_statement() {
         shell(execute(&["wait", "create"]), "", server.port, Interrupt::Notify(notify)).await;
     expect![[r#"
         --
-        attempting to cancel the statement; Ctrl-C again gives up waiting
+        attempting to cancel the statement; press Ctrl-C again to stop waiting
         ERROR: canceled
         SQLSTATE: 57014
         HINT: -
@@ -492,7 +492,7 @@ async fn refusals_say_why() {
     let text = run(execute(&["create"]), "", vec![b"HTTP/1.1 400 Bad Request\r\n".to_vec()]).await;
     expect![[r#"
         --
-        ERROR: the server at 127.0.0.1:PORT does not speak the PostgreSQL protocol: a message of 1414811695 bytes is announced
+        ERROR: the server at 127.0.0.1:PORT does not speak the PostgreSQL protocol: message too large: 1414811695 bytes
         HINT: check that --host and --port (or --url) name the SQL address of a node.
         -- Failure
         -- saw []
@@ -509,7 +509,7 @@ async fn connecting_is_retried_while_the_node_is_not_ready() {
         FATAL: node is not initialized
         SQLSTATE: 57P03
         HINT: run crdb init
-        trying again for 30 s
+        retrying for 30 s
         -- Success
         -- saw [create]
     "#]]
@@ -526,7 +526,7 @@ async fn a_refused_connection_is_reported() {
     expect![[r#"
         --
         ERROR: cannot connect to 127.0.0.1:PORT: connection refused
-        HINT: is a node running there? --host and --port (or --url) say where to connect.
+        HINT: is a node running there? Check --host and --port, or --url.
         -- Failure
     "#]]
     .assert_eq(&text);

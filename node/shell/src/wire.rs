@@ -286,7 +286,7 @@ impl Connection {
                 | Message::AuthenticationKerberosV5
                 | Message::AuthenticationSspi
                 | Message::AuthenticationScmCredential => {
-                    return authentication("an authentication method the shell does not know");
+                    return authentication("an unsupported authentication method");
                 }
                 Message::BackendKeyData(body) => {
                     self.cancel_key = Some(CancelKey {
@@ -468,7 +468,7 @@ impl Connection {
             if let Some(header) = backend::Header::parse(&self.received)?
                 && header.len() > MESSAGE_BYTES_MAX
             {
-                let text = format!("a message of {} bytes is announced", header.len());
+                let text = format!("message too large: {} bytes", header.len());
                 return Err(io::Error::new(io::ErrorKind::InvalidData, text));
             }
             if let Some(message) = Message::parse(&mut self.received)? {

@@ -57,10 +57,13 @@ impl CopyCommand {
         let direction = if is_from { "FROM STDIN" } else { "TO STDOUT" };
         let text = split(&format!("COPY {} {direction} {options}\n;", head.trim()));
         match <[String; 1]>::try_from(text.statements) {
-            _ if text.open.is_some() => Err("\\copy ends within a quote or a comment".to_owned()),
+            _ if text.open.is_some() => {
+                Err("\\copy has an unterminated quote or comment".to_owned())
+            }
             Ok([statement]) => Ok(Self { statement, endpoint }),
             Err(_) => {
-                Err("\\copy takes the whole line; put other statements on the next".to_owned())
+                Err("\\copy must be alone on its line; move other statements to the next line"
+                    .to_owned())
             }
         }
     }
@@ -105,7 +108,7 @@ fn file_name(text: &str) -> Result<(String, bool, &str), String> {
     };
     let word = words(text).next().map_or(text, |(_, word)| word);
     let name = word.strip_prefix(quote).and_then(|name| name.strip_suffix(quote));
-    let name = name.ok_or("the file name of \\copy lacks its closing quote")?;
+    let name = name.ok_or("the file name of \\copy has no closing quote")?;
     let rest = text.get(word.len()..).unwrap_or_default();
     Ok((name.replace(&quote.repeat(2), quote), true, rest.trim_start()))
 }
@@ -158,10 +161,10 @@ mod tests {
             \copy needs a table or (query), FROM or TO, and a file, stdin or stdout; see \h COPY
             \copy needs a table or (query), FROM or TO, and a file, stdin or stdout; see \h COPY
             \copy reads FROM stdin and writes TO stdout
-            the file name of \copy lacks its closing quote
-            \copy ends within a quote or a comment
+            the file name of \copy has no closing quote
+            \copy has an unterminated quote or comment
             \copy does not run programs; pipe into \copy ... FROM pstdin, or out of \copy ... TO stdout
-            \copy takes the whole line; put other statements on the next
+            \copy must be alone on its line; move other statements to the next line
         "#]].assert_eq(&commands.map(show).concat());
     }
 

@@ -73,7 +73,7 @@ impl std::str::FromStr for Format {
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         clap::ValueEnum::from_str(text, false).map_err(|_| {
             format!(
-                "unknown format {text:?}; known are table, tsv, csv, json, ndjson, records, raw, sql, html"
+                "unknown format {text:?}; expected one of table, tsv, csv, json, ndjson, records, raw, sql, html"
             )
         })
     }
