@@ -12,7 +12,7 @@ use crdb_text::Lines;
 use crdb_text::limits::{CHUNK_BYTES, LINE_BYTES_MAX};
 use tokio::sync::mpsc;
 
-use crate::session::Interrupt;
+use crate::interrupt::Interrupt;
 
 /// The number of chunks that the reader thread may read ahead.
 const READ_AHEAD_CHUNKS: usize = 4;

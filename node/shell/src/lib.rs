@@ -25,6 +25,8 @@ mod copy;
 mod help;
 mod input;
 mod interactive;
+mod interrupt;
+mod interval;
 mod meta;
 pub mod names;
 mod query;
@@ -39,9 +41,10 @@ mod target;
 mod tests;
 mod wire;
 
+pub use interrupt::Interrupt;
 pub use query::{Client, QueryError, QueryResult};
 pub use run::{ShellArgs, ShellExit, run};
-pub use session::{Interrupt, Streams};
+pub use session::Streams;
 pub use target::{
     ConnectionArgs, DEFAULT_CONNECT_TIMEOUT, DEFAULT_PORT, Environment, Target, TargetError,
     parse_address, process_environment,

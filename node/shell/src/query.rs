@@ -3,9 +3,10 @@
 
 use std::io::{self, Write as _};
 
+use crate::interrupt::Interrupt;
 use crate::render::Cell;
 use crate::run::connect_retrying;
-use crate::session::{Interrupt, connect_failure};
+use crate::session::connect_failure;
 use crate::target::Target;
 use crate::wire::{Connection, Event, NO_COPY_DATA};
 

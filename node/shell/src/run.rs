@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use crate::input::Script;
 use crate::interactive::interact;
+use crate::interrupt::Interrupt;
+use crate::interval::parse_interval;
 use crate::meta;
 use crate::render::Format;
-use crate::session::{EarlyExit, Interrupt, Session, Streams, connect_failure, now};
+use crate::session::{EarlyExit, Session, Streams, connect_failure, now};
 use crate::settings::Settings;
 use crate::shell::{Flow, Shell};
 use crate::target::{Target, process_environment};
@@ -219,36 +221,4 @@ fn check_setting(text: &str) -> Result<String, String> {
     let (name, value) = meta::assignment(text).ok_or_else(|| "expected OPTION=VALUE".to_owned())?;
     Settings::new(false, false).set(&name, value.as_deref())?;
     Ok(text.to_owned())
-}
-
-/// Parses `5s`, `500ms`, `1m`, `2h` or a plain number of seconds.
-pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at_checked(digits).unwrap_or((text, ""));
-    let factor = match unit {
-        "ms" => 0.001,
-        "" | "s" => 1.0,
-        "m" => 60.0,
-        "h" => 3600.0,
-        _ => return Err(format!("unknown unit {unit:?}; expected one of ms, s, m, h")),
-    };
-    let seconds = number.parse::<f64>().ok().filter(|seconds| *seconds > 0.0);
-    seconds
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds * factor).ok())
-        .ok_or_else(|| "expected a positive duration, such as 5s".to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn intervals() {
-        assert_eq!(parse_interval("5s"), Ok(Duration::from_secs(5)));
-        assert_eq!(parse_interval("1.5m"), Ok(Duration::from_secs(90)));
-        assert_eq!(parse_interval("250ms"), Ok(Duration::from_millis(250)));
-        for bad in ["", "0s", "5d", "s", "-1s", "1e400"] {
-            assert!(parse_interval(bad).is_err(), "{bad}");
-        }
-    }
 }

@@ -11,12 +11,10 @@
 
 use std::io::{self, Write};
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tokio::sync::Notify;
-
 use crate::copy::CopyIo;
+use crate::interrupt::Interrupt;
 use crate::render::{self, Cell, ResultText};
 use crate::settings::Settings;
 use crate::target::Target;
@@ -44,29 +42,6 @@ pub(crate) enum EarlyExit {
 pub(crate) enum Outcome {
     Ok,
     Failed,
-}
-
-/// The source of Ctrl-C interrupts.
-#[derive(Debug, Clone)]
-pub enum Interrupt {
-    /// The process's SIGINT.
-    Signal,
-    /// A notification, for callers that handle the signal themselves.
-    Notify(Arc<Notify>),
-}
-
-impl Interrupt {
-    pub(crate) async fn wait(&self) {
-        match self {
-            // If no handler can be installed, the signal kills the process, so wait forever.
-            Self::Signal => {
-                if tokio::signal::ctrl_c().await.is_err() {
-                    std::future::pending::<()>().await;
-                }
-            }
-            Self::Notify(notify) => notify.notified().await,
-        }
-    }
 }
 
 /// The shell's output streams.

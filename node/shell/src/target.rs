@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio_postgres::config::{Config, Host};
 
-use crate::run::parse_interval;
+use crate::interval::parse_interval;
 
 /// The default port for RPC and SQL.
 pub const DEFAULT_PORT: u16 = 26257;

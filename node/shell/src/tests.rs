@@ -14,9 +14,10 @@ use expect_test::{Expect, expect};
 use tokio::sync::Notify;
 
 use crate::input::Script;
+use crate::interrupt::Interrupt;
 use crate::render::Format;
 use crate::run::{ShellArgs, ShellExit, run_with};
-use crate::session::{EarlyExit, Interrupt, Streams};
+use crate::session::{EarlyExit, Streams};
 use crate::settings::Settings;
 use crate::target::Target;
 

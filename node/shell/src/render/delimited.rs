@@ -1,6 +1,6 @@
 //! The `csv` and `tsv` formats.
 
-use super::{Cell, Column, NULL};
+use super::column::{Cell, Column, NULL};
 
 pub(super) fn header(columns: &[Column], separator: char) -> String {
     line(columns.iter().map(|column| Some(column.name.as_str())), separator)

@@ -5,7 +5,7 @@
 
 use serde_json::Value;
 
-use super::{Cell, Column, ValueKind};
+use super::column::{Cell, Column, ValueKind};
 
 pub(super) fn object(columns: &[Column], cells: &[Cell]) -> String {
     let fields: Vec<String> = columns

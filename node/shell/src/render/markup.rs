@@ -1,6 +1,6 @@
 //! The `sql` and `html` formats.
 
-use super::{Cell, Column, NULL, plural};
+use super::column::{Cell, Column, NULL, plural};
 
 pub(super) fn sql_header(columns: &[Column]) -> String {
     let definitions: Vec<String> = columns

@@ -6,7 +6,7 @@
 
 use unicode_width::UnicodeWidthStr;
 
-use super::{Align, Cell, Column, NULL, plural};
+use super::column::{Align, Cell, Column, NULL, plural};
 
 /// The optional lines of a table, in addition to the rule under its header.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,7 +2,7 @@
 
 use unicode_width::UnicodeWidthStr;
 
-use super::{Cell, Column, NULL};
+use super::column::{Cell, Column, NULL};
 
 pub(super) fn record(columns: &[Column], cells: &[Cell], number: u64) -> String {
     let width = columns.iter().map(|column| column.name.width()).max().unwrap_or(0);
