@@ -10,11 +10,11 @@ use kube::ResourceExt as _;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::{Changing, Common, Printing};
+use crate::cli::{ChangeFlags, GlobalFlags, PrintFlags};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::output::{self, Output};
-use crate::progress::{self, Seen};
+use crate::progress::{self, Progress};
 use crate::{cluster, style};
 
 /// The subcommands of `lb`.
@@ -22,10 +22,10 @@ use crate::{cluster, style};
 pub(crate) enum LbCommand {
     /// Show the active load balancer type, and the nodes and proxies of each zone
     #[command(after_help = "Examples:\n  kubectl crdb lb status -c prod --watch")]
-    Status(Printing),
+    Status(PrintFlags),
     /// List the addresses for SQL clients
     #[command(after_help = "Examples:\n  kubectl crdb lb endpoints -o json")]
-    Endpoints(Printing),
+    Endpoints(PrintFlags),
     /// Change the load balancer type; the address stays the same, and open sessions are drained
     #[command(after_help = "The options of the proxies carry over, except for the image.\n\n\
         Examples:\n  \
@@ -36,7 +36,7 @@ pub(crate) enum LbCommand {
         #[arg(value_name = "TYPE", value_parser = balancer_type)]
         to: LoadBalancerType,
         #[command(flatten)]
-        changing: Changing,
+        change_flags: ChangeFlags,
     },
 }
 
@@ -45,16 +45,16 @@ fn balancer_type(text: &str) -> Result<LoadBalancerType, &'static str> {
 }
 
 /// Runs a command of `lb`.
-pub(crate) async fn run(common: &Common, command: &LbCommand) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
+pub(crate) async fn run(global: &GlobalFlags, command: &LbCommand) -> Result<ExitCode, Failure> {
+    let mut handle = cluster::find(global, None).await?;
     match command {
-        LbCommand::Status(how) => {
-            output::print_cluster(&found, how.watch, |cluster| status(cluster, how)).await
+        LbCommand::Status(flags) => {
+            output::print_cluster(&handle, flags.watch, |cluster| status(cluster, flags)).await
         }
-        LbCommand::Endpoints(how) => {
-            output::print_cluster(&found, how.watch, |cluster| endpoints(cluster, how)).await
+        LbCommand::Endpoints(flags) => {
+            output::print_cluster(&handle, flags.watch, |cluster| endpoints(cluster, flags)).await
         }
-        LbCommand::Switch { to, changing } => switch(&mut found, *to, changing).await,
+        LbCommand::Switch { to, change_flags } => switch(&mut handle, *to, change_flags).await,
     }
 }
 
@@ -69,9 +69,9 @@ fn reported(cluster: &CrdbCluster) -> Result<(&LoadBalancerStatus, &Condition), 
     })
 }
 
-fn status(cluster: &CrdbCluster, how: &Printing) -> Result<String, Failure> {
+fn status(cluster: &CrdbCluster, flags: &PrintFlags) -> Result<String, Failure> {
     let (status, condition) = reported(cluster)?;
-    match how.output {
+    match flags.output {
         Output::Json => return output::json(status),
         Output::Yaml => return output::yaml(status),
         Output::Name => return Ok(cluster::object_name(cluster) + "\n"),
@@ -91,7 +91,7 @@ fn status(cluster: &CrdbCluster, how: &Printing) -> Result<String, Failure> {
             spec.proxy().map(|proxy| format!("{}/{}", zone.ready_proxies, proxy.replicas));
         vec![zone.name.clone(), zone.ready_nodes.to_string(), proxies.unwrap_or("-".to_owned())]
     });
-    let header = (!how.no_headers).then_some(&["ZONE", "READY-NODES", "PROXIES"][..]);
+    let header = (!flags.no_headers).then_some(&["ZONE", "READY-NODES", "PROXIES"][..]);
     let zones = style::table(header, &zones.collect::<Vec<_>>());
     Ok(format!("{}\n{zones}", style::table(None, &summary)))
 }
@@ -103,50 +103,51 @@ struct Address {
     address: String,
 }
 
-fn endpoints(cluster: &CrdbCluster, how: &Printing) -> Result<String, Failure> {
+fn endpoints(cluster: &CrdbCluster, flags: &PrintFlags) -> Result<String, Failure> {
     let zones = reported(cluster)?.0.zones.iter();
     let all = cluster.status.as_ref().and_then(|it| it.endpoints.clone()).unwrap_or_default();
     let addresses = [("cluster".to_owned(), Some(all.sql)), ("external".to_owned(), all.external)]
         .into_iter()
         .chain(zones.map(|zone| (format!("zone/{}", zone.name), zone.sql.clone())))
         .filter_map(|(scope, address)| Some(Address { scope, address: address? }));
-    match how.output {
+    match flags.output {
         Output::Json => output::json(&addresses.collect::<Vec<_>>()),
         Output::Yaml => output::yaml(&addresses.collect::<Vec<_>>()),
         Output::Name => Ok(addresses.map(|it| it.address + "\n").collect()),
         Output::Table | Output::Wide => {
             let rows: Vec<_> = addresses.map(|it| vec![it.scope, it.address]).collect();
-            Ok(style::table((!how.no_headers).then_some(&["SCOPE", "ADDRESS"][..]), &rows))
+            Ok(style::table((!flags.no_headers).then_some(&["SCOPE", "ADDRESS"][..]), &rows))
         }
     }
 }
 
 async fn switch(
-    found: &mut cluster::Found,
+    handle: &mut cluster::ClusterHandle,
     to: LoadBalancerType,
-    changing: &Changing,
+    change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
     confirm(
-        &format!("Send new connections of {} through {to}?", found.cluster.name_any()),
-        changing,
+        &format!("Send new connections of {} through {to}?", handle.cluster.name_any()),
+        change_flags,
     )?;
     let change = |cluster: &CrdbCluster| {
         let current = &cluster.spec.load_balancer;
         let set = json!({"op": "add", "path": "/spec/loadBalancer", "value": retyped(current, to)});
         Ok(if current.type_ == to { Vec::new() } else { vec![set] })
     };
-    patch(found, changing, "loadBalancer", change).await?;
-    if changing.dry_run {
+    patch(handle, change_flags, "loadBalancer", change).await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        let generation = found.cluster.metadata.generation;
-        progress::watch(found, changing, |cluster| switched(cluster, to, generation)).await?;
+    if change_flags.wait {
+        let generation = handle.cluster.metadata.generation;
+        progress::watch(handle, change_flags, |cluster| switch_progress(cluster, to, generation))
+            .await?;
     }
-    match changing.output {
+    match change_flags.output {
         Output::Table | Output::Wide => Ok(ExitCode::SUCCESS),
         output => {
-            crate::print(&status(&found.cluster, &Printing { output, ..Printing::default() })?)
+            crate::print(&status(&handle.cluster, &PrintFlags { output, ..PrintFlags::default() })?)
         }
     }
 }
@@ -161,9 +162,13 @@ fn retyped(current: &LoadBalancer, to: LoadBalancerType) -> LoadBalancer {
     }
 }
 
-fn switched(cluster: &CrdbCluster, to: LoadBalancerType, generation: Option<i64>) -> Seen {
+fn switch_progress(
+    cluster: &CrdbCluster,
+    to: LoadBalancerType,
+    generation: Option<i64>,
+) -> Progress {
     let current = reported(cluster).ok().filter(|(_, it)| it.observed_generation >= generation);
-    let (line, end) = match current {
+    let (line, result) = match current {
         None => ("waits for the operator".to_owned(), None),
         Some((status, _)) if status.serving == to => {
             (format!("new connections go through {to}"), Some(Ok(())))
@@ -175,7 +180,7 @@ fn switched(cluster: &CrdbCluster, to: LoadBalancerType, generation: Option<i64>
         }
         Some((_, condition)) => (condition.message.clone(), None),
     };
-    Seen { lines: vec![line], end }
+    Progress { lines: vec![line], result }
 }
 
 #[cfg(test)]
@@ -207,7 +212,7 @@ status:
 
     #[test]
     fn zones_and_addresses_are_shown() {
-        let (cluster, how) = (from_yaml(SWITCHING), Printing::default());
+        let (cluster, flags) = (from_yaml(SWITCHING), PrintFlags::default());
         expect![[r#"
             Type:              Envoy
             Serving:           Service
@@ -217,13 +222,13 @@ status:
             ZONE  READY-NODES  PROXIES
             a     2            0/3
         "#]]
-        .assert_eq(&status(&cluster, &how).unwrap());
+        .assert_eq(&status(&cluster, &flags).unwrap());
         expect![[r#"
             SCOPE    ADDRESS
             cluster  prod-sql.db.svc:26257
             zone/a   prod-sql-a.db.svc:26257
         "#]]
-        .assert_eq(&endpoints(&cluster, &how).unwrap());
+        .assert_eq(&endpoints(&cluster, &flags).unwrap());
     }
 
     #[test]
@@ -237,12 +242,16 @@ status:
 
     #[test]
     fn a_switch_ends_when_the_type_serves_or_fails() {
-        let end = |text: &str, generation| {
-            let seen = switched(&from_yaml(text), LoadBalancerType::Envoy, Some(generation));
-            seen.end.map(|end| end.is_ok())
+        let result = |text: &str, generation| {
+            let progress =
+                switch_progress(&from_yaml(text), LoadBalancerType::Envoy, Some(generation));
+            progress.result.map(|result| result.is_ok())
         };
         let done = SWITCHING.replace("serving: Service", "serving: Envoy");
-        assert_eq!([end(SWITCHING, 2), end(&done, 2), end(&done, 3)], [None, Some(true), None]);
-        assert_eq!(end(&SWITCHING.replace("Switching", "ProxyFailing"), 2), Some(false));
+        assert_eq!(
+            [result(SWITCHING, 2), result(&done, 2), result(&done, 3)],
+            [None, Some(true), None]
+        );
+        assert_eq!(result(&SWITCHING.replace("Switching", "ProxyFailing"), 2), Some(false));
     }
 }

@@ -6,7 +6,7 @@ use clap::{Args, Parser, Subcommand};
 use crdb_shell::ShellArgs;
 
 use crate::events::EventsArgs;
-use crate::output::{Listing, Output};
+use crate::output::{ListFlags, Output};
 use crate::ranges::RangesArgs;
 use crate::style::Color;
 use crate::zones::ZonesCommand;
@@ -16,14 +16,14 @@ use crate::zones::ZonesCommand;
 #[command(name = "kubectl-crdb", bin_name = "kubectl crdb", disable_help_subcommand = true)]
 pub(crate) struct Cli {
     #[command(flatten)]
-    pub(crate) common: Common,
+    pub(crate) global: GlobalFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 /// The flags of every command.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Common {
+pub(crate) struct GlobalFlags {
     /// Namespace of the cluster [default: that of the context]
     #[arg(short = 'n', long, global = true)]
     pub(crate) namespace: Option<String>,
@@ -61,7 +61,7 @@ pub(crate) enum Command {
     /// List the regions with their zones, nodes and databases
     #[command(after_help = "Examples:\n  \
         kubectl crdb regions")]
-    Regions(Listing),
+    Regions(ListFlags),
     /// Show, change and verify zone configurations, which control data placement
     #[command(
         subcommand,
@@ -126,7 +126,7 @@ pub(crate) enum Command {
         kubectl crdb restart\n  \
         kubectl crdb restart -y --wait=false"
     )]
-    Restart(Changing),
+    Restart(ChangeFlags),
     /// Show or change the load balancer
     #[command(
         subcommand,
@@ -174,7 +174,7 @@ pub(crate) enum Command {
 
 /// The output flags of commands that can watch a cluster.
 #[derive(Debug, Clone, Default, Args)]
-pub(crate) struct Printing {
+pub(crate) struct PrintFlags {
     /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub(crate) output: Output,
@@ -193,7 +193,7 @@ pub(crate) struct StatusArgs {
     #[arg(value_name = "CLUSTER")]
     pub(crate) name: Option<String>,
     #[command(flatten)]
-    pub(crate) printing: Printing,
+    pub(crate) printing: PrintFlags,
 }
 
 /// Flags of `nodes`.
@@ -206,12 +206,12 @@ pub(crate) struct NodesArgs {
     #[arg(long)]
     pub(crate) region: Option<String>,
     #[command(flatten)]
-    pub(crate) printing: Printing,
+    pub(crate) printing: PrintFlags,
 }
 
 /// The flags of commands that change a cluster.
 #[derive(Debug, Clone, Args)]
-pub(crate) struct Changing {
+pub(crate) struct ChangeFlags {
     /// Do not ask for confirmation
     #[arg(short = 'y', long)]
     pub(crate) yes: bool,
@@ -252,7 +252,7 @@ pub(crate) struct DecommissionArgs {
     #[arg(long)]
     pub(crate) reason: Option<String>,
     #[command(flatten)]
-    pub(crate) changing: Changing,
+    pub(crate) change_flags: ChangeFlags,
 }
 
 /// The arguments of commands that change specific nodes.
@@ -262,7 +262,7 @@ pub(crate) struct NodesToChange {
     #[arg(value_name = "NODE", required = true)]
     pub(crate) nodes: Vec<String>,
     #[command(flatten)]
-    pub(crate) changing: Changing,
+    pub(crate) change_flags: ChangeFlags,
 }
 
 /// Flags of `scale`.
@@ -272,7 +272,7 @@ pub(crate) struct ScaleArgs {
     #[arg(value_name = "POOL=N", required = true, value_parser = pool_size)]
     pub(crate) pools: Vec<(String, u32)>,
     #[command(flatten)]
-    pub(crate) changing: Changing,
+    pub(crate) change_flags: ChangeFlags,
 }
 
 /// Parses a duration such as `90s`, `10m` or `2h`. A bare number means seconds.
@@ -339,12 +339,12 @@ mod tests {
     }
 
     #[test]
-    fn the_flags_do_not_contradict_each_other() {
+    fn the_flag_definitions_are_consistent() {
         Cli::command().debug_assert();
     }
 
     #[test]
-    fn every_command_shows_how_it_is_used() {
+    fn every_command_has_examples() {
         for command in Cli::command().get_subcommands_mut() {
             let help = command.render_long_help().to_string();
             let examples = help.split("Examples:").nth(1);
@@ -354,13 +354,13 @@ mod tests {
     }
 
     #[test]
-    fn flags_of_the_shell_may_stand_behind_a_separator() {
+    fn shell_flags_may_follow_a_separator() {
         for line in [
             "kubectl-crdb sql -c prod -- -e SELECT --format csv -u ann",
             "kubectl-crdb -c prod sql -e SELECT --format csv -u ann",
         ] {
             let cli = parse(line).unwrap();
-            assert_eq!(cli.common.cluster.as_deref(), Some("prod"));
+            assert_eq!(cli.global.cluster.as_deref(), Some("prod"));
             let Command::Sql(args) = cli.command else { panic!("{line}") };
             assert_eq!(
                 (args.user.as_str(), args.shell.execute),
@@ -370,21 +370,21 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_times_are_read() {
+    fn pool_sizes_and_timeouts_are_parsed() {
         let Command::Scale(args) =
             parse("kubectl-crdb scale a=3 b=0 --timeout 10m").unwrap().command
         else {
             panic!("another command");
         };
         assert_eq!(args.pools, [("a".to_owned(), 3), ("b".to_owned(), 0)]);
-        assert_eq!(args.changing.timeout, Some(Duration::from_secs(600)));
-        assert!(args.changing.wait);
+        assert_eq!(args.change_flags.timeout, Some(Duration::from_secs(600)));
+        assert!(args.change_flags.wait);
         let line = "kubectl-crdb decommission node-2 3 --wait=false --timeout 5";
         let Command::Decommission(args) = parse(line).unwrap().command else {
             panic!("another command");
         };
-        assert_eq!((args.nodes.len(), args.changing.wait), (2, false));
-        assert_eq!(args.changing.timeout, Some(Duration::from_secs(5)));
+        assert_eq!((args.nodes.len(), args.change_flags.wait), (2, false));
+        assert_eq!(args.change_flags.timeout, Some(Duration::from_secs(5)));
     }
 
     #[test]

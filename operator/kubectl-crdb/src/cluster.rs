@@ -5,11 +5,11 @@ use kube::api::ListParams;
 use kube::config::KubeConfigOptions;
 use kube::{Api, Client, Config, ResourceExt as _};
 
-use crate::cli::Common;
+use crate::cli::GlobalFlags;
 use crate::failure::{Failure, causes};
 
 /// A `CrdbCluster` with the clients to reach it.
-pub(crate) struct Found {
+pub(crate) struct ClusterHandle {
     pub(crate) client: Client,
     /// The API for the `CrdbCluster`s in the namespace.
     pub(crate) api: Api<CrdbCluster>,
@@ -19,8 +19,8 @@ pub(crate) struct Found {
 }
 
 /// Returns a Kubernetes client and the namespace to use.
-pub(crate) async fn connect(common: &Common) -> Result<(Client, String), Failure> {
-    let config = match &common.context {
+pub(crate) async fn connect(global: &GlobalFlags) -> Result<(Client, String), Failure> {
+    let config = match &global.context {
         None => Config::infer().await.map_err(|error| causes(&error)),
         Some(context) => {
             let options = KubeConfigOptions {
@@ -34,19 +34,22 @@ pub(crate) async fn connect(common: &Common) -> Result<(Client, String), Failure
         Failure::new(format!("cannot find a Kubernetes cluster: {cause}"))
             .hint("KUBECONFIG or ~/.kube/config and --context say which one to use")
     })?;
-    let namespace = common.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
+    let namespace = global.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
     let client = Client::try_from(config)
         .map_err(|error| Failure::request("connect to the API server", &error))?;
     Ok((client, namespace))
 }
 
 /// Finds the named cluster, or the only one.
-pub(crate) async fn find(common: &Common, name: Option<&str>) -> Result<Found, Failure> {
-    let (client, namespace) = connect(common).await?;
+pub(crate) async fn find(
+    global: &GlobalFlags,
+    name: Option<&str>,
+) -> Result<ClusterHandle, Failure> {
+    let (client, namespace) = connect(global).await?;
     let api: Api<CrdbCluster> = Api::namespaced(client.clone(), &namespace);
-    let name = name.or(common.cluster.as_deref()).map(without_kind);
+    let name = name.or(global.cluster.as_deref()).map(without_kind);
     let cluster = find_in(&api, name, &namespace).await?;
-    Ok(Found { client, api, namespace, cluster })
+    Ok(ClusterHandle { client, api, namespace, cluster })
 }
 
 /// Strips the kind from `crdbcluster/NAME` or from an [`object_name`].
@@ -137,7 +140,7 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
-    async fn a_missing_definition_is_told_from_a_missing_cluster() {
+    async fn a_missing_crd_is_distinguished_from_a_missing_cluster() {
         let unknown = answering(404, "404 page not found\n");
         for named in [Some("prod"), None] {
             let failure = find_in(&unknown, named, "db").await.unwrap_err();

@@ -12,7 +12,7 @@ use crdb_api::CrdbCluster;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{Cli, Common, without_separator};
+use crate::cli::{Cli, GlobalFlags, without_separator};
 use crate::cluster;
 
 /// The name under which kubectl runs the completion helper.
@@ -57,17 +57,17 @@ pub(crate) async fn candidates(arguments: &[String]) -> String {
 
 /// A kind of name that must be looked up on the API server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Named {
+enum NameKind {
     Cluster,
     Node,
     Pool,
 }
 
 /// Returns the kind of name being typed, if completing it needs the API server.
-fn wanted(typed: &[String], current: &str) -> Option<Named> {
+fn wanted(typed: &[String], current: &str) -> Option<NameKind> {
     let previous = typed.last().map_or("", String::as_str);
     if matches!(previous, "-c" | "--cluster") {
-        return Some(Named::Cluster);
+        return Some(NameKind::Cluster);
     }
     // The word after a flag may be the flag's value.
     if current.starts_with('-') || previous.starts_with('-') {
@@ -75,7 +75,7 @@ fn wanted(typed: &[String], current: &str) -> Option<Named> {
     }
     let command = |names: &[&str]| typed.iter().any(|word| names.contains(&word.as_str()));
     if previous == "status" {
-        Some(Named::Cluster)
+        Some(NameKind::Cluster)
     } else if command(&[
         "decommission",
         "replace",
@@ -85,9 +85,9 @@ fn wanted(typed: &[String], current: &str) -> Option<Named> {
         "undrain",
         "why",
     ]) {
-        Some(Named::Node)
+        Some(NameKind::Node)
     } else {
-        command(&["scale"]).then_some(Named::Pool)
+        command(&["scale"]).then_some(NameKind::Pool)
     }
 }
 
@@ -117,14 +117,14 @@ fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
 }
 
 /// Looks up names in the selected namespace. Returns none on an error or a timeout.
-async fn names(typed: &[String], wanted: Named) -> Vec<String> {
-    let common = common_flags(typed);
+async fn names(typed: &[String], wanted: NameKind) -> Vec<String> {
+    let global = global_flags(typed);
     let look_up = async {
-        let (client, namespace) = cluster::connect(&common).await.ok()?;
+        let (client, namespace) = cluster::connect(&global).await.ok()?;
         let api: Api<CrdbCluster> = Api::namespaced(client, &namespace);
         let list = api.list(&ListParams::default()).await.ok()?;
         let asked = |cluster: &&CrdbCluster| {
-            let name = common.cluster.as_ref().filter(|_| wanted != Named::Cluster);
+            let name = global.cluster.as_ref().filter(|_| wanted != NameKind::Cluster);
             name.is_none_or(|name| cluster.name_any() == *name)
         };
         Some(list.items.iter().filter(asked).flat_map(|it| names_in(it, wanted)).collect())
@@ -132,11 +132,11 @@ async fn names(typed: &[String], wanted: Named) -> Vec<String> {
     tokio::time::timeout(LOOKUP_TIMEOUT, look_up).await.ok().flatten().unwrap_or_default()
 }
 
-fn names_in(cluster: &CrdbCluster, wanted: Named) -> Vec<String> {
+fn names_in(cluster: &CrdbCluster, wanted: NameKind) -> Vec<String> {
     match wanted {
-        Named::Cluster => vec![cluster.name_any()],
-        Named::Pool => cluster.spec.pools.iter().map(|pool| format!("{}=", pool.name)).collect(),
-        Named::Node => {
+        NameKind::Cluster => vec![cluster.name_any()],
+        NameKind::Pool => cluster.spec.pools.iter().map(|pool| format!("{}=", pool.name)).collect(),
+        NameKind::Node => {
             let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
             rows.filter_map(|row| Some(format!("node-{}", row.node_id?))).collect()
         }
@@ -144,7 +144,7 @@ fn names_in(cluster: &CrdbCluster, wanted: Named) -> Vec<String> {
 }
 
 /// Parses the global flags from the words typed so far.
-fn common_flags(typed: &[String]) -> Common {
+fn global_flags(typed: &[String]) -> GlobalFlags {
     // Drop a trailing flag whose value is still being typed, because it would not parse.
     let complete = match typed.last().map(String::as_str) {
         Some("-c" | "--cluster") => typed.get(..typed.len() - 1).unwrap_or_default(),
@@ -155,7 +155,7 @@ fn common_flags(typed: &[String]) -> Common {
     let parsed = Cli::try_parse_from(words.iter().cloned());
     // `kubectl crdb -n db -c` has no subcommand yet.
     let with_command = || Cli::try_parse_from(words.iter().cloned().chain(["status".to_owned()]));
-    parsed.or_else(|_| with_command()).map(|cli| cli.common).unwrap_or_default()
+    parsed.or_else(|_| with_command()).map(|cli| cli.global).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -188,18 +188,18 @@ mod tests {
     }
 
     #[test]
-    fn names_are_looked_up_where_they_stand() {
-        assert_eq!(wanted(&words("sql -c"), "pr"), Some(Named::Cluster));
-        assert_eq!(wanted(&words("-n db status"), ""), Some(Named::Cluster));
+    fn the_position_of_a_word_decides_which_names_are_looked_up() {
+        assert_eq!(wanted(&words("sql -c"), "pr"), Some(NameKind::Cluster));
+        assert_eq!(wanted(&words("-n db status"), ""), Some(NameKind::Cluster));
         assert_eq!(wanted(&words("-n db status"), "-"), None);
-        assert_eq!(wanted(&words("decommission node-2"), "no"), Some(Named::Node));
+        assert_eq!(wanted(&words("decommission node-2"), "no"), Some(NameKind::Node));
         assert_eq!(wanted(&words("decommission --reason"), "x"), None);
-        assert_eq!(wanted(&words("scale"), ""), Some(Named::Pool));
+        assert_eq!(wanted(&words("scale"), ""), Some(NameKind::Pool));
         let cluster = crate::cluster::tests::from_yaml(crate::status::tests::HEALTHY);
-        assert_eq!(names_in(&cluster, Named::Node), ["node-2", "node-1"]);
-        assert_eq!(names_in(&cluster, Named::Pool), ["a=", "b="]);
-        assert_eq!(common_flags(&words("-n db sql -c")).namespace.as_deref(), Some("db"));
-        assert_eq!(common_flags(&words("-n db -c")).namespace.as_deref(), Some("db"));
+        assert_eq!(names_in(&cluster, NameKind::Node), ["node-2", "node-1"]);
+        assert_eq!(names_in(&cluster, NameKind::Pool), ["a=", "b="]);
+        assert_eq!(global_flags(&words("-n db sql -c")).namespace.as_deref(), Some("db"));
+        assert_eq!(global_flags(&words("-n db -c")).namespace.as_deref(), Some("db"));
     }
 
     #[test]

@@ -11,8 +11,8 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::cli::Changing;
-use crate::cluster::Found;
+use crate::cli::ChangeFlags;
+use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
 
 /// The maximum number of attempts for a patch that conflicts with other writes.
@@ -24,24 +24,24 @@ const DEPLOYERS: [&str; 5] = ["argocd", "kustomize-controller", "helm-controller
 /// Applies the operations that `change` computes from the current object, and stores the result in
 /// `handle`. Does nothing if there are no operations.
 pub(crate) async fn patch(
-    found: &mut Found,
-    changing: &Changing,
+    handle: &mut ClusterHandle,
+    change_flags: &ChangeFlags,
     field: &str,
     change: impl Fn(&CrdbCluster) -> Result<Vec<Value>, Failure>,
 ) -> Result<(), Failure> {
-    let name = found.cluster.name_any();
-    if !changing.force
-        && let Some(manager) = keeper(&found.cluster, field)
+    let name = handle.cluster.name_any();
+    if !change_flags.force
+        && let Some(manager) = deployment_manager(&handle.cluster, field)
     {
         return Err(Failure::refused(format!("{manager} keeps spec.{field} of {name}"))
             .hint("change it where that tool reads it, or use --force"));
     }
     for _ in 0..ATTEMPTS {
-        let mut operations = change(&found.cluster)?;
+        let mut operations = change(&handle.cluster)?;
         if operations.is_empty() {
             return Ok(());
         }
-        let version = found.cluster.resource_version();
+        let version = handle.cluster.resource_version();
         operations.insert(
             0,
             json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version}),
@@ -49,42 +49,42 @@ pub(crate) async fn patch(
         let operations = serde_json::from_value(Value::Array(operations))
             .map_err(|error| Failure::new(format!("cannot make the patch: {error}")))?;
         let params = PatchParams {
-            dry_run: changing.dry_run,
+            dry_run: change_flags.dry_run,
             field_manager: Some(keys::PLUGIN_MANAGER.to_owned()),
             ..PatchParams::default()
         };
-        match found.api.patch(&name, &params, &Patch::Json::<()>(operations)).await {
+        match handle.api.patch(&name, &params, &Patch::Json::<()>(operations)).await {
             Ok(changed) => {
-                found.cluster = changed;
+                handle.cluster = changed;
                 return Ok(());
             }
             // The object changed after it was read.
             Err(kube::Error::Api(status)) if status.is_conflict() => {}
             Err(error) => return Err(Failure::request("change the cluster", &error)),
         }
-        let read = found.api.get(&name).await;
-        found.cluster = read.map_err(|error| Failure::request("read the cluster", &error))?;
+        let read = handle.api.get(&name).await;
+        handle.cluster = read.map_err(|error| Failure::request("read the cluster", &error))?;
     }
     Err(Failure::new(format!("{name} is changed by others all the time; try again")))
 }
 
 /// Returns the deployment tool that manages a spec field, if any.
-fn keeper(cluster: &CrdbCluster, field: &str) -> Option<String> {
+fn deployment_manager(cluster: &CrdbCluster, field: &str) -> Option<String> {
     let field = format!("f:{field}");
     let entries = cluster.metadata.managed_fields.iter().flatten();
-    let mut keepers = entries.filter(|entry| {
+    let mut managers = entries.filter(|entry| {
         let fields = entry.fields_v1.as_ref();
         fields.is_some_and(|fields| {
             fields.0.get("f:spec").is_some_and(|spec| spec.get(&field).is_some())
         })
     });
-    let keepers = keepers.by_ref().filter_map(|entry| entry.manager.clone());
-    keepers.into_iter().find(|name| DEPLOYERS.iter().any(|tool| name.starts_with(tool)))
+    let managers = managers.by_ref().filter_map(|entry| entry.manager.clone());
+    managers.into_iter().find(|name| DEPLOYERS.iter().any(|tool| name.starts_with(tool)))
 }
 
 /// Asks for confirmation on the terminal. Without a terminal, `-y` is required.
-pub(crate) fn confirm(question: &str, changing: &Changing) -> Result<(), Failure> {
-    if changing.yes || changing.dry_run {
+pub(crate) fn confirm(question: &str, change_flags: &ChangeFlags) -> Result<(), Failure> {
+    if change_flags.yes || change_flags.dry_run {
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
@@ -108,14 +108,14 @@ mod tests {
     use crate::status::tests::HEALTHY;
 
     #[test]
-    fn fields_of_deployment_tools_are_known() {
+    fn fields_managed_by_deployment_tools_are_detected() {
         let fields = "managedFields: [{manager: argocd-controller, operation: Apply, \
                       fieldsV1: {'f:spec': {'f:pools': {}}}}, {manager: kubectl, operation: Update, \
                       fieldsV1: {'f:spec': {'f:decommission': {}}}}]}";
         let cluster =
             from_yaml(&HEALTHY.replace("generation: 1}", &format!("generation: 1, {fields}")));
-        assert_eq!(keeper(&cluster, "pools").as_deref(), Some("argocd-controller"));
-        assert_eq!(keeper(&cluster, "decommission"), None);
-        assert_eq!(keeper(&from_yaml(HEALTHY), "pools"), None);
+        assert_eq!(deployment_manager(&cluster, "pools").as_deref(), Some("argocd-controller"));
+        assert_eq!(deployment_manager(&cluster, "decommission"), None);
+        assert_eq!(deployment_manager(&from_yaml(HEALTHY), "pools"), None);
     }
 }

@@ -8,9 +8,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::Common;
+use crate::cli::GlobalFlags;
 use crate::failure::Failure;
-use crate::output::Listing;
+use crate::output::ListFlags;
 use crate::{cluster, status, style};
 
 /// Flags of `events`.
@@ -20,16 +20,16 @@ pub(crate) struct EventsArgs {
     #[arg(long)]
     warnings: bool,
     #[command(flatten)]
-    listing: Listing,
+    listing: ListFlags,
 }
 
 /// Runs `events`.
-pub(crate) async fn run(common: &Common, args: &EventsArgs) -> Result<ExitCode, Failure> {
-    let found = cluster::find(common, None).await?;
-    let api: Api<Event> = Api::namespaced(found.client.clone(), &found.namespace);
+pub(crate) async fn run(global: &GlobalFlags, args: &EventsArgs) -> Result<ExitCode, Failure> {
+    let handle = cluster::find(global, None).await?;
+    let api: Api<Event> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let events = api.list(&ListParams::default()).await;
     let events = events.map_err(|error| Failure::request("list the events", &error))?;
-    crate::print(&text(&found.cluster, events.items, args, status::now())?)
+    crate::print(&text(&handle.cluster, events.items, args, status::now())?)
 }
 
 fn text(
@@ -89,7 +89,7 @@ mod tests {
             - {involvedObject: {kind: CrdbCluster, name: other}}
             - {involvedObject: {kind: Pod, name: prod-web}}";
         let events = serde_yaml::from_str(events).unwrap();
-        let args = EventsArgs { warnings: false, listing: Listing::default() };
+        let args = EventsArgs { warnings: false, listing: ListFlags::default() };
         let now = Timestamp::from_second(60).unwrap();
         expect![[r#"
             OBJECT            AGE  TYPE     REASON    MESSAGE

@@ -11,7 +11,7 @@ pub(crate) const USAGE: u8 = 2;
 /// The exit code for a change that was refused and not applied.
 const REFUSED: u8 = 3;
 /// The exit code for a change that was applied but did not complete in time.
-const LATE: u8 = 4;
+const TIMED_OUT: u8 = 4;
 
 /// The error of a command, with an optional hint and an exit code.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,8 +38,8 @@ impl Failure {
     }
 
     /// Creates the error for a change that is still in progress at the timeout.
-    pub(crate) fn late(message: impl Into<String>) -> Self {
-        Self { code: LATE, ..Self::new(message) }
+    pub(crate) fn timed_out(message: impl Into<String>) -> Self {
+        Self { code: TIMED_OUT, ..Self::new(message) }
     }
 
     pub(crate) fn hint(self, hint: impl Into<String>) -> Self {
@@ -55,7 +55,7 @@ impl Failure {
                     "ask for a role that allows it; 'kubectl auth can-i' shows what is allowed",
                 )
             }
-            error => Self::new(format!("cannot {what}: {}", told(error))),
+            error => Self::new(format!("cannot {what}: {}", api_message(error))),
         }
     }
 
@@ -72,7 +72,7 @@ impl Failure {
 }
 
 /// Returns the API server's message or the transport error, without the client library's wrapping.
-pub(crate) fn told(error: &kube::Error) -> String {
+pub(crate) fn api_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
         error => causes(error),
@@ -99,12 +99,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_of_the_api_server_is_told_in_its_own_words() {
+    fn an_api_error_shows_the_servers_message() {
         let status = |reason: &str, code| {
             kube::core::Status::failure("pods is forbidden", reason).with_code(code).boxed()
         };
         let forbidden = kube::Error::Api(status("Forbidden", 403));
-        assert_eq!(told(&forbidden), "pods is forbidden");
+        assert_eq!(api_message(&forbidden), "pods is forbidden");
         let failure = Failure::request("list the pods", &forbidden);
         assert_eq!(failure.to_string(), "may not list the pods: pods is forbidden");
         let broken = kube::Error::Api(status("InternalError", 500));

@@ -15,7 +15,7 @@ mod balancer;
 mod cli;
 mod cluster;
 mod completion;
-mod departure;
+mod decommission;
 mod edit;
 mod events;
 mod failure;
@@ -68,29 +68,31 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         }
     };
     match &cli.command {
-        Command::Status(args) => Box::pin(status::run(&cli.common, args)).await,
-        Command::Nodes(args) => Box::pin(nodes::run(&cli.common, args)).await,
-        Command::Ranges(args) => Box::pin(ranges::run(&cli.common, args)).await,
-        Command::Regions(listing) => Box::pin(regions::run(&cli.common, listing)).await,
-        Command::Zones(command) => Box::pin(zones::run(&cli.common, command)).await,
-        Command::Events(args) => Box::pin(events::run(&cli.common, args)).await,
-        Command::Decommission(args) => Box::pin(departure::decommission(&cli.common, args)).await,
+        Command::Status(args) => Box::pin(status::run(&cli.global, args)).await,
+        Command::Nodes(args) => Box::pin(nodes::run(&cli.global, args)).await,
+        Command::Ranges(args) => Box::pin(ranges::run(&cli.global, args)).await,
+        Command::Regions(listing) => Box::pin(regions::run(&cli.global, listing)).await,
+        Command::Zones(command) => Box::pin(zones::run(&cli.global, command)).await,
+        Command::Events(args) => Box::pin(events::run(&cli.global, args)).await,
+        Command::Decommission(args) => Box::pin(decommission::run(&cli.global, args)).await,
         Command::Replace(args) => {
             let args = DecommissionArgs { replace: true, ..args.clone() };
-            Box::pin(departure::decommission(&cli.common, &args)).await
+            Box::pin(decommission::run(&cli.global, &args)).await
         }
-        Command::Recommission(args) => Box::pin(departure::recommission(&cli.common, args)).await,
+        Command::Recommission(args) => {
+            Box::pin(decommission::recommission(&cli.global, args)).await
+        }
         Command::FinalizeDecommission(args) => {
-            Box::pin(departure::finalize(&cli.common, args)).await
+            Box::pin(decommission::finalize(&cli.global, args)).await
         }
-        Command::Drain(args) => Box::pin(maintenance::run(&cli.common, args, true)).await,
-        Command::Undrain(args) => Box::pin(maintenance::run(&cli.common, args, false)).await,
-        Command::Restart(changing) => Box::pin(restart::run(&cli.common, changing)).await,
-        Command::Lb(command) => Box::pin(balancer::run(&cli.common, command)).await,
-        Command::Scale(args) => Box::pin(scale::run(&cli.common, args)).await,
-        Command::Why { node } => Box::pin(why::run(&cli.common, node.as_deref())).await,
-        Command::Sql(args) => Box::pin(sql::run(&cli.common, args)).await,
-        Command::Version(args) => print(&version::text(&cli.common, args).await?),
+        Command::Drain(args) => Box::pin(maintenance::run(&cli.global, args, true)).await,
+        Command::Undrain(args) => Box::pin(maintenance::run(&cli.global, args, false)).await,
+        Command::Restart(change_flags) => Box::pin(restart::run(&cli.global, change_flags)).await,
+        Command::Lb(command) => Box::pin(balancer::run(&cli.global, command)).await,
+        Command::Scale(args) => Box::pin(scale::run(&cli.global, args)).await,
+        Command::Why { node } => Box::pin(why::run(&cli.global, node.as_deref())).await,
+        Command::Sql(args) => Box::pin(sql::run(&cli.global, args)).await,
+        Command::Version(args) => print(&version::text(&cli.global, args).await?),
         Command::Completion { shell } => print(&completion::script(*shell)),
     }
 }

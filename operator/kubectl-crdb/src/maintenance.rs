@@ -6,44 +6,46 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{NodeMaintenance, NodeRow};
 use serde_json::{Value, json};
 
-use crate::cli::{Common, NodesToChange};
+use crate::cli::{GlobalFlags, NodesToChange};
 use crate::cluster;
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
-use crate::nodes::{label, named};
-use crate::progress::{self, Seen};
+use crate::nodes::{find_node, label};
+use crate::progress::{self, Progress};
 
 /// Runs `drain`, or `undrain` if `drain` is false.
 pub(crate) async fn run(
-    common: &Common,
+    global: &GlobalFlags,
     args: &NodesToChange,
-    rests: bool,
+    drain: bool,
 ) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
-    let changing = &args.changing;
+    let mut handle = cluster::find(global, None).await?;
+    let change_flags = &args.change_flags;
     let (mut ids, mut labels) = (Vec::new(), Vec::new());
     for name in &args.nodes {
-        let row = named(&found.cluster, name)?;
+        let row = find_node(&handle.cluster, name)?;
         let joined = || Failure::refused(format!("{} has not joined the cluster", row.name));
         ids.push(row.node_id.ok_or_else(joined)?);
         labels.push(label(row));
     }
-    let verb = if rests { "Drain" } else { "Undrain" };
-    confirm(&format!("{verb} {}?", labels.join(", ")), changing)?;
-    patch(&mut found, changing, "maintenance", |cluster| operations(cluster, &ids, rests)).await?;
-    if changing.dry_run {
+    let verb = if drain { "Drain" } else { "Undrain" };
+    confirm(&format!("{verb} {}?", labels.join(", ")), change_flags)?;
+    patch(&mut handle, change_flags, "maintenance", |cluster| operations(cluster, &ids, drain))
+        .await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        progress::watch(&mut found, changing, |cluster| seen(cluster, &ids, rests)).await?;
+    if change_flags.wait {
+        progress::watch(&mut handle, change_flags, |cluster| drain_progress(cluster, &ids, drain))
+            .await?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
 /// Returns the JSON patch operations that add the nodes to `spec.maintenance`, or remove them.
-fn operations(cluster: &CrdbCluster, ids: &[u32], rests: bool) -> Result<Vec<Value>, Failure> {
+fn operations(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Result<Vec<Value>, Failure> {
     let known = &cluster.spec.maintenance;
-    if !rests {
+    if !drain {
         let entries = known.iter().enumerate().rev();
         let entries = entries.filter(|(_, entry)| ids.contains(&entry.node_id));
         return Ok(entries
@@ -62,13 +64,13 @@ fn operations(cluster: &CrdbCluster, ids: &[u32], rests: bool) -> Result<Vec<Val
     Ok(vec![json!({"op": "add", "path": "/spec/maintenance", "value": entries})])
 }
 
-fn seen(cluster: &CrdbCluster, ids: &[u32], rests: bool) -> Seen {
+fn drain_progress(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Progress {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     let rows = rows.filter(|row| row.node_id.is_some_and(|id| ids.contains(&id)));
-    let done = |row: &NodeRow| row.draining == rests && row.ready != rests;
+    let done = |row: &NodeRow| row.draining == drain && row.ready != drain;
     let (mut lines, mut open) = (Vec::new(), false);
     for row in rows {
-        let state = match (done(row), rests) {
+        let state = match (done(row), drain) {
             (true, true) => "drained: it serves nobody, and keeps its data",
             (true, false) => "serves again",
             (false, _) => "waits for the operator",
@@ -76,7 +78,7 @@ fn seen(cluster: &CrdbCluster, ids: &[u32], rests: bool) -> Seen {
         lines.push(format!("{}  {state}", label(row)));
         open |= !done(row);
     }
-    Seen { lines, end: (!open).then_some(Ok(())) }
+    Progress { lines, result: (!open).then_some(Ok(())) }
 }
 
 #[cfg(test)]
@@ -86,7 +88,7 @@ mod tests {
     use crate::status::tests::HEALTHY;
 
     #[test]
-    fn entries_come_and_go() {
+    fn drain_adds_an_entry_and_undrain_removes_it() {
         let cluster = from_yaml(HEALTHY);
         let added = operations(&cluster, &[2], true).unwrap();
         assert_eq!(added[0]["value"][0]["nodeID"], 2);
@@ -95,7 +97,7 @@ mod tests {
         let resting = from_yaml(&HEALTHY.replace("spec: {", entry));
         let removed = operations(&resting, &[2], false).unwrap();
         assert_eq!(removed, [json!({"op": "remove", "path": "/spec/maintenance/1"})]);
-        assert!(seen(&cluster, &[2], true).end.is_none());
-        assert!(seen(&cluster, &[2], false).end.is_some());
+        assert!(drain_progress(&cluster, &[2], true).result.is_none());
+        assert!(drain_progress(&cluster, &[2], false).result.is_some());
     }
 }

@@ -7,14 +7,14 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, NodeRow};
 use kube::ResourceExt as _;
 
-use crate::cli::{Common, NodesArgs};
+use crate::cli::{GlobalFlags, NodesArgs};
 use crate::failure::Failure;
 use crate::output::{self, Output, print_cluster};
-use crate::style::{self, Palette, Tone};
+use crate::style::{self, Palette, Severity};
 use crate::{cluster, progress};
 
 /// Finds a node by its id (`node-2`, `n2`, `2`), or by any other name that a command prints for it.
-pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {
+pub(crate) fn find_node<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {
     let rows = || cluster.status.iter().flat_map(|status| &status.node_rows);
     let id = crdb_shell::names::node_id(text);
     let kinds = ["pod/", "statefulset/", "persistentvolumeclaim/"];
@@ -45,10 +45,10 @@ pub(crate) fn label(row: &NodeRow) -> String {
 }
 
 /// Runs `nodes`.
-pub(crate) async fn run(common: &Common, args: &NodesArgs) -> Result<ExitCode, Failure> {
-    let found = cluster::find(common, None).await?;
-    let palette = Palette::for_stdout(common.color);
-    print_cluster(&found, args.printing.watch, |cluster| text(cluster, args, palette)).await
+pub(crate) async fn run(global: &GlobalFlags, args: &NodesArgs) -> Result<ExitCode, Failure> {
+    let handle = cluster::find(global, None).await?;
+    let palette = Palette::for_stdout(global.color);
+    print_cluster(&handle, args.printing.watch, |cluster| text(cluster, args, palette)).await
 }
 
 fn text(cluster: &CrdbCluster, args: &NodesArgs, palette: Palette) -> Result<String, Failure> {
@@ -92,20 +92,20 @@ pub(crate) fn table(rows: &[&NodeRow], wide: bool, no_headers: bool, palette: Pa
     let skip = usize::from(!no_headers);
     let paint = |(index, line): (usize, &str)| {
         let row = index.checked_sub(skip).and_then(|index| rows.get(index));
-        match row.and_then(|row| tone(row)) {
-            Some(tone) => palette.paint(tone, line) + "\n",
+        match row.and_then(|row| severity(row)) {
+            Some(severity) => palette.paint(severity, line) + "\n",
             None => format!("{line}\n"),
         }
     };
     text.lines().enumerate().map(paint).collect()
 }
 
-fn tone(row: &NodeRow) -> Option<Tone> {
+fn severity(row: &NodeRow) -> Option<Severity> {
     match row.liveness {
         _ if has_left(row) => None,
-        Liveness::Dead => Some(Tone::Bad),
-        Liveness::Suspect | Liveness::Unknown => Some(Tone::Note),
-        Liveness::Live => (!row.ready).then_some(Tone::Note),
+        Liveness::Dead => Some(Severity::Bad),
+        Liveness::Suspect | Liveness::Unknown => Some(Severity::Note),
+        Liveness::Live => (!row.ready).then_some(Severity::Note),
     }
 }
 
@@ -163,11 +163,11 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::cli::Printing;
+    use crate::cli::PrintFlags;
     use crate::status::tests::{DOWN, HEALTHY};
 
     fn show(yaml: &str, output: Output, zone: Option<&str>) -> String {
-        let printing = Printing { output, ..Printing::default() };
+        let printing = PrintFlags { output, ..PrintFlags::default() };
         let args = NodesArgs { zone: zone.map(ToOwned::to_owned), region: None, printing };
         text(&cluster::tests::from_yaml(yaml), &args, Palette(false)).unwrap()
     }
@@ -203,14 +203,14 @@ mod tests {
             "data-prod-b-1-0",
             "prod-b-1-0.prod-peers.db.svc:26258",
         ] {
-            assert_eq!(named(&cluster, text).unwrap().node_id, Some(2), "{text}");
+            assert_eq!(find_node(&cluster, text).unwrap().node_id, Some(2), "{text}");
         }
-        let failure = named(&cluster, "node-7").unwrap_err().to_string();
+        let failure = find_node(&cluster, "node-7").unwrap_err().to_string();
         assert_eq!(failure, "there is no node \"node-7\"");
     }
 
     #[test]
-    fn rows_of_a_zone_for_machines() {
+    fn a_zone_filter_applies_to_every_format() {
         assert_eq!(show(HEALTHY, Output::Name, Some("z2")), "pod/prod-b-1-0\n");
         assert!(show(HEALTHY, Output::Json, Some("z2")).contains("\"nodeID\": 2"));
         assert!(show(HEALTHY, Output::Yaml, Some("z2")).starts_with("- name: prod-b-1\n"));
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn trouble_is_coloured_by_line() {
+    fn unhealthy_nodes_are_coloured_by_line() {
         let cluster = cluster::tests::from_yaml(DOWN);
         let rows: Vec<&NodeRow> = cluster.status.iter().flat_map(|s| &s.node_rows).collect();
         let text = table(&rows, false, false, Palette(true));

@@ -10,7 +10,7 @@ use kube::runtime::watcher::{Config, Event};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use serde::Serialize;
 
-use crate::cluster::Found;
+use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
 
 /// An output format.
@@ -31,7 +31,7 @@ pub(crate) enum Output {
 
 /// The output flags of commands that print a list.
 #[derive(Debug, Clone, Default, clap::Args)]
-pub(crate) struct Listing {
+pub(crate) struct ListFlags {
     /// Output format
     #[arg(short = 'o', long, value_enum, default_value_t)]
     pub(crate) output: Output,
@@ -40,7 +40,7 @@ pub(crate) struct Listing {
     pub(crate) no_headers: bool,
 }
 
-impl Listing {
+impl ListFlags {
     /// Formats the items in the selected format. The first cell of an item is its name.
     pub(crate) fn render<T: Serialize>(
         &self,
@@ -63,7 +63,7 @@ impl Listing {
 }
 
 /// Returns the object without `managedFields`, as kubectl prints it.
-pub(crate) fn shown(cluster: &CrdbCluster) -> CrdbCluster {
+pub(crate) fn without_managed_fields(cluster: &CrdbCluster) -> CrdbCluster {
     let mut cluster = cluster.clone();
     cluster.metadata.managed_fields = None;
     cluster
@@ -84,16 +84,16 @@ pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
 
 /// Prints a cluster once, or with `watch` after every change until interrupted.
 pub(crate) async fn print_cluster(
-    found: &Found,
+    handle: &ClusterHandle,
     watch: bool,
     render: impl Fn(&CrdbCluster) -> Result<String, Failure>,
 ) -> Result<ExitCode, Failure> {
     if !watch {
-        return crate::print(&render(&found.cluster)?);
+        return crate::print(&render(&handle.cluster)?);
     }
-    let name = found.cluster.metadata.name.clone().unwrap_or_default();
+    let name = handle.cluster.metadata.name.clone().unwrap_or_default();
     let config = Config::default().fields(&format!("metadata.name={name}"));
-    let mut changes = pin!(watcher(found.api.clone(), config).default_backoff());
+    let mut changes = pin!(watcher(handle.api.clone(), config).default_backoff());
     let terminal = std::io::stdout().is_terminal();
     let mut last = String::new();
     while let Some(change) = changes.next().await {

@@ -13,8 +13,8 @@ use kube::ResourceExt as _;
 use kube::runtime::watcher::{Config, Event};
 use kube::runtime::{WatchStreamExt as _, watcher};
 
-use crate::cli::Changing;
-use crate::cluster::Found;
+use crate::cli::ChangeFlags;
+use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
 use crate::output::Output;
 use crate::{nodes, style};
@@ -23,42 +23,42 @@ use crate::{nodes, style};
 const BAR: u64 = 20;
 
 /// The progress of a change, derived from one version of the cluster.
-pub(crate) struct Seen {
+pub(crate) struct Progress {
     /// The lines to show.
     pub(crate) lines: Vec<String>,
     /// The final result, once the change has completed or failed.
-    pub(crate) end: Option<Result<(), Failure>>,
+    pub(crate) result: Option<Result<(), Failure>>,
 }
 
 /// Watches a cluster until `check` returns a final result, or `--timeout` passes.
 pub(crate) async fn watch(
-    found: &mut Found,
-    changing: &Changing,
-    look: impl Fn(&CrdbCluster) -> Seen,
+    handle: &mut ClusterHandle,
+    change_flags: &ChangeFlags,
+    check: impl Fn(&CrdbCluster) -> Progress,
 ) -> Result<(), Failure> {
-    let looking = look_on(found, changing.output, look);
-    match changing.timeout {
-        None => looking.await,
+    let watching = watch_until_done(handle, change_flags.output, check);
+    match change_flags.timeout {
+        None => watching.await,
         Some(limit) => {
-            tokio::time::timeout(limit, looking).await.unwrap_or_else(|_| Err(late(limit)))
+            tokio::time::timeout(limit, watching).await.unwrap_or_else(|_| Err(timed_out(limit)))
         }
     }
 }
 
-fn late(limit: Duration) -> Failure {
+fn timed_out(limit: Duration) -> Failure {
     let seconds = i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
-    Failure::late(format!("not done within {}; the operator goes on", style::age(seconds)))
+    Failure::timed_out(format!("not done within {}; the operator goes on", style::age(seconds)))
         .hint("'kubectl crdb nodes --watch' shows how far it is")
 }
 
-async fn look_on(
-    found: &mut Found,
+async fn watch_until_done(
+    handle: &mut ClusterHandle,
     output: Output,
-    look: impl Fn(&CrdbCluster) -> Seen,
+    check: impl Fn(&CrdbCluster) -> Progress,
 ) -> Result<(), Failure> {
-    let name = found.cluster.name_any();
+    let name = handle.cluster.name_any();
     let config = Config::default().fields(&format!("metadata.name={name}"));
-    let mut changes = pin!(watcher(found.api.clone(), config).default_backoff());
+    let mut changes = pin!(watcher(handle.api.clone(), config).default_backoff());
     let shows = matches!(output, Output::Table | Output::Wide);
     let terminal = std::io::stdout().is_terminal();
     let mut shown: Vec<String> = Vec::new();
@@ -76,16 +76,16 @@ async fn look_on(
                 continue;
             }
         };
-        let seen = look(&cluster);
-        found.cluster = cluster;
+        let progress = check(&cluster);
+        handle.cluster = cluster;
         if shows {
-            let text = redrawn(&shown, &seen.lines, terminal);
+            let text = redrawn(&shown, &progress.lines, terminal);
             // A closed output pipe must not end the wait.
             drop(std::io::stdout().write_all(text.as_bytes()));
-            shown = seen.lines;
+            shown = progress.lines;
         }
-        if let Some(end) = seen.end {
-            return end;
+        if let Some(result) = progress.result {
+            return result;
         }
     }
     Err(Failure::new("the watch ended"))
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_tells_how_far_a_node_is() {
+    fn a_line_shows_the_decommission_progress() {
         let moving = status(DecommissionState::MovingReplicas, 180, 61);
         assert_eq!(
             line("n2", &moving),

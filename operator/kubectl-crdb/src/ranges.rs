@@ -7,10 +7,10 @@ use crdb_proto::admin::{RangeReport, RangesRequest, ZoneTable};
 use crdb_shell::names::Zone;
 use serde::Serialize;
 
-use crate::cli::Common;
+use crate::cli::GlobalFlags;
 use crate::failure::Failure;
-use crate::output::Listing;
-use crate::{cluster, departure, nodes, tunnel};
+use crate::output::ListFlags;
+use crate::{cluster, decommission, nodes, tunnel};
 
 /// Flags of `ranges`.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -28,7 +28,7 @@ pub(crate) struct RangesArgs {
     #[arg(long)]
     unavailable: bool,
     #[command(flatten)]
-    listing: Listing,
+    listing: ListFlags,
 }
 
 /// Parses a case-sensitive `db.table`, or a table name as `zones show` or `crdb zone ls` prints it.
@@ -61,18 +61,18 @@ struct Row {
 }
 
 /// Runs `ranges`.
-pub(crate) async fn run(common: &Common, args: &RangesArgs) -> Result<ExitCode, Failure> {
-    let found = cluster::find(common, None).await?;
+pub(crate) async fn run(global: &GlobalFlags, args: &RangesArgs) -> Result<ExitCode, Failure> {
+    let handle = cluster::find(global, None).await?;
     let mut request = RangesRequest {
         lacking: args.under_replicated,
         table: args.table.clone(),
         ..RangesRequest::default()
     };
     if let Some(name) = &args.node {
-        request.node = departure::id_of(nodes::named(&found.cluster, name)?)?;
+        request.node = decommission::id_of(nodes::find_node(&handle.cluster, name)?)?;
     }
-    let answer = tunnel::ask(&found, async |mut admin| admin.ranges(request).await).await?;
-    crate::print(&text(&found.cluster, answer.ranges, args)?)
+    let answer = tunnel::call_admin(&handle, async |mut admin| admin.ranges(request).await).await?;
+    crate::print(&text(&handle.cluster, answer.ranges, args)?)
 }
 
 fn text(

@@ -6,10 +6,10 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{Membership, Region};
 use serde::Serialize;
 
-use crate::cli::Common;
+use crate::cli::GlobalFlags;
 use crate::cluster;
 use crate::failure::Failure;
-use crate::output::Listing;
+use crate::output::ListFlags;
 
 #[derive(Serialize)]
 struct Row<'a> {
@@ -23,11 +23,11 @@ struct Row<'a> {
 }
 
 /// Runs `regions`.
-pub(crate) async fn run(common: &Common, listing: &Listing) -> Result<ExitCode, Failure> {
-    crate::print(&text(&cluster::find(common, None).await?.cluster, listing)?)
+pub(crate) async fn run(global: &GlobalFlags, listing: &ListFlags) -> Result<ExitCode, Failure> {
+    crate::print(&text(&cluster::find(global, None).await?.cluster, listing)?)
 }
 
-fn text(cluster: &CrdbCluster, listing: &Listing) -> Result<String, Failure> {
+fn text(cluster: &CrdbCluster, listing: &ListFlags) -> Result<String, Failure> {
     let regions = cluster.spec.topology.iter().flat_map(|topology| &topology.regions);
     let rows: Vec<Row<'_>> = regions.map(|region| row(cluster, region)).collect();
     let header = ["REGION", "ZONES", "READY", "REPLICAS", "LEASES", "DATABASES"];
@@ -83,6 +83,6 @@ mod tests {
             us-east  us-east-1a,us-east-1b  0/0    0         0       shop
             eu-west  eu-west-1a             1/2    8         2       shop
         "#]]
-        .assert_eq(&text(&cluster, &Listing::default()).unwrap());
+        .assert_eq(&text(&cluster, &ListFlags::default()).unwrap());
     }
 }

@@ -6,28 +6,31 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::Membership;
 use serde_json::{Value, json};
 
-use crate::cli::{Common, ScaleArgs};
+use crate::cli::{GlobalFlags, ScaleArgs};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::output::{self, Output};
-use crate::progress::{self, Seen};
-use crate::{cluster, departure, nodes};
+use crate::progress::{self, Progress};
+use crate::{cluster, decommission, nodes};
 
 /// Runs `scale`.
-pub(crate) async fn run(common: &Common, args: &ScaleArgs) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
-    let (changing, pools) = (&args.changing, &args.pools);
-    confirm(&question(&found.cluster, pools)?, changing)?;
-    patch(&mut found, changing, "pools", |cluster| sizes(cluster, pools)).await?;
-    if changing.dry_run {
+pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCode, Failure> {
+    let mut handle = cluster::find(global, None).await?;
+    let (change_flags, pools) = (&args.change_flags, &args.pools);
+    confirm(&question(&handle.cluster, pools)?, change_flags)?;
+    patch(&mut handle, change_flags, "pools", |cluster| sizes(cluster, pools)).await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        let generation = found.cluster.metadata.generation;
-        progress::watch(&mut found, changing, |cluster| scaled(cluster, pools, generation)).await?;
+    if change_flags.wait {
+        let generation = handle.cluster.metadata.generation;
+        progress::watch(&mut handle, change_flags, |cluster| {
+            scale_progress(cluster, pools, generation)
+        })
+        .await?;
     }
-    let rows = found.cluster.status.as_ref().map(|status| &status.pools);
-    match changing.output {
+    let rows = handle.cluster.status.as_ref().map(|status| &status.pools);
+    match change_flags.output {
         Output::Json => crate::print(&output::json(&rows)?),
         Output::Yaml => crate::print(&output::yaml(&rows)?),
         Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
@@ -78,15 +81,19 @@ fn sizes(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, F
         operations.push(json!({"op": "replace", "path": path, "value": nodes}));
         over.extend(finished(cluster, name));
     }
-    operations.extend(departure::removal(cluster, &over));
+    operations.extend(decommission::removal(cluster, &over));
     Ok(operations)
 }
 
 /// Returns the progress of the pools towards their new sizes.
-fn scaled(cluster: &CrdbCluster, pools: &[(String, u32)], generation: Option<i64>) -> Seen {
+fn scale_progress(
+    cluster: &CrdbCluster,
+    pools: &[(String, u32)],
+    generation: Option<i64>,
+) -> Progress {
     let status = cluster.status.clone().unwrap_or_default();
-    let heard = status.observed_generation >= generation;
-    let (mut lines, mut open, mut refused) = (Vec::new(), !heard, Vec::new());
+    let is_observed = status.observed_generation >= generation;
+    let (mut lines, mut open, mut refused) = (Vec::new(), !is_observed, Vec::new());
     for (name, _) in pools {
         if let Some(pool) = status.pools.iter().find(|pool| pool.name == *name) {
             lines.push(format!("pool {name}  {} of {} nodes are ready", pool.ready, pool.desired));
@@ -95,20 +102,20 @@ fn scaled(cluster: &CrdbCluster, pools: &[(String, u32)], generation: Option<i64
         for row in status.node_rows.iter().filter(|row| row.pool == *name) {
             let Some(found) = &row.decommission else { continue };
             let line = progress::line(&nodes::label(row), found);
-            if found.state == crdb_api::v1alpha1::DecommissionState::Blocked && heard {
+            if found.state == crdb_api::v1alpha1::DecommissionState::Blocked && is_observed {
                 refused.push(line.clone());
             }
             lines.push(line);
             open = true;
         }
     }
-    let end = match refused.is_empty() {
+    let result = match refused.is_empty() {
         false => Some(Err(Failure::refused(refused.join("\n")).hint(
             "the pool stays as it is until that changes; 'kubectl crdb scale' takes the wish back",
         ))),
         true => (!open).then_some(Ok(())),
     };
-    Seen { lines, end }
+    Progress { lines, result }
 }
 
 #[cfg(test)]
@@ -118,7 +125,7 @@ mod tests {
     use crate::status::tests::HEALTHY;
 
     #[test]
-    fn entries_of_nodes_that_left_go_with_the_change() {
+    fn scaling_removes_the_entries_of_decommissioned_nodes() {
         let text = HEALTHY.replace("spec: {", "spec: {decommission: [{nodeID: 2, clusterID: c}], ");
         let text =
             text.replace("membership: Active, ranges: 4, leases: 1", "membership: Decommissioned");

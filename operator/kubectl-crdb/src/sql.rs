@@ -16,16 +16,16 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{Common, SqlArgs};
+use crate::cli::{GlobalFlags, SqlArgs};
 use crate::cluster;
 use crate::failure::Failure;
 use crate::tunnel::{Backend, forward, listen};
 
 /// Runs `sql`.
-pub(crate) async fn run(common: &Common, args: &SqlArgs) -> Result<ExitCode, Failure> {
-    let found = cluster::find(common, None).await?;
-    let name = found.cluster.name_any();
-    let services: Api<Service> = Api::namespaced(found.client.clone(), &found.namespace);
+pub(crate) async fn run(global: &GlobalFlags, args: &SqlArgs) -> Result<ExitCode, Failure> {
+    let handle = cluster::find(global, None).await?;
+    let name = handle.cluster.name_any();
+    let services: Api<Service> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let service_name = names::sql_service(&name);
     let service = services
         .get_opt(&service_name)
@@ -33,9 +33,9 @@ pub(crate) async fn run(common: &Common, args: &SqlArgs) -> Result<ExitCode, Fai
         .map_err(|error| Failure::request(&format!("read Service {service_name}"), &error))?
         .ok_or_else(|| {
             Failure::new(format!("cluster {name} has no Service {service_name} yet"))
-                .hint(format!("kubectl crdb status -n {} {name}", found.namespace))
+                .hint(format!("kubectl crdb status -n {} {name}", handle.namespace))
         })?;
-    let pods: Api<Pod> = Api::namespaced(found.client.clone(), &found.namespace);
+    let pods: Api<Pod> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let list = pods
         .list(&ListParams::default().labels(&selector(&service)))
         .await
@@ -45,7 +45,7 @@ pub(crate) async fn run(common: &Common, args: &SqlArgs) -> Result<ExitCode, Fai
     let Some(first) = ready.first() else {
         let text = format!("none of the {} pods of cluster {name} is ready", list.items.len());
         return Err(
-            Failure::new(text).hint(format!("kubectl crdb status -n {} {name}", found.namespace))
+            Failure::new(text).hint(format!("kubectl crdb status -n {} {name}", handle.namespace))
         );
     };
     let port = pod_port(&service, first);
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn only_ready_pods_that_stay_are_used() {
+    fn only_ready_pods_that_are_not_terminating_are_used() {
         let ready = "status: {conditions: [{type: Ready, status: 'True'}]}";
         assert!(is_ready(&pod(ready)));
         assert!(!is_ready(&pod("status: {conditions: [{type: Ready, status: 'False'}]}")));

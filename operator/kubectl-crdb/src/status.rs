@@ -11,10 +11,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use crate::cli::{Common, StatusArgs};
+use crate::cli::{GlobalFlags, StatusArgs};
 use crate::failure::Failure;
 use crate::output::{self, Output, print_cluster};
-use crate::style::{self, Palette, Tone};
+use crate::style::{self, Palette, Severity};
 use crate::{cluster, nodes};
 
 /// The conditions that are healthy when False.
@@ -24,15 +24,15 @@ const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
 const STALE_AFTER_SECONDS: i64 = 12 * 60;
 
 /// Runs `status`.
-pub(crate) async fn run(common: &Common, args: &StatusArgs) -> Result<ExitCode, Failure> {
-    if let (Some(name), Some(other)) = (&args.name, &common.cluster)
+pub(crate) async fn run(global: &GlobalFlags, args: &StatusArgs) -> Result<ExitCode, Failure> {
+    if let (Some(name), Some(other)) = (&args.name, &global.cluster)
         && name != other
     {
         return Err(Failure::usage(format!("both {name:?} and --cluster {other:?} are given")));
     }
-    let found = cluster::find(common, args.name.as_deref()).await?;
-    let palette = Palette::for_stdout(common.color);
-    print_cluster(&found, args.printing.watch, |cluster| text(cluster, args, palette, now())).await
+    let handle = cluster::find(global, args.name.as_deref()).await?;
+    let palette = Palette::for_stdout(global.color);
+    print_cluster(&handle, args.printing.watch, |cluster| text(cluster, args, palette, now())).await
 }
 
 /// Reads the wall clock.
@@ -48,8 +48,8 @@ fn text(
     now: Timestamp,
 ) -> Result<String, Failure> {
     match args.printing.output {
-        Output::Json => output::json(&output::shown(cluster)),
-        Output::Yaml => output::yaml(&output::shown(cluster)),
+        Output::Json => output::json(&output::without_managed_fields(cluster)),
+        Output::Yaml => output::yaml(&output::without_managed_fields(cluster)),
         Output::Name => Ok(cluster::object_name(cluster) + "\n"),
         Output::Table => Ok(summary(cluster, palette, now, false, args.printing.no_headers)),
         Output::Wide => Ok(summary(cluster, palette, now, true, args.printing.no_headers)),
@@ -69,12 +69,12 @@ fn summary(
     let Some(status) = &cluster.status else {
         return format!(
             "Cluster {namespace}/{name}: {}\n\nNext:\n  - kubectl get pods --all-namespaces -l app.kubernetes.io/name=crdb-operator   (does the operator run?)\n",
-            palette.paint(Tone::Note, "the operator has not reported on it yet")
+            palette.paint(Severity::Note, "the operator has not reported on it yet")
         );
     };
     let mut text = head(cluster, status, palette);
     if let Some(warning) = staleness(status, now) {
-        text.push_str(&format!("\n{}\n", palette.paint(Tone::Bad, &warning)));
+        text.push_str(&format!("\n{}\n", palette.paint(Severity::Bad, &warning)));
     }
     text.push_str("\nConditions:\n");
     text.push_str(&conditions(status, palette, now));
@@ -103,8 +103,8 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
     // Show values that the operator has not measured as unknown, never as zero.
     let unknown = || "unknown".to_owned();
     let summary = crdb_api::conditions::find(&status.conditions, "Ready").map_or_else(
-        || palette.paint(Tone::Note, "unknown"),
-        |ready| palette.paint(tone(ready), &ready.reason),
+        || palette.paint(Severity::Note, "unknown"),
+        |ready| palette.paint(severity(ready), &ready.reason),
     );
     let version = status.version.clone().unwrap_or_default();
     let running = version.running.unwrap_or_else(unknown);
@@ -135,11 +135,11 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
     if let Some(operation) = &status.operation {
         rows.push(("Operation", format!("{} on {}", operation.type_.as_str(), operation.slot)));
     }
-    let seen = status.observed_generation.unwrap_or(0);
+    let observed = status.observed_generation.unwrap_or(0);
     let latest = cluster.metadata.generation.unwrap_or(0);
-    if seen < latest {
-        let text = format!("change {latest} of the spec is not taken up yet, change {seen} is");
-        rows.push(("Warning", palette.paint(Tone::Note, &text)));
+    if observed < latest {
+        let text = format!("change {latest} of the spec is not taken up yet, change {observed} is");
+        rows.push(("Warning", palette.paint(Severity::Note, &text)));
     }
     let rows: Vec<Vec<String>> = rows
         .into_iter()
@@ -152,14 +152,14 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
 /// Formats the conditions, most severe first.
 fn conditions(status: &CrdbClusterStatus, palette: Palette, now: Timestamp) -> String {
     let mut conditions: Vec<&Condition> = status.conditions.iter().collect();
-    conditions.sort_by_key(|condition| (tone(condition), condition.type_.clone()));
+    conditions.sort_by_key(|condition| (severity(condition), condition.type_.clone()));
     let rows: Vec<Vec<String>> = conditions
         .iter()
         .map(|condition| {
-            let mark = match tone(condition) {
-                Tone::Bad => "not ok",
-                Tone::Note => "note",
-                Tone::Good => "ok",
+            let mark = match severity(condition) {
+                Severity::Bad => "not ok",
+                Severity::Note => "note",
+                Severity::Good => "ok",
             };
             let age = now.as_second() - condition.last_transition_time.0.as_second();
             let state = format!("{}={}", condition.type_, condition.status);
@@ -169,15 +169,19 @@ fn conditions(status: &CrdbClusterStatus, palette: Palette, now: Timestamp) -> S
         .collect();
     let table = style::table(None, &rows);
     let lines = table.lines().zip(&conditions).map(|(line, condition)| {
-        let tone = tone(condition);
-        let line = if tone == Tone::Good { line.to_owned() } else { palette.paint(tone, line) };
+        let severity = severity(condition);
+        let line = if severity == Severity::Good {
+            line.to_owned()
+        } else {
+            palette.paint(severity, line)
+        };
         format!("  {line}\n")
     });
     lines.collect()
 }
 
 /// Returns the severity of a condition.
-fn tone(condition: &Condition) -> Tone {
+fn severity(condition: &Condition) -> Severity {
     let negative = NEGATIVE.contains(&condition.type_.as_str());
     match (condition.type_.as_str(), condition.status.as_str(), condition.reason.as_str()) {
         // Intended or transitional states are worth a note, but need no action.
@@ -189,15 +193,15 @@ fn tone(condition: &Condition) -> Tone {
         | ("Initialized", "False", "WaitingForFirstNode")
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")
         | ("LoadBalancerReady", _, "Switching" | "ReducedCapacity")
-        | (_, "Unknown", _) => Tone::Note,
+        | (_, "Unknown", _) => Severity::Note,
         // A decommission that makes progress is not a problem.
         ("Decommissioning", "True", reason) if !matches!(reason, "Blocked" | "Stalled") => {
-            Tone::Note
+            Severity::Note
         }
-        (_, "True", _) if negative => Tone::Bad,
-        (_, "False", _) if negative => Tone::Good,
-        (_, "True", _) => Tone::Good,
-        _ => Tone::Bad,
+        (_, "True", _) if negative => Severity::Bad,
+        (_, "False", _) if negative => Severity::Good,
+        (_, "True", _) => Severity::Good,
+        _ => Severity::Bad,
     }
 }
 
@@ -206,7 +210,7 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
     let mut steps = Vec::new();
     let reason = |type_: &str| {
         let found = crdb_api::conditions::find(&status.conditions, type_);
-        found.filter(|c| tone(c) != Tone::Good).map(|c| c.reason.as_str())
+        found.filter(|c| severity(c) != Severity::Good).map(|c| c.reason.as_str())
     };
     let edit = format!("kubectl -n {namespace} edit crdbclusters {name}");
     if reason("Ready") == Some("SpecInvalid") {
@@ -321,7 +325,7 @@ status:
     }
 
     #[test]
-    fn a_status_that_nobody_refreshes_is_called_old() {
+    fn a_stale_status_gets_a_warning() {
         let status = serde_yaml::from_str("observedTime: '1970-01-01T00:00:00Z'").unwrap();
         let after = |seconds| staleness(&status, Timestamp::from_second(seconds).unwrap());
         assert_eq!(after(400), None);
@@ -358,7 +362,7 @@ status:
     }
 
     #[test]
-    fn what_is_wrong_comes_first() {
+    fn problems_are_listed_first() {
         expect![[r#"
             Cluster:     db/prod
             State:       NotAllNodesReady
@@ -395,7 +399,7 @@ status:
         );
         let cluster = cluster::tests::from_yaml(&yaml);
         assert!(cluster.metadata.managed_fields.is_some());
-        let printing = crate::cli::Printing { output: Output::Yaml, ..Default::default() };
+        let printing = crate::cli::PrintFlags { output: Output::Yaml, ..Default::default() };
         let args = StatusArgs { name: None, printing };
         let text = text(&cluster, &args, Palette(false), Timestamp::UNIX_EPOCH).unwrap();
         assert!(text.starts_with("apiVersion: crdb.dev/v1alpha1\nkind: CrdbCluster\n"), "{text}");
@@ -403,7 +407,7 @@ status:
     }
 
     #[test]
-    fn a_cluster_nobody_reported_on() {
+    fn a_cluster_without_a_status_says_so() {
         let cluster = cluster::tests::named("prod");
         let text = summary(&cluster, Palette(false), Timestamp::UNIX_EPOCH, false, false);
         assert!(text.starts_with("Cluster db/prod: the operator has not reported on it yet\n"));

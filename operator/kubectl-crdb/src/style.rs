@@ -16,7 +16,7 @@ pub(crate) enum Color {
 
 /// The severity of a piece of text, which determines its colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Tone {
+pub(crate) enum Severity {
     /// Something is wrong.
     Bad,
     /// Worth noting, but no problem.
@@ -37,11 +37,11 @@ impl Palette {
     }
 
     /// Colours `text` by its severity, if colour is enabled.
-    pub(crate) fn paint(self, tone: Tone, text: &str) -> String {
-        let code = match tone {
-            Tone::Bad => "31",
-            Tone::Note => "33",
-            Tone::Good => "32",
+    pub(crate) fn paint(self, severity: Severity, text: &str) -> String {
+        let code = match severity {
+            Severity::Bad => "31",
+            Severity::Note => "33",
+            Severity::Good => "32",
         };
         if self.0 { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.to_owned() }
     }
@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn without_colour_text_stays_plain() {
-        assert_eq!(Palette(false).paint(Tone::Bad, "x"), "x");
-        assert_eq!(Palette(true).paint(Tone::Bad, "x"), "\u{1b}[31mx\u{1b}[0m");
+        assert_eq!(Palette(false).paint(Severity::Bad, "x"), "x");
+        assert_eq!(Palette(true).paint(Severity::Bad, "x"), "\u{1b}[31mx\u{1b}[0m");
     }
 }

@@ -17,13 +17,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
-use crate::cluster::Found;
-use crate::failure::{Failure, causes, told};
+use crate::cluster::ClusterHandle;
+use crate::failure::{Failure, api_message, causes};
 
 /// The timeout for an admin call, which may make the node contact every range.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum size of an admin response, enough for about 100,000 ranges.
-const ADMIN_ANSWER_BYTES: usize = 64 << 20;
+const ADMIN_RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The pods and the port to which connections are forwarded.
 pub(crate) struct Backend {
@@ -34,18 +34,18 @@ pub(crate) struct Backend {
 }
 
 /// Makes one admin API call at the first node that responds, trying ready nodes first.
-pub(crate) async fn ask<T>(
-    found: &Found,
+pub(crate) async fn call_admin<T>(
+    handle: &ClusterHandle,
     call: impl AsyncFnOnce(AdminClient<Channel>) -> Result<tonic::Response<T>, tonic::Status>,
 ) -> Result<T, Failure> {
-    let rows = found.cluster.status.iter().flat_map(|status| &status.node_rows);
+    let rows = handle.cluster.status.iter().flat_map(|status| &status.node_rows);
     let mut rows: Vec<_> = rows.filter(|row| row.membership == Some(Membership::Active)).collect();
     rows.sort_by_key(|row| !row.ready);
     let failed = |why: &str| {
         Failure::new(format!("cannot ask the database: {why}"))
             .hint("'kubectl crdb status' shows whether its nodes run")
     };
-    let pods: Api<Pod> = Api::namespaced(found.client.clone(), &found.namespace);
+    let pods: Api<Pod> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let mut problem = "it has no active node".to_owned();
     for row in rows {
         let backend = Backend { pods: pods.clone(), names: vec![row.pod.clone()], port: RPC_PORT };
@@ -78,7 +78,7 @@ async fn connect(address: SocketAddr, timeout: Duration) -> Result<AdminClient<C
     let connecting = async {
         let client = AdminClient::connect(format!("http://{address}")).await;
         let client = client.map_err(|error| causes(&error))?;
-        let mut client = client.max_decoding_message_size(ADMIN_ANSWER_BYTES);
+        let mut client = client.max_decoding_message_size(ADMIN_RESPONSE_BYTES_MAX);
         let answer = client.cluster_status(ClusterStatusRequest {}).await;
         answer.map(|_| client).map_err(|status| status.message().to_owned())
     };
@@ -102,7 +102,7 @@ pub(crate) async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Fai
             accepted = listener.accept() => match accepted {
                 Ok((stream, _)) => {
                     let backend = Arc::clone(&backend);
-                    connections.spawn(async move { carry(stream, &backend).await });
+                    connections.spawn(async move { forward_connection(stream, &backend).await });
                 }
                 Err(error) => return Failure::new(format!("cannot accept connections: {error}")),
             },
@@ -112,12 +112,12 @@ pub(crate) async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Fai
 }
 
 /// Forwards one connection to the first pod that accepts it.
-async fn carry(mut local: TcpStream, backend: &Backend) {
+async fn forward_connection(mut local: TcpStream, backend: &Backend) {
     for pod in &backend.names {
         let mut forwarder = match backend.pods.portforward(pod, &[backend.port]).await {
             Ok(forwarder) => forwarder,
             Err(error) => {
-                warn(pod, &told(&error));
+                warn(pod, &api_message(&error));
                 continue;
             }
         };
@@ -146,7 +146,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_node_that_accepts_and_never_answers_is_given_up() {
+    async fn connecting_to_a_frozen_node_times_out() {
         let (_frozen, address) = listen().await.unwrap();
         let error = connect(address, Duration::from_millis(50)).await.unwrap_err();
         assert_eq!(error, "no answer within 50ms");

@@ -7,30 +7,30 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{Common, VersionArgs};
+use crate::cli::{GlobalFlags, VersionArgs};
 use crate::cluster;
-use crate::failure::{Failure, told};
+use crate::failure::{Failure, api_message};
 
 /// Label selector of the operator's Deployment, as its chart writes it.
 const OPERATOR: &str = "app.kubernetes.io/name=crdb-operator";
 
 /// Returns the output of `version`.
-pub(crate) async fn text(common: &Common, args: &VersionArgs) -> Result<String, Failure> {
+pub(crate) async fn text(global: &GlobalFlags, args: &VersionArgs) -> Result<String, Failure> {
     let mut text = format!("Plugin:    v{}\n", env!("CARGO_PKG_VERSION"));
     if args.client {
         return Ok(text);
     }
-    let (client, namespace) = cluster::connect(common).await?;
+    let (client, namespace) = cluster::connect(global).await?;
     let params = ListParams::default().labels(OPERATOR);
     let operator = Api::<Deployment>::all(client.clone()).list(&params).await;
     text.push_str(&match operator {
         Ok(list) => operators(&list.items),
-        Err(error) => format!("Operator:  unknown: {}\n", told(&error)),
+        Err(error) => format!("Operator:  unknown: {}\n", api_message(&error)),
     });
     let clusters = Api::<CrdbCluster>::namespaced(client, &namespace);
     text.push_str(&match clusters.list(&ListParams::default()).await {
         Ok(list) => versions(&list.items),
-        Err(error) => format!("Clusters:  unknown: {}\n", told(&error)),
+        Err(error) => format!("Clusters:  unknown: {}\n", api_message(&error)),
     });
     Ok(text)
 }

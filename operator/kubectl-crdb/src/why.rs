@@ -5,20 +5,20 @@ use std::process::ExitCode;
 use crdb_api::v1alpha1::{CrdbClusterStatus, NodeRow, RemovalVerdict};
 use crdb_api::{CrdbCluster, conditions};
 
-use crate::cli::Common;
+use crate::cli::GlobalFlags;
 use crate::cluster;
 use crate::failure::Failure;
-use crate::nodes::{label, named};
+use crate::nodes::{find_node, label};
 
 /// Runs `why`.
-pub(crate) async fn run(common: &Common, node: Option<&str>) -> Result<ExitCode, Failure> {
-    let found = cluster::find(common, None).await?;
-    crate::print(&text(&found.cluster, node)?)
+pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<ExitCode, Failure> {
+    let handle = cluster::find(global, None).await?;
+    crate::print(&text(&handle.cluster, node)?)
 }
 
 fn text(cluster: &CrdbCluster, node: Option<&str>) -> Result<String, Failure> {
     match node {
-        Some(node) => Ok(of_node(named(cluster, node)?)),
+        Some(node) => Ok(of_node(find_node(cluster, node)?)),
         None => Ok(of_cluster(&cluster.status.clone().unwrap_or_default())),
     }
 }
@@ -50,11 +50,11 @@ fn of_node(row: &NodeRow) -> String {
 
 fn of_cluster(status: &CrdbClusterStatus) -> String {
     let negative = [conditions::PROGRESSING, conditions::DEGRADED, conditions::DECOMMISSIONING];
-    let told = status.conditions.iter().filter(|condition| {
-        let as_wished = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };
-        condition.status != as_wished && condition.reason != "Disabled"
+    let problems = status.conditions.iter().filter(|condition| {
+        let healthy = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };
+        condition.status != healthy && condition.reason != "Disabled"
     });
-    let lines: String = told
+    let lines: String = problems
         .map(|it| format!("{} is {} ({}): {}\n", it.type_, it.status, it.reason, it.message))
         .collect();
     if lines.is_empty() { "Nothing is waited for.\n".to_owned() } else { lines }

@@ -10,19 +10,20 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::Selection;
-use crate::cluster::Found;
+use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
 use crate::output::{self, Output};
 use crate::{style, tunnel};
 
 /// Runs `zones conformance`.
 pub(super) async fn run(
-    found: &Found,
+    handle: &ClusterHandle,
     selection: &Selection,
     with_history: bool,
 ) -> Result<ExitCode, Failure> {
     let request = ConformanceRequest { targets: Vec::new(), with_history };
-    let mut report = tunnel::ask(found, async |mut admin| admin.conformance(request).await).await?;
+    let mut report =
+        tunnel::call_admin(handle, async |mut admin| admin.conformance(request).await).await?;
     report.zones.retain(|zone| selection.includes(&zone.name));
     if let (Some(target), []) = (&selection.target, report.zones.as_slice()) {
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))

@@ -13,10 +13,10 @@ use crdb_api::v1alpha1::{ZoneState, ZoneStatus};
 use crdb_api::zones::{Declared, ZoneTarget};
 use crdb_shell::names::Zone;
 
-use crate::cli::{Changing, Common};
+use crate::cli::{ChangeFlags, GlobalFlags};
 use crate::cluster;
 use crate::failure::Failure;
-use crate::output::Listing;
+use crate::output::ListFlags;
 
 /// The subcommands of `zones`.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -31,7 +31,7 @@ pub(crate) enum ZonesCommand {
         #[arg(value_parser = target)]
         target: ZoneTarget,
         #[command(flatten)]
-        changing: Changing,
+        change_flags: ChangeFlags,
     },
     /// Compare the live configurations with the spec; the exit status is 1 if they differ
     Diff,
@@ -53,7 +53,7 @@ pub(crate) struct Selection {
     #[arg(long, value_parser = target)]
     target: Option<ZoneTarget>,
     #[command(flatten)]
-    listing: Listing,
+    listing: ListFlags,
 }
 
 impl Selection {
@@ -71,20 +71,20 @@ fn target(text: &str) -> Result<ZoneTarget, String> {
 }
 
 /// Runs `zones`.
-pub(crate) async fn run(common: &Common, command: &ZonesCommand) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
+pub(crate) async fn run(global: &GlobalFlags, command: &ZonesCommand) -> Result<ExitCode, Failure> {
+    let mut handle = cluster::find(global, None).await?;
     match command {
-        ZonesCommand::Show(selection) => crate::print(&show(&found.cluster, selection)?),
-        ZonesCommand::Set(args) => Box::pin(set::set(&mut found, args)).await,
-        ZonesCommand::Unset { target, changing } => {
-            Box::pin(set::unset(&mut found, target, changing)).await
+        ZonesCommand::Show(selection) => crate::print(&show(&handle.cluster, selection)?),
+        ZonesCommand::Set(args) => Box::pin(set::set(&mut handle, args)).await,
+        ZonesCommand::Unset { target, change_flags } => {
+            Box::pin(set::unset(&mut handle, target, change_flags)).await
         }
         ZonesCommand::Diff => {
-            let text = diff(&found.cluster);
+            let text = diff(&handle.cluster);
             crate::print(&text).map(|_| ExitCode::from(u8::from(!text.is_empty())))
         }
         ZonesCommand::Conformance { history, selection } => {
-            Box::pin(conformance::run(&found, selection, *history)).await
+            Box::pin(conformance::run(&handle, selection, *history)).await
         }
     }
 }
@@ -103,13 +103,13 @@ fn show(cluster: &CrdbCluster, selection: &Selection) -> Result<String, Failure>
             row.state.as_str().to_owned(),
             row.ranges_to_go.map_or_else(|| "-".to_owned(), |ranges| ranges.to_string()),
             live.join(" "),
-            remark(row).to_owned(),
+            obstacle(row).to_owned(),
         ]
     })
 }
 
 /// Returns the reason why a configuration is not in effect, or an empty string.
-fn remark(row: &ZoneStatus) -> &str {
+fn obstacle(row: &ZoneStatus) -> &str {
     if row.message.is_empty() { &row.unsatisfiable } else { &row.message }
 }
 

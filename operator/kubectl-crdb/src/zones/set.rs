@@ -9,13 +9,13 @@ use crdb_api::v1alpha1::{ConstraintSet, Replication, ZoneConfig, ZoneSettings, Z
 use crdb_api::zones::{Declared, ZoneTarget};
 use serde_json::json;
 
-use super::{remark, rows};
-use crate::cli::Changing;
-use crate::cluster::Found;
+use super::{obstacle, rows};
+use crate::cli::ChangeFlags;
+use crate::cluster::ClusterHandle;
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
 use crate::output::{self, Output};
-use crate::progress::{self, Seen};
+use crate::progress::{self, Progress};
 
 /// Flags of `zones set`.
 #[derive(Debug, Clone, clap::Args)]
@@ -26,7 +26,7 @@ pub(crate) struct SetArgs {
     #[command(flatten)]
     fields: Fields,
     #[command(flatten)]
-    changing: Changing,
+    change_flags: ChangeFlags,
 }
 
 // The aliases make clap treat each list as one value, and not as a repeatable flag.
@@ -93,42 +93,43 @@ fn lease_preferences(text: &str) -> Result<LeasePreferences, &'static str> {
 }
 
 /// Runs `zones set`.
-pub(super) async fn set(found: &mut Found, args: &SetArgs) -> Result<ExitCode, Failure> {
-    let (target, changing) = (&args.target, &args.changing);
-    confirm(&format!("Configure {target}, and move its replicas as needed?"), changing)?;
-    change(found, target, Some(&args.fields), changing).await
+pub(super) async fn set(handle: &mut ClusterHandle, args: &SetArgs) -> Result<ExitCode, Failure> {
+    let (target, change_flags) = (&args.target, &args.change_flags);
+    confirm(&format!("Configure {target}, and move its replicas as needed?"), change_flags)?;
+    change(handle, target, Some(&args.fields), change_flags).await
 }
 
 /// Runs `zones unset`.
 pub(super) async fn unset(
-    found: &mut Found,
+    handle: &mut ClusterHandle,
     target: &ZoneTarget,
-    changing: &Changing,
+    change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
-    confirm(&format!("Lift the configuration of {target}, constraints included?"), changing)?;
-    change(found, target, None, changing).await
+    confirm(&format!("Lift the configuration of {target}, constraints included?"), change_flags)?;
+    change(handle, target, None, change_flags).await
 }
 
 async fn change(
-    found: &mut Found,
+    handle: &mut ClusterHandle,
     target: &ZoneTarget,
     fields: Option<&Fields>,
-    changing: &Changing,
+    change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
     let operations = |cluster: &CrdbCluster| {
         let replication = edited(cluster, target, fields.cloned())?;
         Ok(vec![json!({"op": "add", "path": "/spec/replication", "value": replication})])
     };
-    patch(found, changing, "replication", operations).await?;
-    if changing.dry_run {
+    patch(handle, change_flags, "replication", operations).await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    let (name, generation) = (target.to_string(), found.cluster.metadata.generation);
-    if changing.wait {
-        progress::watch(found, changing, |cluster| followed(cluster, &name, generation)).await?;
+    let (name, generation) = (target.to_string(), handle.cluster.metadata.generation);
+    if change_flags.wait {
+        progress::watch(handle, change_flags, |cluster| zone_progress(cluster, &name, generation))
+            .await?;
     }
-    let row = rows(&found.cluster).find(|row| row.target == name);
-    match changing.output {
+    let row = rows(&handle.cluster).find(|row| row.target == name);
+    match change_flags.output {
         Output::Json => crate::print(&output::json(&row)?),
         Output::Yaml => crate::print(&output::yaml(&row)?),
         Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
@@ -173,27 +174,30 @@ fn edited(
     }
 }
 
-fn followed(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> Seen {
+fn zone_progress(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> Progress {
     if cluster.status.as_ref().is_none_or(|status| status.observed_generation < generation) {
-        return Seen { lines: Vec::new(), end: None };
+        return Progress { lines: Vec::new(), result: None };
     }
     let Some(row) = rows(cluster).find(|row| row.target == name) else {
-        return Seen { lines: vec![format!("{name}  nothing is left to do")], end: Some(Ok(())) };
+        return Progress {
+            lines: vec![format!("{name}  nothing is left to do")],
+            result: Some(Ok(())),
+        };
     };
     let detail = match row.ranges_to_go {
-        Some(ranges) if remark(row).is_empty() => format!("{ranges} ranges to go"),
-        _ => remark(row).to_owned(),
+        Some(ranges) if obstacle(row).is_empty() => format!("{ranges} ranges to go"),
+        _ => obstacle(row).to_owned(),
     };
-    let end = match row.state {
+    let result = match row.state {
         ZoneState::Pending => None,
         ZoneState::Undeclared => Some(Ok(())),
-        ZoneState::Applied if remark(row).is_empty() => {
+        ZoneState::Applied if obstacle(row).is_empty() => {
             (row.ranges_to_go == Some(0)).then_some(Ok(()))
         }
         _ => Some(Err(Failure::new(format!("{name}: {detail}"))
             .hint("the declaration stays in the spec until you set or unset it"))),
     };
-    Seen { lines: vec![format!("{name}  {}  {detail}", row.state.as_str())], end }
+    Progress { lines: vec![format!("{name}  {}  {detail}", row.state.as_str())], result }
 }
 
 #[cfg(test)]
@@ -221,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_operator_would_reject_is_not_written() {
+    fn an_invalid_configuration_is_not_written() {
         for (target, constraints, why) in [
             ("DATABASE shop", Some("[region=eu]"), "must have the form"),
             ("RANGE default", Some("[]"), "only one of zoneReplicas"),

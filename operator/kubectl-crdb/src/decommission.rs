@@ -9,56 +9,57 @@ use crdb_api::v1alpha1::{
 };
 use serde_json::{Value, json};
 
-use crate::cli::{Changing, Common, DecommissionArgs, NodesToChange};
-use crate::cluster::{self, Found};
+use crate::cli::{ChangeFlags, DecommissionArgs, GlobalFlags, NodesToChange};
+use crate::cluster::{self, ClusterHandle};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
-use crate::nodes::{label, named};
+use crate::nodes::{find_node, label};
 use crate::output::{self, Output};
-use crate::progress::{self, Seen};
+use crate::progress::{self, Progress};
 
 /// The spec field that these commands change.
 const FIELD: &str = "decommission";
 
 /// Runs `decommission`.
-pub(crate) async fn decommission(
-    common: &Common,
+pub(crate) async fn run(
+    global: &GlobalFlags,
     args: &DecommissionArgs,
 ) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
-    let changing = &args.changing;
+    let mut handle = cluster::find(global, None).await?;
+    let change_flags = &args.change_flags;
     let mut ids = Vec::new();
     let mut text = String::new();
     for name in &args.nodes {
-        let row = named(&found.cluster, name)?;
+        let row = find_node(&handle.cluster, name)?;
         ids.push(id_of(row)?);
         text.push_str(&verdict(row, args)?);
     }
-    if matches!(changing.output, Output::Table | Output::Wide) {
+    if matches!(change_flags.output, Output::Table | Output::Wide) {
         crate::print(&text)?;
     }
-    let labels = labels(&found.cluster, &ids);
+    let labels = labels(&handle.cluster, &ids);
     let question = match args.replace {
         true => format!("Replace {labels}?"),
         false => format!("Decommission {labels}, and leave the place empty?"),
     };
-    if !entries(&found.cluster, &ids, args)?.is_empty() {
-        confirm(&question, changing)?;
-        patch(&mut found, changing, FIELD, |cluster| entries(cluster, &ids, args)).await?;
+    if !entries(&handle.cluster, &ids, args)?.is_empty() {
+        confirm(&question, change_flags)?;
+        patch(&mut handle, change_flags, FIELD, |cluster| entries(cluster, &ids, args)).await?;
     }
-    if changing.dry_run {
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        let generation = found.cluster.metadata.generation;
-        let looked =
-            progress::watch(&mut found, changing, |cluster| left(cluster, &ids, generation));
-        if let Err(failure) = looked.await {
-            withdraw(&mut found, changing, &ids).await?;
+    if change_flags.wait {
+        let generation = handle.cluster.metadata.generation;
+        let watching = progress::watch(&mut handle, change_flags, |cluster| {
+            decommission_progress(cluster, &ids, generation)
+        });
+        if let Err(failure) = watching.await {
+            withdraw(&mut handle, change_flags, &ids).await?;
             return Err(failure);
         }
     }
-    report(&found, &ids, changing)
+    report(&handle, &ids, change_flags)
 }
 
 pub(crate) fn id_of(row: &NodeRow) -> Result<u32, Failure> {
@@ -152,9 +153,9 @@ fn has_left(row: &NodeRow) -> bool {
 }
 
 /// Returns the progress of the nodes' decommission.
-fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
+fn decommission_progress(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Progress {
     let status = cluster.status.clone().unwrap_or_default();
-    let heard = status.observed_generation >= generation;
+    let is_observed = status.observed_generation >= generation;
     let (mut lines, mut refused, mut open) = (Vec::new(), Vec::new(), 0);
     for row in rows(cluster, ids) {
         let name = label(row);
@@ -162,15 +163,15 @@ fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
         let edited = cluster.metadata.generation > generation;
         if edited && !listed && row.membership != Some(Membership::Decommissioned) {
             let text = format!("{name} was recommissioned while this command waited for it");
-            return Seen { lines, end: Some(Err(Failure::new(text))) };
+            return Progress { lines, result: Some(Err(Failure::new(text))) };
         }
         match (&row.decommission, row.membership) {
-            (None, Some(Membership::Decommissioned)) => lines.push(farewell(cluster, row)),
+            (None, Some(Membership::Decommissioned)) => lines.push(final_line(cluster, row)),
             (Some(found), _) => {
                 lines.push(progress::line(&name, found));
                 let holds = found.state == DecommissionState::AwaitingFinalize;
-                open += u32::from(!holds || !heard);
-                if found.state == DecommissionState::Blocked && heard {
+                open += u32::from(!holds || !is_observed);
+                if found.state == DecommissionState::Blocked && is_observed {
                     refused.push(format!("{name}: {}", found.message));
                 }
             }
@@ -180,16 +181,16 @@ fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
             }
         }
     }
-    let end = match (refused.is_empty(), open) {
+    let result = match (refused.is_empty(), open) {
         (false, _) => Some(Err(Failure::refused(refused.join("\n")))),
         (true, 0) => Some(Ok(())),
         (true, _) => None,
     };
-    Seen { lines, end }
+    Progress { lines, result }
 }
 
 /// Formats the final line for a decommissioned node.
-fn farewell(cluster: &CrdbCluster, row: &NodeRow) -> String {
+fn final_line(cluster: &CrdbCluster, row: &NodeRow) -> String {
     let policy = cluster.spec.deletion_policy.when_decommissioned;
     let volume = match policy {
         VolumePolicy::Retain => format!("volume data-{} kept (deletionPolicy Retain)", row.pod),
@@ -200,15 +201,19 @@ fn farewell(cluster: &CrdbCluster, row: &NodeRow) -> String {
 
 /// Removes the spec entries of blocked nodes, which would otherwise be decommissioned unexpectedly
 /// later.
-async fn withdraw(found: &mut Found, changing: &Changing, ids: &[u32]) -> Result<(), Failure> {
-    let blocked: Vec<u32> = rows(&found.cluster, ids)
+async fn withdraw(
+    handle: &mut ClusterHandle,
+    change_flags: &ChangeFlags,
+    ids: &[u32],
+) -> Result<(), Failure> {
+    let blocked: Vec<u32> = rows(&handle.cluster, ids)
         .filter(|row| {
             let state = row.decommission.as_ref().map(|found| found.state);
             state == Some(DecommissionState::Blocked)
         })
         .filter_map(|row| row.node_id)
         .collect();
-    patch(found, changing, FIELD, |cluster| Ok(removal(cluster, &blocked))).await
+    patch(handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &blocked))).await
 }
 
 /// Returns the JSON patch operations that remove the nodes' entries, last first so that indexes
@@ -223,32 +228,35 @@ pub(crate) fn removal(cluster: &CrdbCluster, ids: &[u32]) -> Vec<Value> {
 
 /// Runs `recommission`.
 pub(crate) async fn recommission(
-    common: &Common,
+    global: &GlobalFlags,
     args: &NodesToChange,
 ) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
-    let changing = &args.changing;
+    let mut handle = cluster::find(global, None).await?;
+    let change_flags = &args.change_flags;
     let mut ids = Vec::new();
     for name in &args.nodes {
-        let row = named(&found.cluster, name)?;
+        let row = find_node(&handle.cluster, name)?;
         let id = id_of(row)?;
-        check_return(&found.cluster, row, id)?;
+        check_recommission(&handle.cluster, row, id)?;
         ids.push(id);
     }
-    confirm(&format!("Keep {}?", labels(&found.cluster, &ids)), changing)?;
-    patch(&mut found, changing, FIELD, |cluster| Ok(removal(cluster, &ids))).await?;
-    if changing.dry_run {
+    confirm(&format!("Keep {}?", labels(&handle.cluster, &ids)), change_flags)?;
+    patch(&mut handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &ids))).await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        let generation = found.cluster.metadata.generation;
-        progress::watch(&mut found, changing, |cluster| stayed(cluster, &ids, generation)).await?;
+    if change_flags.wait {
+        let generation = handle.cluster.metadata.generation;
+        progress::watch(&mut handle, change_flags, |cluster| {
+            recommission_progress(cluster, &ids, generation)
+        })
+        .await?;
     }
-    report(&found, &ids, changing)
+    report(&handle, &ids, change_flags)
 }
 
 /// Checks that removing the node's spec entry would recommission it.
-fn check_return(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(), Failure> {
+fn check_recommission(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(), Failure> {
     let name = label(row);
     if row.membership == Some(Membership::Decommissioned) {
         return Err(Failure::refused(format!("{name} has left the cluster for good"))
@@ -271,15 +279,15 @@ fn check_return(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(), Fai
     })
 }
 
-fn stayed(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
+fn recommission_progress(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Progress {
     let status = cluster.status.clone().unwrap_or_default();
-    let heard = status.observed_generation >= generation;
+    let is_observed = status.observed_generation >= generation;
     let (mut lines, mut open, mut gone) = (Vec::new(), 0, Vec::new());
     for row in rows(cluster, ids) {
         let name = label(row);
         match row.membership {
             Some(Membership::Decommissioned) => gone.push(name),
-            Some(Membership::Active) if heard && row.decommission.is_none() => {
+            Some(Membership::Active) if is_observed && row.decommission.is_none() => {
                 lines.push(format!("{name}  Active"));
             }
             _ => {
@@ -288,7 +296,7 @@ fn stayed(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
             }
         }
     }
-    let end = match (gone.is_empty(), open) {
+    let result = match (gone.is_empty(), open) {
         (false, _) => {
             let text = format!("too late, it has left for good: {}", gone.join(", "));
             Some(Err(Failure::refused(text).hint("a new node takes its place")))
@@ -296,25 +304,28 @@ fn stayed(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
         (true, 0) => Some(Ok(())),
         (true, _) => None,
     };
-    Seen { lines, end }
+    Progress { lines, result }
 }
 
 /// Runs `finalize-decommission`.
-pub(crate) async fn finalize(common: &Common, args: &NodesToChange) -> Result<ExitCode, Failure> {
-    let mut found = cluster::find(common, None).await?;
-    let changing = &args.changing;
+pub(crate) async fn finalize(
+    global: &GlobalFlags,
+    args: &NodesToChange,
+) -> Result<ExitCode, Failure> {
+    let mut handle = cluster::find(global, None).await?;
+    let change_flags = &args.change_flags;
     let mut ids = Vec::new();
     for name in &args.nodes {
-        let row = named(&found.cluster, name)?;
+        let row = find_node(&handle.cluster, name)?;
         let id = id_of(row)?;
-        if !found.cluster.spec.decommission.iter().any(|entry| entry.node_id == id) {
+        if !handle.cluster.spec.decommission.iter().any(|entry| entry.node_id == id) {
             return Err(Failure::refused(format!("{} is not to leave", label(row)))
                 .hint(format!("'kubectl crdb decommission n{id}' has it leave")));
         }
         ids.push(id);
     }
-    let labels = labels(&found.cluster, &ids);
-    confirm(&format!("Remove {labels} for good? There is no way back."), changing)?;
+    let labels = labels(&handle.cluster, &ids);
+    confirm(&format!("Remove {labels} for good? There is no way back."), change_flags)?;
     let automatic = |cluster: &CrdbCluster| {
         let entries = cluster.spec.decommission.iter().enumerate();
         let entries = entries.filter(|(_, entry)| ids.contains(&entry.node_id));
@@ -324,22 +335,29 @@ pub(crate) async fn finalize(common: &Common, args: &NodesToChange) -> Result<Ex
         });
         Ok(operations.collect())
     };
-    patch(&mut found, changing, FIELD, automatic).await?;
-    if changing.dry_run {
+    patch(&mut handle, change_flags, FIELD, automatic).await?;
+    if change_flags.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
-    if changing.wait {
-        let generation = found.cluster.metadata.generation;
-        progress::watch(&mut found, changing, |cluster| left(cluster, &ids, generation)).await?;
+    if change_flags.wait {
+        let generation = handle.cluster.metadata.generation;
+        progress::watch(&mut handle, change_flags, |cluster| {
+            decommission_progress(cluster, &ids, generation)
+        })
+        .await?;
     }
-    report(&found, &ids, changing)
+    report(&handle, &ids, change_flags)
 }
 
 /// Prints the nodes in a machine-readable format. In table format, progress has already been shown.
-fn report(found: &Found, ids: &[u32], changing: &Changing) -> Result<ExitCode, Failure> {
-    let rows: Vec<&NodeRow> = rows(&found.cluster, ids).collect();
-    let text = match changing.output {
-        Output::Table | Output::Wide if changing.wait => String::new(),
+fn report(
+    handle: &ClusterHandle,
+    ids: &[u32],
+    change_flags: &ChangeFlags,
+) -> Result<ExitCode, Failure> {
+    let rows: Vec<&NodeRow> = rows(&handle.cluster, ids).collect();
+    let text = match change_flags.output {
+        Output::Table | Output::Wide if change_flags.wait => String::new(),
         Output::Table | Output::Wide => {
             "the operator goes on; 'kubectl crdb nodes --watch' shows it\n".to_owned()
         }
@@ -387,7 +405,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_has_left_empties_no_second_place() {
+    fn a_decommissioned_node_gets_no_second_entry() {
         let after = |spec: &str| {
             let text = HEALTHY.replace("spec: {", &format!("spec: {{{spec}"));
             from_yaml(&text.replace("Active, ranges: 4, leases: 1", "Decommissioned"))
@@ -403,30 +421,37 @@ mod tests {
     #[test]
     fn a_refused_node_is_refused_before_anything_is_changed() {
         let cluster = with("", "removal: {verdict: Refused, messages: [not enough nodes]}, ");
-        let failure = verdict(named(&cluster, "2").unwrap(), &args()).unwrap_err();
+        let failure = verdict(find_node(&cluster, "2").unwrap(), &args()).unwrap_err();
         assert!(
             failure.to_string().contains("nothing is changed:\n  not enough nodes"),
             "{failure}"
         );
         let replaced = DecommissionArgs { replace: true, ..args() };
-        verdict(named(&cluster, "2").unwrap(), &replaced).unwrap();
+        verdict(find_node(&cluster, "2").unwrap(), &replaced).unwrap();
     }
 
     #[test]
-    fn the_end_is_seen() {
+    fn completion_is_detected() {
         let state = |state: &str| format!("decommission: {{state: {state}, message: words}}, ");
-        let seen = |row: &str| left(&with(ENTRY, row), &[2], Some(1));
-        assert!(seen("").end.is_none());
-        assert!(seen(&state("MovingReplicas")).end.is_none());
-        assert!(seen(&state("AwaitingFinalize")).end.unwrap().is_ok());
-        assert!(seen(&state("Blocked")).end.unwrap().unwrap_err().to_string().contains("words"));
+        let progress_of = |row: &str| decommission_progress(&with(ENTRY, row), &[2], Some(1));
+        assert!(progress_of("").result.is_none());
+        assert!(progress_of(&state("MovingReplicas")).result.is_none());
+        assert!(progress_of(&state("AwaitingFinalize")).result.unwrap().is_ok());
+        assert!(
+            progress_of(&state("Blocked"))
+                .result
+                .unwrap()
+                .unwrap_err()
+                .to_string()
+                .contains("words")
+        );
         // A status for an older generation must be ignored.
-        let old = left(&with(ENTRY, &state("Blocked")), &[2], Some(2));
-        assert!(old.end.is_none());
+        let old = decommission_progress(&with(ENTRY, &state("Blocked")), &[2], Some(2));
+        assert!(old.result.is_none());
         let text = HEALTHY
             .replace("membership: Active, ranges: 4, leases: 1", "membership: Decommissioned");
-        let gone = left(&from_yaml(&text), &[2], Some(1));
-        assert!(gone.end.unwrap().is_ok());
+        let gone = decommission_progress(&from_yaml(&text), &[2], Some(1));
+        assert!(gone.result.unwrap().is_ok());
         assert_eq!(
             gone.lines,
             ["n2 (prod-b-1)  Decommissioned  volume data-prod-b-1-0 kept (deletionPolicy Retain)"]
@@ -434,21 +459,21 @@ mod tests {
     }
 
     #[test]
-    fn a_recommission_by_somebody_else_ends_the_wait() {
-        let end = |spec: &str| {
+    fn a_concurrent_recommission_ends_the_wait() {
+        let result = |spec: &str| {
             let mut cluster = with(spec, "");
             cluster.metadata.generation = Some(3);
-            left(&cluster, &[2], Some(2)).end
+            decommission_progress(&cluster, &[2], Some(2)).result
         };
-        assert!(end(ENTRY).is_none());
-        assert!(end("").unwrap().unwrap_err().to_string().contains("was recommissioned"));
+        assert!(result(ENTRY).is_none());
+        assert!(result("").unwrap().unwrap_err().to_string().contains("was recommissioned"));
     }
 
     #[test]
-    fn only_who_is_on_the_way_out_comes_back() {
+    fn only_a_node_with_a_spec_entry_can_be_recommissioned() {
         let check = |cluster: &CrdbCluster| {
-            let row = named(cluster, "2").unwrap();
-            check_return(cluster, row, 2).map_err(|failure| failure.to_string())
+            let row = find_node(cluster, "2").unwrap();
+            check_recommission(cluster, row, 2).map_err(|failure| failure.to_string())
         };
         check(&with(ENTRY, "")).unwrap();
         assert!(check(&with("", "")).unwrap_err().contains("is not to leave"));
