@@ -10,11 +10,12 @@ use kube::ResourceExt as _;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::{ChangeFlags, GlobalFlags, PrintFlags};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::flags::{ChangeFlags, GlobalFlags, PrintFlags};
+use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
+use crate::watch::print_cluster;
 use crate::{cluster, style};
 
 /// The subcommands of `lb`.
@@ -49,10 +50,10 @@ pub(crate) async fn run(global: &GlobalFlags, command: &LbCommand) -> Result<Exi
     let mut handle = cluster::find(global, None).await?;
     match command {
         LbCommand::Status(flags) => {
-            output::print_cluster(&handle, flags.watch, |cluster| status(cluster, flags)).await
+            print_cluster(&handle, flags.watch, |cluster| status(cluster, flags)).await
         }
         LbCommand::Endpoints(flags) => {
-            output::print_cluster(&handle, flags.watch, |cluster| endpoints(cluster, flags)).await
+            print_cluster(&handle, flags.watch, |cluster| endpoints(cluster, flags)).await
         }
         LbCommand::Switch { to, change_flags } => switch(&mut handle, *to, change_flags).await,
     }
@@ -137,7 +138,7 @@ async fn switch(
     };
     patch(handle, change_flags, "loadBalancer", change).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -146,9 +147,7 @@ async fn switch(
     }
     match change_flags.output {
         Output::Table | Output::Wide => Ok(ExitCode::SUCCESS),
-        output => {
-            crate::print(&status(&handle.cluster, &PrintFlags { output, ..PrintFlags::default() })?)
-        }
+        output => print(&status(&handle.cluster, &PrintFlags { output, ..PrintFlags::default() })?),
     }
 }
 

@@ -2,13 +2,18 @@
 
 use std::time::Duration;
 
-use clap::{Args, Parser, Subcommand};
-use crdb_shell::ShellArgs;
+use clap::{Parser, Subcommand};
 
+use crate::decommission::DecommissionArgs;
 use crate::events::EventsArgs;
-use crate::output::{ListFlags, Output};
+use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
+use crate::nodes::NodesArgs;
+use crate::output::ListFlags;
 use crate::ranges::RangesArgs;
-use crate::style::Color;
+use crate::scale::ScaleArgs;
+use crate::sql::SqlArgs;
+use crate::status::StatusArgs;
+use crate::version::VersionArgs;
 use crate::zones::ZonesCommand;
 
 /// Inspect and manage crdb clusters on Kubernetes, and open SQL shells on them.
@@ -19,23 +24,6 @@ pub(crate) struct Cli {
     pub(crate) global: GlobalFlags,
     #[command(subcommand)]
     pub(crate) command: Command,
-}
-
-/// The flags of every command.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct GlobalFlags {
-    /// Namespace of the cluster [default: that of the context]
-    #[arg(short = 'n', long, global = true)]
-    pub(crate) namespace: Option<String>,
-    /// Name of the kubeconfig context to use
-    #[arg(long, global = true)]
-    pub(crate) context: Option<String>,
-    /// Name of the cluster; optional if the namespace has only one
-    #[arg(short = 'c', long, global = true)]
-    pub(crate) cluster: Option<String>,
-    /// Whether to colour the output
-    #[arg(long, global = true, value_enum, default_value_t)]
-    pub(crate) color: Color,
 }
 
 /// The subcommands.
@@ -170,152 +158,6 @@ pub(crate) enum Command {
         /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
-}
-
-/// The output flags of commands that can watch a cluster.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct PrintFlags {
-    /// Output format
-    #[arg(short = 'o', long, value_enum, default_value_t)]
-    pub(crate) output: Output,
-    /// Print again after every change, until interrupted
-    #[arg(short = 'w', long)]
-    pub(crate) watch: bool,
-    /// Do not print table headers
-    #[arg(long)]
-    pub(crate) no_headers: bool,
-}
-
-/// Flags of `status`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct StatusArgs {
-    /// Name of the cluster; the same as --cluster
-    #[arg(value_name = "CLUSTER")]
-    pub(crate) name: Option<String>,
-    #[command(flatten)]
-    pub(crate) printing: PrintFlags,
-}
-
-/// Flags of `nodes`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct NodesArgs {
-    /// Show only nodes in this zone
-    #[arg(long)]
-    pub(crate) zone: Option<String>,
-    /// Show only nodes in this region
-    #[arg(long)]
-    pub(crate) region: Option<String>,
-    #[command(flatten)]
-    pub(crate) printing: PrintFlags,
-}
-
-/// The flags of commands that change a cluster.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ChangeFlags {
-    /// Do not ask for confirmation
-    #[arg(short = 'y', long)]
-    pub(crate) yes: bool,
-    /// Wait until the change is complete; --wait=false returns at once
-    #[arg(long, default_value_t = true, num_args = 0..=1, require_equals = true,
-        default_missing_value = "true", action = clap::ArgAction::Set)]
-    pub(crate) wait: bool,
-    /// Maximum time to wait, such as 90s, 10m or 2h [default: no limit]
-    #[arg(long, value_parser = duration)]
-    pub(crate) timeout: Option<Duration>,
-    /// Validate the change on the API server without applying it
-    #[arg(long)]
-    pub(crate) dry_run: bool,
-    /// Change a field even if a tool such as Argo CD, Flux or Helm manages it
-    #[arg(long)]
-    pub(crate) force: bool,
-    /// Output format of the result; table shows live progress
-    #[arg(short = 'o', long, value_enum, default_value_t)]
-    pub(crate) output: Output,
-}
-
-/// Flags of `decommission`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct DecommissionArgs {
-    /// Nodes to decommission
-    #[arg(value_name = "NODE", required = true)]
-    pub(crate) nodes: Vec<String>,
-    /// Add a replacement node first
-    #[arg(long)]
-    pub(crate) replace: bool,
-    /// Stop when the node is empty; then finalize-decommission removes it, or recommission keeps it
-    #[arg(long)]
-    pub(crate) hold: bool,
-    /// The node is permanently lost
-    #[arg(long, visible_alias = "volume-lost")]
-    pub(crate) node_is_dead: bool,
-    /// Reason to record in the CrdbCluster
-    #[arg(long)]
-    pub(crate) reason: Option<String>,
-    #[command(flatten)]
-    pub(crate) change_flags: ChangeFlags,
-}
-
-/// The arguments of commands that change specific nodes.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct NodesToChange {
-    /// Nodes to change
-    #[arg(value_name = "NODE", required = true)]
-    pub(crate) nodes: Vec<String>,
-    #[command(flatten)]
-    pub(crate) change_flags: ChangeFlags,
-}
-
-/// Flags of `scale`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ScaleArgs {
-    /// Pools and their new node counts
-    #[arg(value_name = "POOL=N", required = true, value_parser = pool_size)]
-    pub(crate) pools: Vec<(String, u32)>,
-    #[command(flatten)]
-    pub(crate) change_flags: ChangeFlags,
-}
-
-/// Parses a duration such as `90s`, `10m` or `2h`. A bare number means seconds.
-fn duration(text: &str) -> Result<Duration, String> {
-    let (number, unit) = match text.strip_suffix(['s', 'm', 'h']) {
-        Some(number) => (number, text.chars().next_back()),
-        None => (text, None),
-    };
-    let number: u64 =
-        number.parse().map_err(|_| "a time is written as 90s, 10m or 2h".to_owned())?;
-    let seconds = match unit {
-        Some('m') => number.saturating_mul(60),
-        Some('h') => number.saturating_mul(3600),
-        _ => number,
-    };
-    Ok(Duration::from_secs(seconds))
-}
-
-fn pool_size(text: &str) -> Result<(String, u32), String> {
-    let (pool, nodes) = text.split_once('=').ok_or("a pool is scaled as NAME=NUMBER")?;
-    let nodes = nodes.parse().map_err(|_| format!("{nodes:?} is no number of nodes"))?;
-    Ok((pool.to_owned(), nodes))
-}
-
-/// Flags of `sql`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct SqlArgs {
-    /// User to log in as
-    #[arg(short = 'u', long, default_value = "root")]
-    pub(crate) user: String,
-    /// Database to use
-    #[arg(short = 'd', long, default_value = "defaultdb")]
-    pub(crate) database: String,
-    #[command(flatten)]
-    pub(crate) shell: ShellArgs,
-}
-
-/// Flags of `version`.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct VersionArgs {
-    /// Print only the plugin's version, without contacting the API server
-    #[arg(long)]
-    pub(crate) client: bool,
 }
 
 /// Removes the first `--`, so that shell flags may follow one, as kubectl users expect: `kubectl

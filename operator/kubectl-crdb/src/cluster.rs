@@ -5,8 +5,8 @@ use kube::api::ListParams;
 use kube::config::KubeConfigOptions;
 use kube::{Api, Client, Config, ResourceExt as _};
 
-use crate::cli::GlobalFlags;
 use crate::failure::{Failure, causes};
+use crate::flags::GlobalFlags;
 
 /// A `CrdbCluster` with the clients to reach it.
 pub(crate) struct ClusterHandle {

@@ -12,8 +12,9 @@ use crdb_api::CrdbCluster;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{Cli, GlobalFlags, without_separator};
+use crate::cli::{Cli, without_separator};
 use crate::cluster;
+use crate::flags::GlobalFlags;
 
 /// The name under which kubectl runs the completion helper.
 const HELPER: &str = "kubectl_complete-crdb";

@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 
+use clap::Args;
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{
     DecommissionState, DepartureSource, Finalization, Membership, NodeDecommission, NodeRow,
@@ -9,16 +10,38 @@ use crdb_api::v1alpha1::{
 };
 use serde_json::{Value, json};
 
-use crate::cli::{ChangeFlags, DecommissionArgs, GlobalFlags, NodesToChange};
 use crate::cluster::{self, ClusterHandle};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
+use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
 use crate::nodes::{find_node, label};
-use crate::output::{self, Output};
+use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
 
 /// The spec field that these commands change.
 const FIELD: &str = "decommission";
+
+/// Flags of `decommission`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct DecommissionArgs {
+    /// Nodes to decommission
+    #[arg(value_name = "NODE", required = true)]
+    pub(crate) nodes: Vec<String>,
+    /// Add a replacement node first
+    #[arg(long)]
+    pub(crate) replace: bool,
+    /// Stop when the node is empty; then finalize-decommission removes it, or recommission keeps it
+    #[arg(long)]
+    pub(crate) hold: bool,
+    /// The node is permanently lost
+    #[arg(long, visible_alias = "volume-lost")]
+    pub(crate) node_is_dead: bool,
+    /// Reason to record in the CrdbCluster
+    #[arg(long)]
+    pub(crate) reason: Option<String>,
+    #[command(flatten)]
+    pub(crate) change_flags: ChangeFlags,
+}
 
 /// Runs `decommission`.
 pub(crate) async fn run(
@@ -35,7 +58,7 @@ pub(crate) async fn run(
         text.push_str(&verdict(row, args)?);
     }
     if matches!(change_flags.output, Output::Table | Output::Wide) {
-        crate::print(&text)?;
+        print(&text)?;
     }
     let labels = labels(&handle.cluster, &ids);
     let question = match args.replace {
@@ -47,7 +70,7 @@ pub(crate) async fn run(
         patch(&mut handle, change_flags, FIELD, |cluster| entries(cluster, &ids, args)).await?;
     }
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -243,7 +266,7 @@ pub(crate) async fn recommission(
     confirm(&format!("Keep {}?", labels(&handle.cluster, &ids)), change_flags)?;
     patch(&mut handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &ids))).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -337,7 +360,7 @@ pub(crate) async fn finalize(
     };
     patch(&mut handle, change_flags, FIELD, automatic).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -365,7 +388,7 @@ fn report(
         Output::Yaml => output::yaml(&rows)?,
         Output::Name => rows.iter().map(|row| format!("pod/{}\n", row.pod)).collect(),
     };
-    crate::print(&text)
+    print(&text)
 }
 
 #[cfg(test)]

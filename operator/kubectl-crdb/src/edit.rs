@@ -11,9 +11,9 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::cli::ChangeFlags;
 use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
+use crate::flags::ChangeFlags;
 
 /// The maximum number of attempts for a patch that conflicts with other writes.
 const ATTEMPTS: usize = 10;

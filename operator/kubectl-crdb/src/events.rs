@@ -8,9 +8,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::GlobalFlags;
 use crate::failure::Failure;
-use crate::output::ListFlags;
+use crate::flags::GlobalFlags;
+use crate::output::{ListFlags, print};
 use crate::{cluster, status, style};
 
 /// Flags of `events`.
@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &EventsArgs) -> Result<ExitC
     let api: Api<Event> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let events = api.list(&ListParams::default()).await;
     let events = events.map_err(|error| Failure::request("list the events", &error))?;
-    crate::print(&text(&handle.cluster, events.items, args, status::now())?)
+    print(&text(&handle.cluster, events.items, args, status::now())?)
 }
 
 fn text(

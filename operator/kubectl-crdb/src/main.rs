@@ -19,6 +19,7 @@ mod decommission;
 mod edit;
 mod events;
 mod failure;
+mod flags;
 mod maintenance;
 mod nodes;
 mod output;
@@ -32,6 +33,7 @@ mod status;
 mod style;
 mod tunnel;
 mod version;
+mod watch;
 mod why;
 mod zones;
 
@@ -40,8 +42,10 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 
-use crate::cli::{Cli, Command, DecommissionArgs};
+use crate::cli::{Cli, Command};
+use crate::decommission::DecommissionArgs;
 use crate::failure::Failure;
+use crate::output::print;
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().collect();
@@ -94,15 +98,5 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         Command::Sql(args) => Box::pin(sql::run(&cli.global, args)).await,
         Command::Version(args) => print(&version::text(&cli.global, args).await?),
         Command::Completion { shell } => print(&completion::script(*shell)),
-    }
-}
-
-/// Prints text to standard output. A broken pipe is not an error.
-fn print(text: &str) -> Result<ExitCode, Failure> {
-    match std::io::stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(format!("cannot print: {error}")))
-        }
-        _ => Ok(ExitCode::SUCCESS),
     }
 }

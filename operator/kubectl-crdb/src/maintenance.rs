@@ -6,11 +6,12 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{NodeMaintenance, NodeRow};
 use serde_json::{Value, json};
 
-use crate::cli::{GlobalFlags, NodesToChange};
 use crate::cluster;
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
+use crate::flags::{GlobalFlags, NodesToChange};
 use crate::nodes::{find_node, label};
+use crate::output::print;
 use crate::progress::{self, Progress};
 
 /// Runs `drain`, or `undrain` if `drain` is false.
@@ -33,7 +34,7 @@ pub(crate) async fn run(
     patch(&mut handle, change_flags, "maintenance", |cluster| operations(cluster, &ids, drain))
         .await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         progress::watch(&mut handle, change_flags, |cluster| drain_progress(cluster, &ids, drain))

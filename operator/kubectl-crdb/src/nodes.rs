@@ -2,16 +2,31 @@
 
 use std::process::ExitCode;
 
+use clap::Args;
 use crdb_api::CrdbCluster;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, NodeRow};
 use kube::ResourceExt as _;
 
-use crate::cli::{GlobalFlags, NodesArgs};
 use crate::failure::Failure;
-use crate::output::{self, Output, print_cluster};
+use crate::flags::{GlobalFlags, PrintFlags};
+use crate::output::{self, Output};
 use crate::style::{self, Palette, Severity};
+use crate::watch::print_cluster;
 use crate::{cluster, progress};
+
+/// Flags of `nodes`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct NodesArgs {
+    /// Show only nodes in this zone
+    #[arg(long)]
+    pub(crate) zone: Option<String>,
+    /// Show only nodes in this region
+    #[arg(long)]
+    pub(crate) region: Option<String>,
+    #[command(flatten)]
+    pub(crate) printing: PrintFlags,
+}
 
 /// Finds a node by its id (`node-2`, `n2`, `2`), or by any other name that a command prints for it.
 pub(crate) fn find_node<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {
@@ -139,7 +154,7 @@ fn cells(row: &NodeRow, leaving: bool, wide: bool) -> Vec<String> {
     if wide {
         let ready = if row.ready { "yes" } else { "no" };
         cells.extend([known(&row.region), row.pool.clone(), row.pod.clone(), ready.to_owned()]);
-        cells.extend([bytes(row.used_bytes), known(&row.store_uuid)]);
+        cells.extend([style::bytes(row.used_bytes), known(&row.store_uuid)]);
     }
     cells
 }
@@ -149,21 +164,12 @@ fn has_left(row: &NodeRow) -> bool {
     row.membership == Some(Membership::Decommissioned) && row.decommission.is_none()
 }
 
-/// Formats a size in the largest binary unit that gives a value of at least one.
-pub(crate) fn bytes(count: u64) -> String {
-    let units = [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
-    match units.iter().find(|(size, _)| count >= *size) {
-        Some((size, unit)) => format!("{}.{}{unit}", count / size, count % size * 10 / size),
-        None => format!("{count}B"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::cli::PrintFlags;
+
     use crate::status::tests::{DOWN, HEALTHY};
 
     fn show(yaml: &str, output: Output, zone: Option<&str>) -> String {
@@ -226,12 +232,5 @@ mod tests {
         let rows: Vec<&NodeRow> = cluster.status.iter().flat_map(|s| &s.node_rows).collect();
         let text = table(&rows, false, false, Palette(true));
         assert_eq!(text.matches("\u{1b}[31m").count(), 1, "{text}");
-    }
-
-    #[test]
-    fn sizes() {
-        assert_eq!(bytes(5), "5B");
-        assert_eq!(bytes(64 << 20), "64.0MiB");
-        assert_eq!(bytes(3 << 39), "1.5TiB");
     }
 }

@@ -1,17 +1,14 @@
-//! Output formats, and printing a cluster once or on every change.
+//! The output formats.
 
 use std::io::{IsTerminal as _, Write as _};
-use std::pin::pin;
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
 use futures::StreamExt as _;
-use kube::runtime::watcher::{Config, Event};
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::runtime::WatchStreamExt as _;
 use serde::Serialize;
 
-use crate::cluster::ClusterHandle;
-use crate::failure::{Failure, causes};
+use crate::failure::Failure;
 
 /// An output format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
@@ -82,47 +79,12 @@ pub(crate) fn yaml(value: &impl Serialize) -> Result<String, Failure> {
         .map_err(|error| Failure::new(format!("cannot print as YAML: {error}")))
 }
 
-/// Prints a cluster once, or with `watch` after every change until interrupted.
-pub(crate) async fn print_cluster(
-    handle: &ClusterHandle,
-    watch: bool,
-    render: impl Fn(&CrdbCluster) -> Result<String, Failure>,
-) -> Result<ExitCode, Failure> {
-    if !watch {
-        return crate::print(&render(&handle.cluster)?);
-    }
-    let name = handle.cluster.metadata.name.clone().unwrap_or_default();
-    let config = Config::default().fields(&format!("metadata.name={name}"));
-    let mut changes = pin!(watcher(handle.api.clone(), config).default_backoff());
-    let terminal = std::io::stdout().is_terminal();
-    let mut last = String::new();
-    while let Some(change) = changes.next().await {
-        let text = match change {
-            Ok(Event::Apply(cluster) | Event::InitApply(cluster)) => render(&cluster)?,
-            Ok(Event::Delete(_)) => {
-                return Err(Failure::new(format!("CrdbCluster {name:?} was deleted")));
-            }
-            Ok(Event::Init | Event::InitDone) => continue,
-            // The watcher retries by itself. Warn, so that the user knows why nothing changes.
-            Err(error) => {
-                let text = format!("warning: {}\n", causes(&error));
-                drop(std::io::stderr().write_all(text.as_bytes()));
-                continue;
-            }
-        };
-        if text == last {
-            continue;
+/// Prints text to standard output. A broken pipe is not an error.
+pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
+    match std::io::stdout().write_all(text.as_bytes()) {
+        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
+            Err(Failure::new(format!("cannot print: {error}")))
         }
-        let before = match (terminal, last.is_empty()) {
-            // Clear the screen and move to its first line.
-            (true, _) => "\u{1b}[2J\u{1b}[H",
-            (false, true) => "",
-            (false, false) => "\n",
-        };
-        if std::io::stdout().write_all(format!("{before}{text}").as_bytes()).is_err() {
-            return Ok(ExitCode::SUCCESS);
-        }
-        last = text;
+        _ => Ok(ExitCode::SUCCESS),
     }
-    Err(Failure::new("the watch ended"))
 }

@@ -13,9 +13,9 @@ use kube::ResourceExt as _;
 use kube::runtime::watcher::{Config, Event};
 use kube::runtime::{WatchStreamExt as _, watcher};
 
-use crate::cli::ChangeFlags;
 use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
+use crate::flags::ChangeFlags;
 use crate::output::Output;
 use crate::{nodes, style};
 
@@ -117,7 +117,7 @@ pub(crate) fn line(name: &str, found: &DecommissionStatus) -> String {
     let bar: String = (0..BAR).map(|at| if at < done { '#' } else { '-' }).collect();
     let mut text = format!("{name}  {state}  {start} -> {left}  [{bar}]  {}", short(found));
     if found.bytes_per_second > 0 {
-        text.push_str(&format!("  {}/s", nodes::bytes(found.bytes_per_second)));
+        text.push_str(&format!("  {}/s", style::bytes(found.bytes_per_second)));
     }
     if found.eta_seconds > 0 {
         let eta = i64::try_from(found.eta_seconds).unwrap_or(i64::MAX);

@@ -7,9 +7,9 @@ use crdb_proto::admin::{RangeReport, RangesRequest, ZoneTable};
 use crdb_shell::names::Zone;
 use serde::Serialize;
 
-use crate::cli::GlobalFlags;
 use crate::failure::Failure;
-use crate::output::ListFlags;
+use crate::flags::GlobalFlags;
+use crate::output::{ListFlags, print};
 use crate::{cluster, decommission, nodes, tunnel};
 
 /// Flags of `ranges`.
@@ -72,7 +72,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &RangesArgs) -> Result<ExitC
         request.node = decommission::id_of(nodes::find_node(&handle.cluster, name)?)?;
     }
     let answer = tunnel::call_admin(&handle, async |mut admin| admin.ranges(request).await).await?;
-    crate::print(&text(&handle.cluster, answer.ranges, args)?)
+    print(&text(&handle.cluster, answer.ranges, args)?)
 }
 
 fn text(

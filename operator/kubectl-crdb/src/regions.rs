@@ -6,10 +6,10 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{Membership, Region};
 use serde::Serialize;
 
-use crate::cli::GlobalFlags;
 use crate::cluster;
 use crate::failure::Failure;
-use crate::output::ListFlags;
+use crate::flags::GlobalFlags;
+use crate::output::{ListFlags, print};
 
 #[derive(Serialize)]
 struct Row<'a> {
@@ -24,7 +24,7 @@ struct Row<'a> {
 
 /// Runs `regions`.
 pub(crate) async fn run(global: &GlobalFlags, listing: &ListFlags) -> Result<ExitCode, Failure> {
-    crate::print(&text(&cluster::find(global, None).await?.cluster, listing)?)
+    print(&text(&cluster::find(global, None).await?.cluster, listing)?)
 }
 
 fn text(cluster: &CrdbCluster, listing: &ListFlags) -> Result<String, Failure> {

@@ -6,9 +6,10 @@ use crdb_api::{CrdbCluster, conditions};
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use crate::cli::{ChangeFlags, GlobalFlags};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
+use crate::flags::{ChangeFlags, GlobalFlags};
+use crate::output::print;
 use crate::progress::{self, Progress};
 use crate::{cluster, status};
 
@@ -29,7 +30,7 @@ pub(crate) async fn run(
     };
     patch(&mut handle, change_flags, "upgrade", change).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;

@@ -2,16 +2,33 @@
 
 use std::process::ExitCode;
 
+use clap::Args;
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::Membership;
 use serde_json::{Value, json};
 
-use crate::cli::{GlobalFlags, ScaleArgs};
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::flags::{ChangeFlags, GlobalFlags};
+use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
 use crate::{cluster, decommission, nodes};
+
+/// Flags of `scale`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct ScaleArgs {
+    /// Pools and their new node counts
+    #[arg(value_name = "POOL=N", required = true, value_parser = pool_size)]
+    pub(crate) pools: Vec<(String, u32)>,
+    #[command(flatten)]
+    pub(crate) change_flags: ChangeFlags,
+}
+
+fn pool_size(text: &str) -> Result<(String, u32), String> {
+    let (pool, nodes) = text.split_once('=').ok_or("a pool is scaled as NAME=NUMBER")?;
+    let nodes = nodes.parse().map_err(|_| format!("{nodes:?} is no number of nodes"))?;
+    Ok((pool.to_owned(), nodes))
+}
 
 /// Runs `scale`.
 pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCode, Failure> {
@@ -20,7 +37,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
     confirm(&question(&handle.cluster, pools)?, change_flags)?;
     patch(&mut handle, change_flags, "pools", |cluster| sizes(cluster, pools)).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -31,8 +48,8 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
     }
     let rows = handle.cluster.status.as_ref().map(|status| &status.pools);
     match change_flags.output {
-        Output::Json => crate::print(&output::json(&rows)?),
-        Output::Yaml => crate::print(&output::yaml(&rows)?),
+        Output::Json => print(&output::json(&rows)?),
+        Output::Yaml => print(&output::yaml(&rows)?),
         Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
     }
 }

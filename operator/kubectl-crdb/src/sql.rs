@@ -9,6 +9,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use clap::Args;
 use crdb_api::names;
 use crdb_shell::{ShellArgs, ShellExit, Target};
 use k8s_openapi::api::core::v1::{Pod, Service};
@@ -16,10 +17,23 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{GlobalFlags, SqlArgs};
 use crate::cluster;
 use crate::failure::Failure;
+use crate::flags::GlobalFlags;
 use crate::tunnel::{Backend, forward, listen};
+
+/// Flags of `sql`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct SqlArgs {
+    /// User to log in as
+    #[arg(short = 'u', long, default_value = "root")]
+    pub(crate) user: String,
+    /// Database to use
+    #[arg(short = 'd', long, default_value = "defaultdb")]
+    pub(crate) database: String,
+    #[command(flatten)]
+    pub(crate) shell: ShellArgs,
+}
 
 /// Runs `sql`.
 pub(crate) async fn run(global: &GlobalFlags, args: &SqlArgs) -> Result<ExitCode, Failure> {

@@ -5,16 +5,18 @@
 
 use std::process::ExitCode;
 
+use clap::Args;
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, NodeRow};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-use crate::cli::{GlobalFlags, StatusArgs};
 use crate::failure::Failure;
-use crate::output::{self, Output, print_cluster};
+use crate::flags::{GlobalFlags, PrintFlags};
+use crate::output::{self, Output};
 use crate::style::{self, Palette, Severity};
+use crate::watch::print_cluster;
 use crate::{cluster, nodes};
 
 /// The conditions that are healthy when False.
@@ -22,6 +24,16 @@ const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
 
 /// The age at which a status counts as stale. The operator refreshes it about every five minutes.
 const STALE_AFTER_SECONDS: i64 = 12 * 60;
+
+/// Flags of `status`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct StatusArgs {
+    /// Name of the cluster; the same as --cluster
+    #[arg(value_name = "CLUSTER")]
+    pub(crate) name: Option<String>,
+    #[command(flatten)]
+    pub(crate) printing: PrintFlags,
+}
 
 /// Runs `status`.
 pub(crate) async fn run(global: &GlobalFlags, args: &StatusArgs) -> Result<ExitCode, Failure> {
@@ -399,7 +411,7 @@ status:
         );
         let cluster = cluster::tests::from_yaml(&yaml);
         assert!(cluster.metadata.managed_fields.is_some());
-        let printing = crate::cli::PrintFlags { output: Output::Yaml, ..Default::default() };
+        let printing = PrintFlags { output: Output::Yaml, ..Default::default() };
         let args = StatusArgs { name: None, printing };
         let text = text(&cluster, &args, Palette(false), Timestamp::UNIX_EPOCH).unwrap();
         assert!(text.starts_with("apiVersion: crdb.dev/v1alpha1\nkind: CrdbCluster\n"), "{text}");

@@ -1,4 +1,4 @@
-//! Colours and plain tables.
+//! Colours, plain tables, and the formatting of sizes and ages.
 
 use std::io::IsTerminal as _;
 
@@ -74,6 +74,15 @@ pub(crate) fn table(header: Option<&[&str]>, rows: &[Vec<String>]) -> String {
     text
 }
 
+/// Formats a size in the largest binary unit that gives a value of at least one.
+pub(crate) fn bytes(count: u64) -> String {
+    let units = [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];
+    match units.iter().find(|(size, _)| count >= *size) {
+        Some((size, unit)) => format!("{}.{}{unit}", count / size, count % size * 10 / size),
+        None => format!("{count}B"),
+    }
+}
+
 /// Formats a number of seconds as kubectl prints ages.
 pub(crate) fn age(seconds: i64) -> String {
     let (minute, hour, day) = (60, 3600, 86_400);
@@ -93,6 +102,13 @@ pub(crate) fn age(seconds: i64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn sizes() {
+        assert_eq!(bytes(5), "5B");
+        assert_eq!(bytes(64 << 20), "64.0MiB");
+        assert_eq!(bytes(3 << 39), "1.5TiB");
+    }
 
     #[test]
     fn ages_read_as_in_kubectl() {

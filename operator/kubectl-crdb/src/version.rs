@@ -2,17 +2,26 @@
 
 use std::collections::BTreeMap;
 
+use clap::Args;
 use crdb_api::CrdbCluster;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cli::{GlobalFlags, VersionArgs};
 use crate::cluster;
 use crate::failure::{Failure, api_message};
+use crate::flags::GlobalFlags;
 
 /// Label selector of the operator's Deployment, as its chart writes it.
 const OPERATOR: &str = "app.kubernetes.io/name=crdb-operator";
+
+/// Flags of `version`.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct VersionArgs {
+    /// Print only the plugin's version, without contacting the API server
+    #[arg(long)]
+    pub(crate) client: bool,
+}
 
 /// Returns the output of `version`.
 pub(crate) async fn text(global: &GlobalFlags, args: &VersionArgs) -> Result<String, Failure> {

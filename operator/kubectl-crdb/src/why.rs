@@ -5,15 +5,16 @@ use std::process::ExitCode;
 use crdb_api::v1alpha1::{CrdbClusterStatus, NodeRow, RemovalVerdict};
 use crdb_api::{CrdbCluster, conditions};
 
-use crate::cli::GlobalFlags;
 use crate::cluster;
 use crate::failure::Failure;
+use crate::flags::GlobalFlags;
 use crate::nodes::{find_node, label};
+use crate::output::print;
 
 /// Runs `why`.
 pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<ExitCode, Failure> {
     let handle = cluster::find(global, None).await?;
-    crate::print(&text(&handle.cluster, node)?)
+    print(&text(&handle.cluster, node)?)
 }
 
 fn text(cluster: &CrdbCluster, node: Option<&str>) -> Result<String, Failure> {

@@ -9,10 +9,10 @@ use crdb_proto::admin::{
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::Selection;
+use super::selection::Selection;
 use crate::cluster::ClusterHandle;
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::output::{self, Output, print};
 use crate::{style, tunnel};
 
 /// Runs `zones conformance`.
@@ -29,7 +29,7 @@ pub(super) async fn run(
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))
             .hint("leave out --target to see the zone that it inherits from"));
     }
-    crate::print(&match selection.listing.output {
+    print(&match selection.listing.output {
         Output::Json => output::json(&document(&report))?,
         Output::Yaml => output::yaml(&document(&report))?,
         Output::Name => report.zones.iter().map(|zone| format!("{}\n", zone.name)).collect(),

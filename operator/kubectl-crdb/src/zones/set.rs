@@ -9,19 +9,19 @@ use crdb_api::v1alpha1::{ConstraintSet, Replication, ZoneConfig, ZoneSettings, Z
 use crdb_api::zones::{Declared, ZoneTarget};
 use serde_json::json;
 
-use super::{obstacle, rows};
-use crate::cli::ChangeFlags;
+use super::live::{obstacle, rows};
 use crate::cluster::ClusterHandle;
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::flags::ChangeFlags;
+use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
 
 /// Flags of `zones set`.
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct SetArgs {
     /// The object, such as "RANGE default" or "PARTITION eu OF TABLE shop.users"
-    #[arg(value_parser = super::target)]
+    #[arg(value_parser = super::selection::target)]
     target: ZoneTarget,
     #[command(flatten)]
     fields: Fields,
@@ -121,7 +121,7 @@ async fn change(
     };
     patch(handle, change_flags, "replication", operations).await?;
     if change_flags.dry_run {
-        return crate::print("nothing is changed: --dry-run\n");
+        return print("nothing is changed: --dry-run\n");
     }
     let (name, generation) = (target.to_string(), handle.cluster.metadata.generation);
     if change_flags.wait {
@@ -130,8 +130,8 @@ async fn change(
     }
     let row = rows(&handle.cluster).find(|row| row.target == name);
     match change_flags.output {
-        Output::Json => crate::print(&output::json(&row)?),
-        Output::Yaml => crate::print(&output::yaml(&row)?),
+        Output::Json => print(&output::json(&row)?),
+        Output::Yaml => print(&output::yaml(&row)?),
         Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
     }
 }
