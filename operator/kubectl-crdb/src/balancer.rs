@@ -28,7 +28,7 @@ pub(crate) enum LbCommand {
     #[command(after_help = "Examples:\n  kubectl crdb lb endpoints -o json")]
     Endpoints(PrintFlags),
     /// Change the load balancer type; the address stays the same, and open sessions are drained
-    #[command(after_help = "The options of the proxies carry over, except for the image.\n\n\
+    #[command(after_help = "The proxy options carry over, except for the image.\n\n\
         Examples:\n  \
         kubectl crdb lb switch envoy\n  \
         kubectl crdb lb switch service -y --timeout 2m")]
@@ -42,7 +42,7 @@ pub(crate) enum LbCommand {
 }
 
 fn balancer_type(text: &str) -> Result<LoadBalancerType, &'static str> {
-    LoadBalancerType::parse(text).ok_or("the types are Service, Envoy and HAProxy")
+    LoadBalancerType::parse(text).ok_or("expected Service, Envoy or HAProxy")
 }
 
 /// Runs a command of `lb`.
@@ -66,7 +66,7 @@ fn reported(cluster: &CrdbCluster) -> Result<(&LoadBalancerStatus, &Condition), 
     });
     found.ok_or_else(|| {
         Failure::new(format!("the operator has not reported on {} yet", cluster.name_any()))
-            .hint("'kubectl crdb status' says what it waits for")
+            .hint("run 'kubectl crdb status' for details")
     })
 }
 
@@ -138,7 +138,7 @@ async fn switch(
     };
     patch(handle, change_flags, "loadBalancer", change).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -168,13 +168,13 @@ fn switch_progress(
 ) -> Progress {
     let current = reported(cluster).ok().filter(|(_, it)| it.observed_generation >= generation);
     let (line, result) = match current {
-        None => ("waits for the operator".to_owned(), None),
+        None => ("waiting for the operator".to_owned(), None),
         Some((status, _)) if status.serving == to => {
             (format!("new connections go through {to}"), Some(Ok(())))
         }
         Some((_, condition)) if condition.reason == "ProxyFailing" => {
             let failure = Failure::new(&condition.message)
-                .hint("the operator keeps trying; mend the cause, or switch back");
+                .hint("the operator keeps trying; fix the cause, or switch back");
             (format!("{to} does not start"), Some(Err(failure)))
         }
         Some((_, condition)) => (condition.message.clone(), None),

@@ -31,8 +31,8 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Show the health of a cluster, problems first, and suggest next steps
     #[command(after_help = "Examples:\n  \
-        kubectl crdb status                     the only cluster of the namespace\n  \
-        kubectl crdb status prod -n db --watch  again at every change\n  \
+        kubectl crdb status                     the only cluster in the namespace\n  \
+        kubectl crdb status prod -n db --watch  print after every change\n  \
         kubectl crdb status prod -o yaml        the whole object")]
     Status(StatusArgs),
     /// List the nodes of a cluster
@@ -67,18 +67,18 @@ pub(crate) enum Command {
     Events(EventsArgs),
     /// Remove nodes from a cluster: move their data to other nodes, then delete their pods
     #[command(after_help = "A node is named by its id (2, n2, node-2), its pod or its slot.\n\n\
-        Exit status: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.\n\n\
+        Exit status: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed out.\n\n\
         Examples:\n  \
         kubectl crdb decommission node-2\n  \
-        kubectl crdb decommission node-2 --replace -y      a new node takes its place first\n  \
-        kubectl crdb decommission node-2 --hold            stop when it is empty, to be able to go back\n  \
-        kubectl crdb decommission node-2 --node-is-dead    it is lost and never returns\n  \
-        kubectl crdb decommission node-2 --dry-run         only whether it could leave")]
+        kubectl crdb decommission node-2 --replace -y      add a replacement node first\n  \
+        kubectl crdb decommission node-2 --hold            stop when it is empty; can be undone\n  \
+        kubectl crdb decommission node-2 --node-is-dead    the node is permanently lost\n  \
+        kubectl crdb decommission node-2 --dry-run         only check that it can be removed")]
     Decommission(DecommissionArgs),
     /// Add a replacement for each node, then decommission the old one
     #[command(mut_arg("replace", |flag| flag.hide(true)), after_help = "Examples:\n  \
         kubectl crdb replace node-2\n  \
-        kubectl crdb replace node-2 --node-is-dead   it is lost and never returns")]
+        kubectl crdb replace node-2 --node-is-dead   the node is permanently lost")]
     Replace(DecommissionArgs),
     /// Cancel the decommissioning of nodes
     #[command(after_help = "Examples:\n  \
@@ -90,7 +90,7 @@ pub(crate) enum Command {
     FinalizeDecommission(NodesToChange),
     /// Set the number of nodes in pools
     #[command(
-        after_help = "When a pool has too many nodes, those that are not ready leave first, then the \
+        after_help = "When a pool has too many nodes, unready ones are removed first, then the \
         newest.\n\n\
         Examples:\n  \
         kubectl crdb scale east-a=3\n  \
@@ -108,8 +108,8 @@ pub(crate) enum Command {
     Undrain(NodesToChange),
     /// Restart all nodes, one at a time
     #[command(
-        after_help = "Each node is restarted when all ranges have their replicas again. A changed pod \
-        template comes along.\n\n\
+        after_help = "Each node restarts once all ranges are fully replicated again. A changed pod \
+        template is applied in the same restart.\n\n\
         Examples:\n  \
         kubectl crdb restart\n  \
         kubectl crdb restart -y --wait=false"
@@ -142,13 +142,13 @@ pub(crate) enum Command {
     /// Print the versions of the plugin, the operator and the clusters
     #[command(after_help = "Examples:\n  \
         kubectl crdb version\n  \
-        kubectl crdb version --client   without asking the API server")]
+        kubectl crdb version --client   without contacting the API server")]
     Version(VersionArgs),
     /// Print a completion script
     #[command(
         long_about = "Print a completion script.\n\n\
         For 'kubectl crdb <TAB>', put a link named kubectl_complete-crdb to this program next to it\n\
-        on the PATH; kubectl asks it. The scripts printed here complete the program kubectl-crdb\n\
+        on the PATH; kubectl calls it. The scripts printed here complete the program kubectl-crdb\n\
         itself.",
         after_help = "Examples:\n  \
         source <(kubectl crdb completion bash)\n  \

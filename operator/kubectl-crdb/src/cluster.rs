@@ -32,7 +32,7 @@ pub(crate) async fn connect(global: &GlobalFlags) -> Result<(Client, String), Fa
     };
     let config = config.map_err(|cause| {
         Failure::new(format!("cannot find a Kubernetes cluster: {cause}"))
-            .hint("KUBECONFIG or ~/.kube/config and --context say which one to use")
+            .hint("check KUBECONFIG or ~/.kube/config, and --context")
     })?;
     let namespace = global.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
     let client = Client::try_from(config)
@@ -75,7 +75,7 @@ async fn find_in(
         Ok(list) => choose(list, named, namespace),
         // Without the CRD, the response has no typed reason, only the code 404.
         Err(kube::Error::Api(status)) if status.code == 404 => {
-            Err(Failure::new("this Kubernetes cluster does not know CrdbCluster")
+            Err(Failure::new("the CrdbCluster CRD is not installed in this Kubernetes cluster")
                 .hint("install the chart crdb-operator-crds first"))
         }
         Err(error) => Err(Failure::request("read the clusters", &error)),
@@ -93,16 +93,16 @@ fn choose(
                 .hint("'kubectl get crdbclusters --all-namespaces' lists them"))
         }
         (0, None) => Err(Failure::new(format!("no CrdbCluster in namespace {namespace:?}")).hint(
-            "-n names another namespace; 'kubectl get crdbclusters --all-namespaces' lists them",
+            "select another namespace with -n; 'kubectl get crdbclusters --all-namespaces' lists them",
         )),
         (1, _) => Ok(list.remove(0)),
         _ => {
             let names: Vec<String> = list.iter().map(kube::ResourceExt::name_any).collect();
             Err(Failure::usage(format!(
-                "namespace {namespace:?} holds several clusters: {}",
+                "namespace {namespace:?} has several clusters: {}",
                 names.join(", ")
             ))
-            .hint("-c names one"))
+            .hint("select one with -c"))
         }
     }
 }
@@ -144,7 +144,7 @@ pub(crate) mod tests {
         let unknown = answering(404, "404 page not found\n");
         for named in [Some("prod"), None] {
             let failure = find_in(&unknown, named, "db").await.unwrap_err();
-            assert!(failure.to_string().contains("does not know CrdbCluster"), "{failure}");
+            assert!(failure.to_string().contains("CRD is not installed"), "{failure}");
         }
         let absent = answering(
             404,

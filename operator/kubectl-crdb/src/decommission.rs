@@ -63,14 +63,14 @@ pub(crate) async fn run(
     let labels = labels(&handle.cluster, &ids);
     let question = match args.replace {
         true => format!("Replace {labels}?"),
-        false => format!("Decommission {labels}, and leave the place empty?"),
+        false => format!("Decommission {labels} without a replacement?"),
     };
     if !entries(&handle.cluster, &ids, args)?.is_empty() {
         confirm(&question, change_flags)?;
         patch(&mut handle, change_flags, FIELD, |cluster| entries(cluster, &ids, args)).await?;
     }
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -88,7 +88,7 @@ pub(crate) async fn run(
 pub(crate) fn id_of(row: &NodeRow) -> Result<u32, Failure> {
     row.node_id.ok_or_else(|| {
         Failure::refused(format!("{} has not joined the cluster", row.name))
-            .hint("'kubectl crdb scale' takes back a node that was not made yet")
+            .hint("use 'kubectl crdb scale' to remove a node that has not joined")
     })
 }
 
@@ -105,25 +105,25 @@ fn rows<'a>(cluster: &'a CrdbCluster, ids: &'a [u32]) -> impl Iterator<Item = &'
 fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
     let name = label(row);
     if row.membership == Some(Membership::Decommissioned) {
-        return Ok(format!("{name} has left the cluster already\n"));
+        return Ok(format!("{name} is already decommissioned\n"));
     }
     let Some(removal) = &row.removal else {
-        return Ok(format!("{name}: the operator looks whether it can leave\n"));
+        return Ok(format!("{name}: the operator will check whether it can be removed\n"));
     };
     let messages = removal.messages.join("\n  ");
     match removal.verdict {
         RemovalVerdict::Ready => {
-            Ok(format!("{name} can leave: every range keeps all its replicas\n"))
+            Ok(format!("{name} can be removed: every range keeps all its replicas\n"))
         }
         RemovalVerdict::Degraded => {
-            Ok(format!("{name} can leave, with a warning:\n  {messages}\n"))
+            Ok(format!("{name} can be removed, with a warning:\n  {messages}\n"))
         }
         // The replacement may provide the missing capacity.
         RemovalVerdict::Refused if args.replace => {
-            Ok(format!("{name} can leave once it is replaced\n"))
+            Ok(format!("{name} can be removed once it is replaced\n"))
         }
         RemovalVerdict::Refused => Err(Failure::refused(format!(
-            "{name} cannot leave, and nothing is changed:\n  {messages}"
+            "{name} cannot be removed, and nothing was changed:\n  {messages}"
         ))
         .hint("--replace adds a new node first")),
     }
@@ -199,7 +199,7 @@ fn decommission_progress(cluster: &CrdbCluster, ids: &[u32], generation: Option<
                 }
             }
             (None, _) => {
-                lines.push(format!("{name}  waits for the operator"));
+                lines.push(format!("{name}  waiting for the operator"));
                 open += 1;
             }
         }
@@ -263,10 +263,10 @@ pub(crate) async fn recommission(
         check_recommission(&handle.cluster, row, id)?;
         ids.push(id);
     }
-    confirm(&format!("Keep {}?", labels(&handle.cluster, &ids)), change_flags)?;
+    confirm(&format!("Recommission {}?", labels(&handle.cluster, &ids)), change_flags)?;
     patch(&mut handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &ids))).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -282,7 +282,7 @@ pub(crate) async fn recommission(
 fn check_recommission(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(), Failure> {
     let name = label(row);
     if row.membership == Some(Membership::Decommissioned) {
-        return Err(Failure::refused(format!("{name} has left the cluster for good"))
+        return Err(Failure::refused(format!("{name} is permanently decommissioned"))
             .hint(format!("'kubectl crdb scale {}=N' adds a new node", row.pool)));
     }
     if cluster.spec.decommission.iter().any(|entry| entry.node_id == id) {
@@ -290,15 +290,15 @@ fn check_recommission(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(
     }
     Err(match &row.decommission {
         Some(found) if found.declared => Failure::refused(format!(
-            "{name} leaves since pool {} is to have fewer nodes",
+            "{name} is being removed because pool {} was scaled down",
             row.pool
         ))
-        .hint(format!("'kubectl crdb scale {}=N' with more nodes keeps it", row.pool)),
+        .hint(format!("to keep it, scale up with 'kubectl crdb scale {}=N'", row.pool)),
         Some(_) => {
-            Failure::refused(format!("{name} leaves since somebody asked the database for it"))
-                .hint("'crdb node recommission' takes it back")
+            Failure::refused(format!("{name} is being decommissioned directly in the database"))
+                .hint("use 'crdb node recommission' to cancel that")
         }
-        None => Failure::refused(format!("{name} is not to leave")),
+        None => Failure::refused(format!("{name} is not being decommissioned")),
     })
 }
 
@@ -314,15 +314,15 @@ fn recommission_progress(cluster: &CrdbCluster, ids: &[u32], generation: Option<
                 lines.push(format!("{name}  Active"));
             }
             _ => {
-                lines.push(format!("{name}  waits for the operator"));
+                lines.push(format!("{name}  waiting for the operator"));
                 open += 1;
             }
         }
     }
     let result = match (gone.is_empty(), open) {
         (false, _) => {
-            let text = format!("too late, it has left for good: {}", gone.join(", "));
-            Some(Err(Failure::refused(text).hint("a new node takes its place")))
+            let text = format!("too late, already permanently decommissioned: {}", gone.join(", "));
+            Some(Err(Failure::refused(text).hint("a new node will replace it")))
         }
         (true, 0) => Some(Ok(())),
         (true, _) => None,
@@ -342,13 +342,13 @@ pub(crate) async fn finalize(
         let row = find_node(&handle.cluster, name)?;
         let id = id_of(row)?;
         if !handle.cluster.spec.decommission.iter().any(|entry| entry.node_id == id) {
-            return Err(Failure::refused(format!("{} is not to leave", label(row)))
-                .hint(format!("'kubectl crdb decommission n{id}' has it leave")));
+            return Err(Failure::refused(format!("{} is not being decommissioned", label(row)))
+                .hint(format!("start with 'kubectl crdb decommission n{id}'")));
         }
         ids.push(id);
     }
     let labels = labels(&handle.cluster, &ids);
-    confirm(&format!("Remove {labels} for good? There is no way back."), change_flags)?;
+    confirm(&format!("Permanently remove {labels}? This cannot be undone."), change_flags)?;
     let automatic = |cluster: &CrdbCluster| {
         let entries = cluster.spec.decommission.iter().enumerate();
         let entries = entries.filter(|(_, entry)| ids.contains(&entry.node_id));
@@ -360,7 +360,7 @@ pub(crate) async fn finalize(
     };
     patch(&mut handle, change_flags, FIELD, automatic).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -382,7 +382,7 @@ fn report(
     let text = match change_flags.output {
         Output::Table | Output::Wide if change_flags.wait => String::new(),
         Output::Table | Output::Wide => {
-            "the operator goes on; 'kubectl crdb nodes --watch' shows it\n".to_owned()
+            "the operator continues; follow it with 'kubectl crdb nodes --watch'\n".to_owned()
         }
         Output::Json => output::json(&rows)?,
         Output::Yaml => output::yaml(&rows)?,
@@ -446,7 +446,7 @@ mod tests {
         let cluster = with("", "removal: {verdict: Refused, messages: [not enough nodes]}, ");
         let failure = verdict(find_node(&cluster, "2").unwrap(), &args()).unwrap_err();
         assert!(
-            failure.to_string().contains("nothing is changed:\n  not enough nodes"),
+            failure.to_string().contains("nothing was changed:\n  not enough nodes"),
             "{failure}"
         );
         let replaced = DecommissionArgs { replace: true, ..args() };
@@ -499,8 +499,8 @@ mod tests {
             check_recommission(cluster, row, 2).map_err(|failure| failure.to_string())
         };
         check(&with(ENTRY, "")).unwrap();
-        assert!(check(&with("", "")).unwrap_err().contains("is not to leave"));
+        assert!(check(&with("", "")).unwrap_err().contains("is not being decommissioned"));
         let scaled = "decommission: {state: MovingReplicas, declared: true}, ";
-        assert!(check(&with("", scaled)).unwrap_err().contains("fewer nodes"));
+        assert!(check(&with("", scaled)).unwrap_err().contains("scaled down"));
     }
 }

@@ -33,8 +33,8 @@ pub(crate) async fn patch(
     if !change_flags.force
         && let Some(manager) = deployment_manager(&handle.cluster, field)
     {
-        return Err(Failure::refused(format!("{manager} keeps spec.{field} of {name}"))
-            .hint("change it where that tool reads it, or use --force"));
+        return Err(Failure::refused(format!("spec.{field} of {name} is managed by {manager}"))
+            .hint("change it in that tool's source manifest, or use --force"));
     }
     for _ in 0..ATTEMPTS {
         let mut operations = change(&handle.cluster)?;
@@ -47,7 +47,7 @@ pub(crate) async fn patch(
             json!({"op": "replace", "path": "/metadata/resourceVersion", "value": version}),
         );
         let operations = serde_json::from_value(Value::Array(operations))
-            .map_err(|error| Failure::new(format!("cannot make the patch: {error}")))?;
+            .map_err(|error| Failure::new(format!("cannot build the patch: {error}")))?;
         let params = PatchParams {
             dry_run: change_flags.dry_run,
             field_manager: Some(keys::PLUGIN_MANAGER.to_owned()),
@@ -65,7 +65,7 @@ pub(crate) async fn patch(
         let read = handle.api.get(&name).await;
         handle.cluster = read.map_err(|error| Failure::request("read the cluster", &error))?;
     }
-    Err(Failure::new(format!("{name} is changed by others all the time; try again")))
+    Err(Failure::new(format!("too many concurrent changes to {name}; try again")))
 }
 
 /// Returns the deployment tool that manages a spec field, if any.
@@ -88,7 +88,8 @@ pub(crate) fn confirm(question: &str, change_flags: &ChangeFlags) -> Result<(), 
         return Ok(());
     }
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage("nobody can be asked here").hint("-y says yes"));
+        return Err(Failure::usage("cannot ask for confirmation without a terminal")
+            .hint("pass -y to confirm"));
     }
     // Wait for the answer even if the prompt cannot be written.
     drop(std::io::stderr().write_all(format!("{question} [y/N] ").as_bytes()));
@@ -97,7 +98,7 @@ pub(crate) fn confirm(question: &str, change_flags: &ChangeFlags) -> Result<(), 
     read.map_err(|error| Failure::new(format!("cannot read the answer: {error}")))?;
     match answer.trim().to_lowercase().as_str() {
         "y" | "yes" => Ok(()),
-        _ => Err(Failure::refused("nothing is changed")),
+        _ => Err(Failure::refused("cancelled; nothing was changed")),
     }
 }
 

@@ -51,7 +51,7 @@ impl Failure {
     pub(crate) fn request(what: &str, error: &kube::Error) -> Self {
         match error {
             kube::Error::Api(status) if status.is_forbidden() => {
-                Self::new(format!("may not {what}: {}", status.message)).hint(
+                Self::new(format!("not permitted to {what}: {}", status.message)).hint(
                     "ask for a role that allows it; 'kubectl auth can-i' shows what is allowed",
                 )
             }
@@ -106,7 +106,7 @@ mod tests {
         let forbidden = kube::Error::Api(status("Forbidden", 403));
         assert_eq!(api_message(&forbidden), "pods is forbidden");
         let failure = Failure::request("list the pods", &forbidden);
-        assert_eq!(failure.to_string(), "may not list the pods: pods is forbidden");
+        assert_eq!(failure.to_string(), "not permitted to list the pods: pods is forbidden");
         let broken = kube::Error::Api(status("InternalError", 500));
         let failure = Failure::request("list the pods", &broken);
         assert_eq!(failure.to_string(), "cannot list the pods: pods is forbidden");

@@ -79,7 +79,7 @@ fn duration(text: &str) -> Result<Duration, String> {
         None => (text, None),
     };
     let number: u64 =
-        number.parse().map_err(|_| "a time is written as 90s, 10m or 2h".to_owned())?;
+        number.parse().map_err(|_| "expected a duration such as 90s, 10m or 2h".to_owned())?;
     let seconds = match unit {
         Some('m') => number.saturating_mul(60),
         Some('h') => number.saturating_mul(3600),

@@ -34,7 +34,7 @@ pub(crate) async fn run(
     patch(&mut handle, change_flags, "maintenance", |cluster| operations(cluster, &ids, drain))
         .await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         progress::watch(&mut handle, change_flags, |cluster| drain_progress(cluster, &ids, drain))
@@ -72,9 +72,9 @@ fn drain_progress(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Progress {
     let (mut lines, mut open) = (Vec::new(), false);
     for row in rows {
         let state = match (done(row), drain) {
-            (true, true) => "drained: it serves nobody, and keeps its data",
-            (true, false) => "serves again",
-            (false, _) => "waits for the operator",
+            (true, true) => "drained: it serves no clients, and keeps its data",
+            (true, false) => "back in service",
+            (false, _) => "waiting for the operator",
         };
         lines.push(format!("{}  {state}", label(row)));
         open |= !done(row);

@@ -49,7 +49,7 @@ pub(crate) fn find_node<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a 
         let failure = Failure::usage(format!("there is no node {text:?}"));
         match known.is_empty() {
             true => failure.hint("the operator reports no nodes yet: 'kubectl crdb status'"),
-            false => failure.hint(format!("there are {}", known.join(", "))),
+            false => failure.hint(format!("the nodes are {}", known.join(", "))),
         }
     })
 }

@@ -47,8 +47,8 @@ pub(crate) async fn watch(
 
 fn timed_out(limit: Duration) -> Failure {
     let seconds = i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
-    Failure::timed_out(format!("not done within {}; the operator goes on", style::age(seconds)))
-        .hint("'kubectl crdb nodes --watch' shows how far it is")
+    Failure::timed_out(format!("timed out after {}; the operator continues", style::age(seconds)))
+        .hint("follow the progress with 'kubectl crdb nodes --watch'")
 }
 
 async fn watch_until_done(

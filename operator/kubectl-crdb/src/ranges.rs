@@ -39,7 +39,7 @@ fn table(text: &str) -> Result<ZoneTable, &'static str> {
         (_, &[database, name] | &[database, "public", name]) => {
             Ok(ZoneTable { database: database.to_owned(), name: name.to_owned() })
         }
-        _ => Err("name the database too, as in defaultdb.users"),
+        _ => Err("expected DATABASE.TABLE, such as defaultdb.users"),
     }
 }
 

@@ -19,8 +19,7 @@ pub(crate) async fn run(
     change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
     let mut handle = cluster::find(global, None).await?;
-    let question =
-        format!("Restart every node of {}, one after the other?", handle.cluster.name_any());
+    let question = format!("Restart every node of {}, one at a time?", handle.cluster.name_any());
     confirm(&question, change_flags)?;
     // Any new value triggers a restart. A timestamp also records when it was requested.
     let request = status::now().to_string();
@@ -30,7 +29,7 @@ pub(crate) async fn run(
     };
     patch(&mut handle, change_flags, "upgrade", change).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -45,7 +44,7 @@ fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress 
     let status = cluster.status.clone().unwrap_or_default();
     let found = conditions::find(&status.conditions, conditions::PROGRESSING);
     let Some(found) = found.filter(|_| status.observed_generation >= generation) else {
-        return Progress { lines: vec!["waits for the operator".to_owned()], result: None };
+        return Progress { lines: vec!["waiting for the operator".to_owned()], result: None };
     };
     let over = found.status == "False" && status.operation.is_none();
     let line = if over { "every node was restarted".to_owned() } else { found.message.clone() };

@@ -25,8 +25,8 @@ pub(crate) struct ScaleArgs {
 }
 
 fn pool_size(text: &str) -> Result<(String, u32), String> {
-    let (pool, nodes) = text.split_once('=').ok_or("a pool is scaled as NAME=NUMBER")?;
-    let nodes = nodes.parse().map_err(|_| format!("{nodes:?} is no number of nodes"))?;
+    let (pool, nodes) = text.split_once('=').ok_or("expected POOL=N")?;
+    let nodes = nodes.parse().map_err(|_| format!("{nodes:?} is not a valid node count"))?;
     Ok((pool.to_owned(), nodes))
 }
 
@@ -37,7 +37,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
     confirm(&question(&handle.cluster, pools)?, change_flags)?;
     patch(&mut handle, change_flags, "pools", |cluster| sizes(cluster, pools)).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     if change_flags.wait {
         let generation = handle.cluster.metadata.generation;
@@ -70,7 +70,7 @@ fn declared(cluster: &CrdbCluster, name: &str) -> Result<u32, Failure> {
     pools.iter().find(|pool| pool.name == name).map(|pool| pool.nodes).ok_or_else(|| {
         let known: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
         Failure::usage(format!("there is no pool {name:?}"))
-            .hint(format!("there are {}", known.join(", ")))
+            .hint(format!("the pools are {}", known.join(", ")))
     })
 }
 
@@ -127,9 +127,8 @@ fn scale_progress(
         }
     }
     let result = match refused.is_empty() {
-        false => Some(Err(Failure::refused(refused.join("\n")).hint(
-            "the pool stays as it is until that changes; 'kubectl crdb scale' takes the wish back",
-        ))),
+        false => Some(Err(Failure::refused(refused.join("\n"))
+            .hint("the scale-down stays pending; scale the pool back up to cancel it"))),
         true => (!open).then_some(Ok(())),
     };
     Progress { lines, result }

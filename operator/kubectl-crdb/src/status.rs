@@ -80,7 +80,7 @@ fn summary(
     let namespace = cluster.namespace().unwrap_or_default();
     let Some(status) = &cluster.status else {
         return format!(
-            "Cluster {namespace}/{name}: {}\n\nNext:\n  - kubectl get pods --all-namespaces -l app.kubernetes.io/name=crdb-operator   (does the operator run?)\n",
+            "Cluster {namespace}/{name}: {}\n\nNext:\n  - kubectl get pods --all-namespaces -l app.kubernetes.io/name=crdb-operator   (is the operator running?)\n",
             palette.paint(Severity::Note, "the operator has not reported on it yet")
         );
     };
@@ -107,8 +107,9 @@ fn summary(
 /// Returns a warning if the operator has missed two of its periodic status updates.
 fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
     let age = now.as_second() - status.observed_time.as_ref()?.0.as_second();
-    (age > STALE_AFTER_SECONDS)
-        .then(|| format!("This status is {} old: check that the operator runs.", style::age(age)))
+    (age > STALE_AFTER_SECONDS).then(|| {
+        format!("This status is {} old: check that the operator is running.", style::age(age))
+    })
 }
 
 fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
@@ -126,7 +127,7 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
     let nodes = format!("{} wanted, {} ready, {} live", nodes.desired, nodes.ready, nodes.live);
     let ranges = status.ranges.as_ref().map_or_else(unknown, |ranges| {
         format!(
-            "{} in all, {} under-replicated, {} unavailable",
+            "{} total, {} under-replicated, {} unavailable",
             ranges.total, ranges.under_replicated, ranges.unavailable
         )
     });
@@ -150,7 +151,7 @@ fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> 
     let observed = status.observed_generation.unwrap_or(0);
     let latest = cluster.metadata.generation.unwrap_or(0);
     if observed < latest {
-        let text = format!("change {latest} of the spec is not taken up yet, change {observed} is");
+        let text = format!("the status is for generation {observed}, but the spec is at {latest}");
         rows.push(("Warning", palette.paint(Severity::Note, &text)));
     }
     let rows: Vec<Vec<String>> = rows
@@ -260,7 +261,7 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
     }
     if matches!(reason("Decommissioning"), Some("Blocked" | "Stalled" | "AwaitingFinalize")) {
         steps.push(format!(
-            "kubectl crdb why -n {namespace} -c {name}   (what keeps nodes from leaving)"
+            "kubectl crdb why -n {namespace} -c {name}   (what blocks the decommission)"
         ));
     }
     if reason("Initialized").is_some() {
@@ -341,7 +342,10 @@ status:
         let status = serde_yaml::from_str("observedTime: '1970-01-01T00:00:00Z'").unwrap();
         let after = |seconds| staleness(&status, Timestamp::from_second(seconds).unwrap());
         assert_eq!(after(400), None);
-        assert_eq!(after(900).unwrap(), "This status is 15m old: check that the operator runs.");
+        assert_eq!(
+            after(900).unwrap(),
+            "This status is 15m old: check that the operator is running."
+        );
     }
 
     #[test]
@@ -351,7 +355,7 @@ status:
             State:       AllNodesReady
             Version:     v0.1.0
             Nodes:       2 wanted, 2 ready, 2 live
-            Ranges:      4 in all, 0 under-replicated, 0 unavailable
+            Ranges:      4 total, 0 under-replicated, 0 unavailable
             SQL:         prod-sql.db.svc:26257
             HTTP:        prod-http.db.svc:8080
             Cluster ID:  6f0c6a1e-3c1b-4c57-9d1e-0b7e5f4c9a11
@@ -383,7 +387,7 @@ status:
             Ranges:      unknown
             Cluster ID:  none yet
             Operation:   ReplacePod on prod-a-2
-            Warning:     change 3 of the spec is not taken up yet, change 2 is
+            Warning:     the status is for generation 2, but the spec is at 3
 
             Conditions:
               not ok  Available=False   RangesUnavailable  2m5s  4 ranges lack a quorum

@@ -42,8 +42,8 @@ pub(crate) async fn call_admin<T>(
     let mut rows: Vec<_> = rows.filter(|row| row.membership == Some(Membership::Active)).collect();
     rows.sort_by_key(|row| !row.ready);
     let failed = |why: &str| {
-        Failure::new(format!("cannot ask the database: {why}"))
-            .hint("'kubectl crdb status' shows whether its nodes run")
+        Failure::new(format!("cannot query the database: {why}"))
+            .hint("'kubectl crdb status' shows whether its nodes are running")
     };
     let pods: Api<Pod> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let mut problem = "it has no active node".to_owned();
@@ -61,7 +61,7 @@ pub(crate) async fn call_admin<T>(
                     answer = tokio::time::timeout(ADMIN_TIMEOUT, call(client)) => match answer {
                         Ok(Ok(answer)) => Ok(answer.into_inner()),
                         Ok(Err(status)) => Err(failed(status.message())),
-                        Err(_) => Err(failed("no node answers in time")),
+                        Err(_) => Err(failed("the request timed out")),
                     },
                     error = forwarding => Err(error),
                 };

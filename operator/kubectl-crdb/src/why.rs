@@ -35,14 +35,16 @@ fn of_node(row: &NodeRow) -> String {
         return text;
     }
     let mut text = match row.membership {
-        Some(membership) => format!("{name} is {}, and is not to leave.\n", membership.as_str()),
+        Some(membership) => {
+            format!("{name} is {}, and is not being decommissioned.\n", membership.as_str())
+        }
         None => format!("{name} has not joined the cluster.\n"),
     };
     if let Some(removal) = &row.removal {
         text.push_str(match removal.verdict {
-            RemovalVerdict::Ready => "It could leave.\n",
-            RemovalVerdict::Degraded => "It could leave, with a warning:\n",
-            RemovalVerdict::Refused => "It could not leave:\n",
+            RemovalVerdict::Ready => "It can be removed.\n",
+            RemovalVerdict::Degraded => "It can be removed, with a warning:\n",
+            RemovalVerdict::Refused => "It cannot be removed:\n",
         });
         text.extend(removal.messages.iter().map(|message| format!("  {message}\n")));
     }
@@ -58,7 +60,7 @@ fn of_cluster(status: &CrdbClusterStatus) -> String {
     let lines: String = problems
         .map(|it| format!("{} is {} ({}): {}\n", it.type_, it.status, it.reason, it.message))
         .collect();
-    if lines.is_empty() { "Nothing is waited for.\n".to_owned() } else { lines }
+    if lines.is_empty() { "The operator is not waiting for anything.\n".to_owned() } else { lines }
 }
 
 #[cfg(test)]
@@ -82,9 +84,9 @@ mod tests {
         .assert_eq(&text(&cluster, Some("n2")).unwrap());
         assert_eq!(
             text(&cluster, Some("n1")).unwrap(),
-            "n1 (prod-a-1) is Active, and is not to leave.\n"
+            "n1 (prod-a-1) is Active, and is not being decommissioned.\n"
         );
-        assert_eq!(text(&cluster, None).unwrap(), "Nothing is waited for.\n");
+        assert_eq!(text(&cluster, None).unwrap(), "The operator is not waiting for anything.\n");
         assert!(text(&from_yaml(DOWN), None).unwrap().contains("Degraded is True (NodeDown)"));
     }
 }

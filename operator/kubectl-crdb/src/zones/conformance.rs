@@ -27,7 +27,7 @@ pub(super) async fn run(
     report.zones.retain(|zone| selection.includes(&zone.name));
     if let (Some(target), []) = (&selection.target, report.zones.as_slice()) {
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))
-            .hint("leave out --target to see the zone that it inherits from"));
+            .hint("omit --target to see the zone that it inherits from"));
     }
     print(&match selection.listing.output {
         Output::Json => output::json(&document(&report))?,

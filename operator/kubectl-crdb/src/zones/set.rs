@@ -80,7 +80,7 @@ fn constraint_sets(text: &str) -> Result<ConstraintSets, &'static str> {
         return Ok(set.into_iter().collect());
     }
     let counted: BTreeMap<String, u32> = serde_yaml::from_str(text)
-        .map_err(|_| "write '[+region=eu]' for all replicas, or '{+region=eu: 2}' for some")?;
+        .map_err(|_| "expected '[+region=eu]' for all replicas, or '{+region=eu: 2}' for some")?;
     let sets = counted.into_iter().map(|(all, replicas)| ConstraintSet {
         all: all.split(',').map(|one| one.trim().to_owned()).collect(),
         replicas: Some(replicas),
@@ -89,7 +89,7 @@ fn constraint_sets(text: &str) -> Result<ConstraintSets, &'static str> {
 }
 
 fn lease_preferences(text: &str) -> Result<LeasePreferences, &'static str> {
-    serde_yaml::from_str(text).map_err(|_| "write '[[+region=eu], [+region=us]]'")
+    serde_yaml::from_str(text).map_err(|_| "expected a list such as '[[+region=eu], [+region=us]]'")
 }
 
 /// Runs `zones set`.
@@ -105,7 +105,10 @@ pub(super) async fn unset(
     target: &ZoneTarget,
     change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
-    confirm(&format!("Lift the configuration of {target}, constraints included?"), change_flags)?;
+    confirm(
+        &format!("Remove the configuration of {target}, including its constraints?"),
+        change_flags,
+    )?;
     change(handle, target, None, change_flags).await
 }
 
@@ -121,7 +124,7 @@ async fn change(
     };
     patch(handle, change_flags, "replication", operations).await?;
     if change_flags.dry_run {
-        return print("nothing is changed: --dry-run\n");
+        return print("dry run: nothing was changed\n");
     }
     let (name, generation) = (target.to_string(), handle.cluster.metadata.generation);
     if change_flags.wait {
@@ -179,13 +182,10 @@ fn zone_progress(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> 
         return Progress { lines: Vec::new(), result: None };
     }
     let Some(row) = rows(cluster).find(|row| row.target == name) else {
-        return Progress {
-            lines: vec![format!("{name}  nothing is left to do")],
-            result: Some(Ok(())),
-        };
+        return Progress { lines: vec![format!("{name}  done")], result: Some(Ok(())) };
     };
     let detail = match row.ranges_to_go {
-        Some(ranges) if obstacle(row).is_empty() => format!("{ranges} ranges to go"),
+        Some(ranges) if obstacle(row).is_empty() => format!("{ranges} ranges pending"),
         _ => obstacle(row).to_owned(),
     };
     let result = match row.state {
