@@ -71,7 +71,7 @@ async fn a_node_in_the_middle_leaves_by_one_command() -> Result<()> {
     let before = bench.versions_of::<Pod>().await?;
     let (code, text) = bench.plugin(&["decommission", "node-2", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
-    for part in ["n2 (prod-a-2) can leave", "MovingReplicas", "volume data-prod-a-2-0 kept"] {
+    for part in ["n2 (prod-a-2) can be removed", "MovingReplicas", "volume data-prod-a-2-0 kept"] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     assert_eq!(bench.database.orders(), [(2, Decommissioning), (2, Decommissioned)]);
@@ -318,7 +318,7 @@ async fn a_node_rests_and_serves_again() -> Result<()> {
         .await?;
     assert_eq!(status.nodes.map(|nodes| nodes.ready), Some(2));
     let (code, text) = bench.plugin(&["undrain", "node-2", "-y"]).await?;
-    assert!(code == Some(0) && text.contains("n2 (prod-a-2)  serves again"), "{text}");
+    assert!(code == Some(0) && text.contains("n2 (prod-a-2)  back in service"), "{text}");
     bench.settled("prod").await?;
     assert_eq!(uids(&bench).await?, before);
     Ok(())
@@ -346,6 +346,6 @@ async fn commands_at_the_same_time_keep_what_the_others_said() -> Result<()> {
     assert_eq!(nodes, [1, 2, 3]);
     // A rejected command reports the reason and is not retried as a conflict.
     let (code, text) = bench.plugin(&["scale", "a=1000", "-y"]).await?;
-    ensure!(code == Some(1) && !text.contains("by others all the time"), "{text}");
+    ensure!(code == Some(1) && !text.contains("too many concurrent changes"), "{text}");
     Ok(())
 }
