@@ -146,10 +146,10 @@ async fn start_reports_a_running_node_a_locked_store_and_a_used_port() -> Result
 async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     let dir = tempfile::tempdir()?;
-    let mut stranger = Node::new(dir.path(), "stranger", "start-single-node", &[])?;
-    stranger.start()?;
-    stranger.execute_retrying("CREATE TABLE IF NOT EXISTS kept (id INT PRIMARY KEY)").await?;
-    stranger.kill();
+    let mut foreign_node = Node::new(dir.path(), "stranger", "start-single-node", &[])?;
+    foreign_node.start()?;
+    foreign_node.execute_retrying("CREATE TABLE IF NOT EXISTS kept (id INT PRIMARY KEY)").await?;
+    foreign_node.kill();
 
     let join = format!("--join={}", cluster.node(1)?.address());
     let mut joining = Node::new(dir.path(), "stranger", "start", &[&join])?;
@@ -157,11 +157,11 @@ async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
     ensure!(!status.success(), "{status}");
     ensure!(text.contains("belongs to cluster"), "{text}");
 
-    stranger.start()?;
-    let client = stranger.connect().await?;
+    foreign_node.start()?;
+    let client = foreign_node.connect().await?;
     with_timeout(client.query("SELECT id FROM kept", &[])).await?;
     let nodes = cluster.node(1)?.status().await?.nodes.len();
-    ensure!(nodes == 3, "the stranger was admitted");
+    ensure!(nodes == 3, "the node of the other cluster joined");
     Ok(())
 }
 

@@ -40,7 +40,7 @@ impl EndlessStatements {
     /// Waits for the next statement to end and returns its SQLSTATE.
     async fn ended(&mut self) -> Result<Option<SqlState>> {
         let ended = tokio::time::timeout(Timeout::Short.duration(), self.statements.join_next());
-        ended.await.context("no statement stopped")?.context("none is left")??
+        ended.await.context("no statement stopped")?.context("no statement is running")??
     }
 }
 
@@ -68,8 +68,10 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
     }
 
     with_timeout(other.batch_execute("SET statement_timeout = '1s'")).await?;
-    let limited =
-        with_timeout(other.simple_query(ENDLESS)).await.err().context("it had no limit")?;
+    let limited = with_timeout(other.simple_query(ENDLESS))
+        .await
+        .err()
+        .context("the statement did not time out")?;
     ensure!(format!("{limited:#}").contains("statement timeout"), "{limited:#}");
 
     let half: Vec<CancelToken> = running.tokens.drain(..STATEMENTS / 2).collect();
@@ -77,7 +79,10 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
         token.cancel_query(NoTls).await?;
         ensure!(running.ended().await? == Some(SqlState::QUERY_CANCELED));
     }
-    ensure!(running.statements.len() == STATEMENTS / 2, "one stopped that was not cancelled");
+    ensure!(
+        running.statements.len() == STATEMENTS / 2,
+        "a statement stopped without being cancelled"
+    );
 
     node.terminate()?;
     while !running.statements.is_empty() {

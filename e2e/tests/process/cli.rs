@@ -34,7 +34,7 @@ pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Comma
         .output();
     let output = tokio::time::timeout(Timeout::Medium.duration(), output)
         .await
-        .context("it did not end")??;
+        .context("the command timed out")??;
     Ok(CommandOutput {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout)?,
@@ -229,7 +229,8 @@ async fn a_node_that_cannot_join_reports_why_and_stops_gracefully() -> Result<()
         ensure!(body.contains(field), "{body}");
     }
     ensure!(node.http_get("/health").await? == (200, "{}".to_owned()));
-    let error = node.try_connect().await.err().context("nobody initialized it")?;
+    let error =
+        node.try_connect().await.err().context("an uninitialized node accepted a session")?;
     let error = error.downcast::<tokio_postgres::Error>()?;
     let code = error.code().map(tokio_postgres::error::SqlState::code);
     ensure!(code == Some("57P03"), "{error:?}");
@@ -254,7 +255,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
     for n in 1..=3 {
         ensure!(demo.stderr.contains(&format!("n{n}: postgresql://root@")), "{}", demo.stderr);
     }
-    ensure!(fs::read_dir(dir.path())?.next().is_none(), "something is left");
+    ensure!(fs::read_dir(dir.path())?.next().is_none(), "the demo left files behind");
 
     // SIGTERM stops the demo while its shell waits for input.
     let mut demo = Command::new(binary()?)

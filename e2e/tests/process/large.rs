@@ -322,7 +322,7 @@ async fn keeps_rows_despite(interruption: Interruption) -> Result<()> {
     println!("CRDB_LIMITS={limits}");
     let mut cluster = TestCluster::start_with(3, Some(&limits)).await?;
     cluster.wait_replicated(3).await?;
-    let large = LARGE.last().context("none is large")?;
+    let large = LARGE.last().context("LARGE is empty")?;
     for gateway in 1..=3 {
         let table = format!("t{gateway}");
         let client = cluster.node(gateway)?.connect().await?;
@@ -333,6 +333,7 @@ async fn keeps_rows_despite(interruption: Interruption) -> Result<()> {
         }
         interruption.prepare(&mut cluster, gateway, &table).await?;
         large.write(&client, &table).await?;
+        // The fault lands at a random point of the clean-up.
         let after = Duration::from_millis(random.random_range(0..300));
         tokio::time::sleep(after).await;
         let when = format!("after {interruption:?}, {after:?} after the COMMIT");

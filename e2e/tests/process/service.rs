@@ -93,7 +93,7 @@ async fn sigterm_drains_a_node_without_interrupting_writes() -> Result<()> {
     let stopped = Instant::now();
     cluster.node(2)?.execute_retrying("UPSERT INTO t VALUES (1)").await?;
     let gap = stopped.elapsed();
-    ensure!(gap < Duration::from_secs(3), "the leases had not moved: {gap:?}");
+    ensure!(gap < Duration::from_secs(3), "the drain did not move the leases: {gap:?}");
     ensure!(cluster.node(1)?.output().contains("server drained and shutdown completed"));
     Ok(())
 }

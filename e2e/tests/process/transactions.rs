@@ -115,7 +115,7 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
     }
     let old = format!("SELECT v FROM t {as_of}");
     let third = cluster.node(3)?.connect().await?;
-    ensure!(rows(&third, &old).await? == ["0"], "others are protected by the same");
+    ensure!(rows(&third, &old).await? == ["0"], "the protection also covers other readers");
 
     with_timeout(reader.batch_execute("COMMIT")).await?;
     let refused = until("the old version is collected", async || {

@@ -40,7 +40,7 @@ impl Writers {
         Writers { tasks, stop, counts }
     }
 
-    /// Waits until every writer has had `inserts` inserts acknowledged that it sent after this call.
+    /// Waits until every writer has sent and completed `inserts` more inserts.
     pub(crate) async fn wait_for_inserts(&self, inserts: u64) -> Result<()> {
         let load = |count: &Arc<AtomicU64>| count.load(Ordering::Acquire);
         let before: Vec<u64> = self.counts.iter().map(load).collect();

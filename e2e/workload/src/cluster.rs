@@ -257,7 +257,7 @@ pub fn random_limits(program: &Path, seed: u64) -> Result<Option<String>> {
     ensure!(output.status.success(), "{} limits: {said}", program.display());
     let drawn = String::from_utf8(output.stdout)?;
     // Keep the default memory limit, because statements must hold rows of several MiB.
-    let is_kept = |bound: &&str| !bound.starts_with("sql.memory_bytes=");
+    let is_kept = |limit: &&str| !limit.starts_with("sql.memory_bytes=");
     let kept: Vec<&str> = drawn.trim().split(',').filter(is_kept).collect();
     Ok(Some(kept.join(",")))
 }

@@ -25,7 +25,7 @@ pub fn binary() -> Result<PathBuf> {
     let path =
         own.ancestors().skip(1).take(2).map(|dir| dir.join("crdb")).find(|path| path.exists());
     path.with_context(|| {
-        format!("no crdb beside {}: run `cargo build -p crdb` first", own.display())
+        format!("no crdb next to {}: run `cargo build -p crdb` first", own.display())
     })
 }
 

@@ -172,7 +172,7 @@ fn entries(
 /// Whether a node is decommissioned, and the operator needs no spec entry to remove its slot.
 fn has_left(row: &NodeRow) -> bool {
     row.membership == Some(Membership::Decommissioned)
-        && row.decommission.as_ref().is_none_or(|found| found.declared)
+        && row.decommission.as_ref().is_none_or(|decommission| decommission.declared)
 }
 
 /// Returns the progress of the nodes' decommission.
@@ -190,12 +190,12 @@ fn decommission_progress(cluster: &CrdbCluster, ids: &[u32], generation: Option<
         }
         match (&row.decommission, row.membership) {
             (None, Some(Membership::Decommissioned)) => lines.push(final_line(cluster, row)),
-            (Some(found), _) => {
-                lines.push(progress::line(&name, found));
-                let holds = found.state == DecommissionState::AwaitingFinalize;
+            (Some(decommission), _) => {
+                lines.push(progress::line(&name, decommission));
+                let holds = decommission.state == DecommissionState::AwaitingFinalize;
                 open += u32::from(!holds || !is_observed);
-                if found.state == DecommissionState::Blocked && is_observed {
-                    refused.push(format!("{name}: {}", found.message));
+                if decommission.state == DecommissionState::Blocked && is_observed {
+                    refused.push(format!("{name}: {}", decommission.message));
                 }
             }
             (None, _) => {
@@ -231,7 +231,7 @@ async fn withdraw(
 ) -> Result<(), Failure> {
     let blocked: Vec<u32> = rows(&handle.cluster, ids)
         .filter(|row| {
-            let state = row.decommission.as_ref().map(|found| found.state);
+            let state = row.decommission.as_ref().map(|decommission| decommission.state);
             state == Some(DecommissionState::Blocked)
         })
         .filter_map(|row| row.node_id)
@@ -289,7 +289,7 @@ fn check_recommission(cluster: &CrdbCluster, row: &NodeRow, id: u32) -> Result<(
         return Ok(());
     }
     Err(match &row.decommission {
-        Some(found) if found.declared => Failure::refused(format!(
+        Some(decommission) if decommission.declared => Failure::refused(format!(
             "{name} is being removed because pool {} was scaled down",
             row.pool
         ))

@@ -103,34 +103,36 @@ fn redrawn(shown: &[String], lines: &[String], terminal: bool) -> String {
 }
 
 /// Formats the progress line of a decommissioning node.
-pub(crate) fn line(name: &str, found: &DecommissionStatus) -> String {
-    let state = found.state.as_str();
+pub(crate) fn line(name: &str, status: &DecommissionStatus) -> String {
+    let state = status.state.as_str();
     let moves = matches!(
-        found.state,
+        status.state,
         DecommissionState::MovingReplicas | DecommissionState::DrainingLeases
     );
-    if !moves || found.start_replicas == 0 {
-        return format!("{name}  {state}  {}", found.message);
+    if !moves || status.start_replicas == 0 {
+        return format!("{name}  {state}  {}", status.message);
     }
-    let (start, left) = (found.start_replicas, found.remaining_replicas.min(found.start_replicas));
+    let (start, left) =
+        (status.start_replicas, status.remaining_replicas.min(status.start_replicas));
     let done = (start - left).saturating_mul(BAR) / start;
     let bar: String = (0..BAR).map(|at| if at < done { '#' } else { '-' }).collect();
-    let mut text = format!("{name}  {state}  {start} -> {left}  [{bar}]  {}", short(found));
-    if found.bytes_per_second > 0 {
-        text.push_str(&format!("  {}/s", style::bytes(found.bytes_per_second)));
+    let mut text = format!("{name}  {state}  {start} -> {left}  [{bar}]  {}", short(status));
+    if status.bytes_per_second > 0 {
+        text.push_str(&format!("  {}/s", style::bytes(status.bytes_per_second)));
     }
-    if found.eta_seconds > 0 {
-        let eta = i64::try_from(found.eta_seconds).unwrap_or(i64::MAX);
+    if status.eta_seconds > 0 {
+        let eta = i64::try_from(status.eta_seconds).unwrap_or(i64::MAX);
         text.push_str(&format!("  eta {}", style::age(eta)));
     }
     text
 }
 
 /// Formats a node's decommission progress as a percentage or a state.
-pub(crate) fn short(found: &DecommissionStatus) -> String {
-    let left = found.remaining_replicas.min(found.start_replicas);
-    let done = (found.start_replicas - left).saturating_mul(100).checked_div(found.start_replicas);
-    match (found.state, done) {
+pub(crate) fn short(status: &DecommissionStatus) -> String {
+    let left = status.remaining_replicas.min(status.start_replicas);
+    let done =
+        (status.start_replicas - left).saturating_mul(100).checked_div(status.start_replicas);
+    match (status.state, done) {
         (DecommissionState::MovingReplicas | DecommissionState::DrainingLeases, Some(done)) => {
             format!("{done}%")
         }

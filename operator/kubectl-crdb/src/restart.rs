@@ -42,12 +42,12 @@ pub(crate) async fn run(
 /// Returns the progress of the restart, from the Progressing condition.
 fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress {
     let status = cluster.status.clone().unwrap_or_default();
-    let found = conditions::find(&status.conditions, conditions::PROGRESSING);
-    let Some(found) = found.filter(|_| status.observed_generation >= generation) else {
+    let condition = conditions::find(&status.conditions, conditions::PROGRESSING);
+    let Some(condition) = condition.filter(|_| status.observed_generation >= generation) else {
         return Progress { lines: vec!["waiting for the operator".to_owned()], result: None };
     };
-    let over = found.status == "False" && status.operation.is_none();
-    let line = if over { "every node was restarted".to_owned() } else { found.message.clone() };
+    let over = condition.status == "False" && status.operation.is_none();
+    let line = if over { "every node was restarted".to_owned() } else { condition.message.clone() };
     Progress { lines: vec![line], result: over.then_some(Ok(())) }
 }
 

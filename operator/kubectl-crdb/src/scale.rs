@@ -117,9 +117,9 @@ fn scale_progress(
             open |= pool.ready != pool.desired;
         }
         for row in status.node_rows.iter().filter(|row| row.pool == *name) {
-            let Some(found) = &row.decommission else { continue };
-            let line = progress::line(&nodes::label(row), found);
-            if found.state == crdb_api::v1alpha1::DecommissionState::Blocked && is_observed {
+            let Some(decommission) = &row.decommission else { continue };
+            let line = progress::line(&nodes::label(row), decommission);
+            if decommission.state == crdb_api::v1alpha1::DecommissionState::Blocked && is_observed {
                 refused.push(line.clone());
             }
             lines.push(line);

@@ -26,12 +26,12 @@ fn text(cluster: &CrdbCluster, node: Option<&str>) -> Result<String, Failure> {
 
 fn of_node(row: &NodeRow) -> String {
     let name = label(row);
-    if let Some(found) = &row.decommission {
-        let mut text = format!("{name} is {}: {}\n", found.state.as_str(), found.message);
-        if let Some(since) = &found.stalled_since {
+    if let Some(status) = &row.decommission {
+        let mut text = format!("{name} is {}: {}\n", status.state.as_str(), status.message);
+        if let Some(since) = &status.stalled_since {
             text.push_str(&format!("  nothing has moved since {}\n", since.0));
         }
-        text.extend(found.blockers.iter().map(|blocker| format!("  {blocker}\n")));
+        text.extend(status.blockers.iter().map(|blocker| format!("  {blocker}\n")));
         return text;
     }
     let mut text = match row.membership {

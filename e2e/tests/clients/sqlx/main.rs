@@ -13,7 +13,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let select = "SELECT id, name, tags FROM item";
     let row: (i64, String, Vec<String>) = query_as(select).fetch_one(&db).await?;
     assert_eq!(row, (1, "b".to_owned(), vec!["a".to_owned()]));
-    // What its macros ask at compile time.
+    // The request that sqlx's macros send at compile time.
     let described = db.describe(select).await?;
     assert_eq!((described.nullable(0), described.nullable(1)), (Some(false), Some(true)));
     assert_eq!(query("DELETE FROM item").execute(&db).await?.rows_affected(), 1);

@@ -91,7 +91,7 @@ impl Generator {
         Generator { rng: StdRng::seed_from_u64(seed), keys, refuses, divisor: 1, savepoints: 0 }
     }
 
-    /// Scales large statements down by `divisor`. Under tiny limits, full sizes only make a run slow.
+    /// Scales large statements down. Under tiny limits, full sizes only make a run slow.
     pub(super) fn divided_by(self, divisor: usize) -> Generator {
         Generator { divisor, ..self }
     }
