@@ -1,7 +1,5 @@
 //! The command line: the subcommands and their help texts.
 
-use std::time::Duration;
-
 use clap::{Parser, Subcommand};
 
 use crate::decommission::DecommissionArgs;
@@ -171,6 +169,8 @@ pub(crate) fn without_separator(mut arguments: Vec<String>) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use clap::CommandFactory as _;
 
     use super::*;

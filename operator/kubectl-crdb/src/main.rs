@@ -37,7 +37,6 @@ mod watch;
 mod why;
 mod zones;
 
-use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;

@@ -1,11 +1,9 @@
 //! The output formats.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use futures::StreamExt as _;
-use kube::runtime::WatchStreamExt as _;
 use serde::Serialize;
 
 use crate::failure::Failure;

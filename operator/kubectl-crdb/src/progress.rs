@@ -17,7 +17,7 @@ use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
 use crate::flags::ChangeFlags;
 use crate::output::Output;
-use crate::{nodes, style};
+use crate::style;
 
 /// The width of a progress bar, in characters.
 const BAR: u64 = 20;

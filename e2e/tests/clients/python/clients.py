@@ -148,7 +148,7 @@ def with_pgcli():
     from pgspecial.main import PGSpecial
 
     subprocess.run([sys.executable, "-m", "pgcli", "--ping", URL], check=True)
-    # The executor behind pgcli's prompt, and the catalog queries of its completion.
+    # The executor of pgcli's prompt, and the catalog queries of its completion.
     db, special = PGExecute(dsn=URL), PGSpecial()
     assert ("public", "item") in list(db.tables())
     assert any(column[1:3] == ("item", "price") for column in db.table_columns())
