@@ -208,7 +208,7 @@ async fn pump(
     let mut held: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let (mut bytes, mut ended) = (0, false);
     loop {
-        let due = held.proxy().map(|(due, _)| *due);
+        let due = held.front().map(|(due, _)| *due);
         tokio::select! {
             outcome = input.read(&mut buffer), if !ended && bytes < MAX_BUFFERED_BYTES => {
                 wait_until_uncut(&mut state, link).await?;

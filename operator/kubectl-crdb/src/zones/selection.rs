@@ -1,6 +1,5 @@
 //! The parsing of zone targets, and the `--target` filter.
 
-use clap::Args;
 use crdb_api::zones::ZoneTarget;
 use crdb_shell::names::Zone;
 
