@@ -309,6 +309,7 @@ async fn move_lease(port: u16, range: &str, to: usize) -> Result<()> {
 }
 
 /// Commits a large transaction through each of three gateways, and interrupts each clean-up.
+#[expect(clippy::print_stdout, reason = "the limits are shown if the test fails")]
 async fn keeps_rows_despite(interruption: Interruption) -> Result<()> {
     let seed = crdb_testkit::seed().wrapping_add(interruption as u64);
     let mut random = StdRng::seed_from_u64(seed);

@@ -189,7 +189,6 @@ async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Re
         planted_bug: args.planted_bug.clone(),
         spares: nemesis.need_a_spare().into(),
         distance: Duration::from_millis(args.distance_ms),
-        ..ClusterOptions::default()
     };
     Ok(match args.on {
         On::Crdb => Target::Cluster(Cluster::start(&options).await.context("start the cluster")?),
