@@ -20,14 +20,11 @@
 
 use std::sync::Arc;
 
-use crdb_keys::{Timestamp, layout};
-use crdb_kv::AsOf;
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_keys::Timestamp;
 use parking_lot::Mutex;
 
 use super::lease::CatalogLease;
-use super::{Catalog, CatalogData, DescState, Snapshot, TableDesc};
-use crate::kv::Batch;
+use super::{CatalogData, DescState, Snapshot, TableDesc};
 
 /// The bit that marks a historical version in which offline tables were made readable.
 const HISTORICAL_BIT: u64 = 1 << 63;
@@ -54,7 +51,7 @@ impl CatalogHistory {
     }
 
     /// Returns the version that was current at `at`, if it is cached.
-    fn find(&self, at: Timestamp) -> Option<Arc<Snapshot>> {
+    pub(super) fn find(&self, at: Timestamp) -> Option<Arc<Snapshot>> {
         let mut known = self.known.lock();
         let place = known.iter().rposition(|k| k.from <= at && at <= k.until)?;
         let found = known.remove(place);
@@ -64,7 +61,7 @@ impl CatalogHistory {
     }
 
     /// Returns the cached version that has this stored version record.
-    fn of_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
+    pub(super) fn of_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
         let known = self.known.lock();
         known.iter().find(|k| k.snapshot.record_bytes == record).map(|k| k.snapshot.data())
     }
@@ -116,39 +113,6 @@ fn with_offline_tables_public(data: &Arc<CatalogData>) -> Arc<CatalogData> {
         retained: data.retained.clone(),
         dropped_databases: data.dropped_databases.clone(),
     })
-}
-
-impl Catalog {
-    /// Returns the catalog as of a past timestamp.
-    pub(crate) async fn at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
-        if let Some(snapshot) = self.history.find(as_of.timestamp) {
-            return Ok(snapshot);
-        }
-        let missing = || {
-            SqlError::new(
-                SqlState::INVALID_PARAMETER_VALUE,
-                "AS OF SYSTEM TIME: the cluster did not exist at that time",
-            )
-        };
-        let mut batch = Batch::new();
-        batch.get(layout::catalog_version_key());
-        let record = self.kv.read_as_of(batch, as_of).await?.value(0)?.ok_or_else(missing)?;
-        let present = self.state.lock().current.as_ref().map(|s| s.data());
-        let present = present.filter(|data| data.record_bytes == record);
-        let data = match present.or_else(|| self.history.of_record(&record)) {
-            Some(data) => data,
-            None => {
-                let mut reply = self.kv.read_as_of(CatalogData::batch(), as_of).await?;
-                CatalogData::decode(&mut reply)?.ok_or_else(missing)?
-            }
-        };
-        Ok(self.history.confirm(&data, as_of.timestamp))
-    }
-
-    /// Returns the number of the version that was current at `at`, if it is cached.
-    pub(crate) fn version_at(&self, at: Timestamp) -> Option<u64> {
-        self.history.find(at).map(|snapshot| snapshot.version())
-    }
 }
 
 #[cfg(test)]

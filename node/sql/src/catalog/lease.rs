@@ -25,7 +25,6 @@ use std::time::Duration;
 use crdb_keys::Timestamp;
 use futures::future::BoxFuture;
 
-use super::{CatalogData, State};
 use crate::limits::Limits;
 use crate::timer::Timer;
 
@@ -104,22 +103,5 @@ impl crdb_kv::TxnDeadline for CatalogLease {
                 left -= pause;
             }
         })
-    }
-}
-
-impl State {
-    /// Extends the lease of the current snapshot to the current liveness record, so that its
-    /// statements can continue. Returns false if `data`, the catalog read under that record,
-    /// differs from the snapshot, or if an older snapshot that shares the lease is still in use.
-    pub(super) fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
-        let Some(current) = &self.current else { return false };
-        let lease = &current.lease;
-        let mut older = self.older.iter().filter_map(|(_, snapshot)| snapshot.upgrade());
-        if !Arc::ptr_eq(&current.data, data) || older.any(|old| Arc::ptr_eq(&old.lease, lease)) {
-            return false;
-        }
-        lease.renew(crdb_kv::TxnDeadline::until(&*self.lease));
-        self.lease = Arc::clone(lease);
-        true
     }
 }

@@ -20,24 +20,22 @@
 mod bootstrap;
 mod desc;
 mod history;
+mod key_owners;
 mod lease;
 pub(crate) mod partition;
 mod relation;
 mod retained;
+mod snapshot;
 mod zone_object;
 
-use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
 pub(crate) use bootstrap::ROOT;
 pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
-use bytes::Bytes;
-use crdb_allocator::SpanConfigs;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{Timestamp, layout};
-use crdb_proto::kv::KeyValue;
+use crdb_kv::AsOf;
 use crdb_value::{Result, SqlError, SqlState};
-use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IndexDesc, KeyColumn, TableDesc,
     VersionRecord,
@@ -49,38 +47,13 @@ pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
 };
 pub(crate) use retained::Retained;
+pub use snapshot::{CatalogData, Snapshot};
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 
-use crate::kv::{Batch, Kv, Reply, sql};
+use crate::kv::{Batch, Kv, sql};
 use crate::limits::Limits;
 use crate::timer::Timer;
-
-/// All descriptors at one catalog version.
-#[derive(Debug)]
-pub struct CatalogData {
-    /// The record that the version was read from.
-    pub record: VersionRecord,
-    /// The stored bytes of `record`, which a change expects in its conditional put.
-    pub(crate) record_bytes: Bytes,
-    databases: BTreeMap<String, Arc<DatabaseDesc>>,
-    tables: HashMap<u64, Arc<TableDesc>>,
-    names: BTreeMap<(u64, String), u64>,
-    /// The zone configurations of databases, tables and built-in zones.
-    pub(crate) zones: ZoneConfigs,
-    /// The keys that keep their zone configuration until they are collected, oldest first.
-    pub(crate) retained: Vec<Retained>,
-    /// The dropped databases that these keys belonged to, by id.
-    dropped_databases: BTreeMap<u64, Arc<DatabaseDesc>>,
-}
-
-/// The catalog at one version, pinned for a statement. The node reports the version as in use while
-/// the snapshot is held.
-#[derive(Debug)]
-pub struct Snapshot {
-    data: Arc<CatalogData>,
-    lease: Arc<CatalogLease>,
-}
 
 struct State {
     current: Option<Arc<Snapshot>>,
@@ -99,179 +72,22 @@ pub struct Catalog {
     history: history::CatalogHistory,
 }
 
-impl CatalogData {
-    /// Returns the catalog version.
-    #[must_use]
-    pub fn version(&self) -> u64 {
-        self.record.version
-    }
-
-    /// Lists the databases in name order, except those being dropped.
-    pub fn databases(&self) -> impl Iterator<Item = &Arc<DatabaseDesc>> {
-        self.databases.values().filter(|d| d.state == DescState::Public)
-    }
-
-    /// Finds a database by name, unless it is being dropped.
-    #[must_use]
-    pub fn database(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
-        self.databases.get(name).filter(|d| d.state == DescState::Public)
-    }
-
-    /// Finds a database by name, in any state.
-    pub(crate) fn database_any(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
-        self.databases.get(name)
-    }
-
-    /// Finds a table by database and name, in any state.
-    #[must_use]
-    pub fn table(&self, database: u64, name: &str) -> Option<&Arc<TableDesc>> {
-        self.tables.get(self.names.get(&(database, name.to_owned()))?)
-    }
-
-    /// Finds a table by id, in any state.
-    #[must_use]
-    pub fn table_by_id(&self, id: u64) -> Option<&Arc<TableDesc>> {
-        self.tables.get(&id)
-    }
-
-    /// Lists the tables of a database in name order, except those being dropped.
-    pub fn tables(&self, database: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.all_tables(database).filter(|t| t.state != DescState::Dropping)
-    }
-
-    pub(crate) fn all_tables(&self, database: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.names
-            .range((database, String::new())..)
-            .take_while(move |((db, _), _)| *db == database)
-            .filter_map(|(_, id)| self.tables.get(id))
-    }
-
-    /// Returns the batch that reads the whole catalog.
-    fn batch() -> Batch {
-        let mut batch = Batch::new();
-        batch.get(layout::catalog_version_key());
-        for span in [
-            layout::descriptor_span(),
-            layout::namespace_span(),
-            layout::zone_config_span(),
-            layout::retained_span(),
-        ] {
-            batch.scan(&span, 0, 0, false);
-        }
-        batch
-    }
-
-    /// Decodes the reply to [`Self::batch`]. Returns `None` if there is no catalog.
-    fn decode(reply: &mut Reply) -> Result<Option<Arc<Self>>> {
-        let Some(record_bytes) = reply.value(0)? else { return Ok(None) };
-        let mut data = Self {
-            record: VersionRecord::decode(&record_bytes)?,
-            record_bytes,
-            databases: BTreeMap::new(),
-            tables: HashMap::new(),
-            names: BTreeMap::new(),
-            zones: ZoneConfigs::default(),
-            retained: Vec::new(),
-            dropped_databases: BTreeMap::new(),
-        };
-        for row in reply.page(1)?.all_rows()? {
-            match Descriptor::decode(&row.value)? {
-                Descriptor::Database(db) => {
-                    data.databases.insert(db.name.clone(), db);
-                }
-                Descriptor::Table(table) => {
-                    data.tables.insert(table.id, table);
-                }
-            }
-        }
-        for row in reply.page(2)?.all_rows()? {
-            if let Some((parent @ 1.., name)) = layout::parse_namespace_key(&row.key) {
-                let id = <[u8; 8]>::try_from(row.value.as_ref()).map(u64::from_be_bytes);
-                let id = id.map_err(|_| {
-                    SqlError::new(
-                        SqlState::DATA_CORRUPTED,
-                        format!("stored name {name} is damaged"),
-                    )
-                })?;
-                data.names.insert((parent, name.to_owned()), id);
-            }
-        }
-        let zone = |row: KeyValue| -> Result<(u64, ZoneConfig)> {
-            let id = layout::parse_zone_config_key(&row.key).ok_or_else(|| damaged_zone("its key"));
-            let config = ZoneConfig::decode(&row.value).map_err(damaged_zone);
-            Ok((id?, config?))
-        };
-        data.zones = reply.page(3)?.all_rows()?.into_iter().map(zone).collect::<Result<_>>()?;
-        for row in reply.page(4)?.all_rows()? {
-            data.add_retained(Retained::decode(&row.value)?);
-        }
-        Ok(Some(Arc::new(data)))
-    }
-
-    fn add_retained(&mut self, record: Retained) {
-        let id = record.table.database;
-        if !self.has_database(id) {
-            let (name, state) = (record.database_name.clone(), DescState::Dropping);
-            let database = DatabaseDesc { id, name, state, modified: 0, modified_nanos: 0 };
-            self.dropped_databases.insert(id, Arc::new(database));
-        }
-        self.retained.push(record);
-    }
-
-    /// Whether the database `id` has a descriptor, in any state.
-    pub(crate) fn has_database(&self, id: u64) -> bool {
-        self.databases.values().any(|database| database.id == id)
-    }
-
-    /// Compiles the zone configurations into the span configurations that stores apply.
-    #[must_use]
-    pub fn span_configs(&self) -> SpanConfigs {
-        self.zones.span_configs(self.zone_spans())
-    }
-
-    pub(crate) fn unfinished(&self) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.tables.values().filter(|t| t.state != DescState::Public)
-    }
-
-    pub(crate) fn unfinished_databases(&self) -> impl Iterator<Item = &Arc<DatabaseDesc>> {
-        self.databases.values().filter(|d| d.state != DescState::Public)
-    }
-}
-
-fn damaged_zone(why: impl std::fmt::Display) -> SqlError {
-    SqlError::new(
-        SqlState::DATA_CORRUPTED,
-        format!("a stored zone configuration is damaged: {why}"),
-    )
-}
-
-impl Snapshot {
-    /// Returns the descriptors without pinning their version.
-    pub(crate) fn data(&self) -> Arc<CatalogData> {
-        Arc::clone(&self.data)
-    }
-
-    /// Returns the source of the snapshot's deadline, which advances with each liveness heartbeat.
-    pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
-        Arc::<CatalogLease>::clone(&self.lease)
-    }
-
-    /// Returns the time after which the snapshot may not be used for reads or writes.
-    #[must_use]
-    pub fn deadline(&self) -> Timestamp {
-        crdb_kv::TxnDeadline::until(&*self.lease)
-    }
-}
-
-impl std::ops::Deref for Snapshot {
-    type Target = CatalogData;
-
-    fn deref(&self) -> &CatalogData {
-        &self.data
-    }
-}
-
 impl State {
+    /// Extends the lease of the current snapshot to the current liveness record, so that its
+    /// statements can continue. Returns false if `data`, the catalog read under that record,
+    /// differs from the snapshot, or if an older snapshot that shares the lease is still in use.
+    fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
+        let Some(current) = &self.current else { return false };
+        let lease = &current.lease;
+        let mut older = self.older.iter().filter_map(|(_, snapshot)| snapshot.upgrade());
+        if !Arc::ptr_eq(&current.data, data) || older.any(|old| Arc::ptr_eq(&old.lease, lease)) {
+            return false;
+        }
+        lease.renew(crdb_kv::TxnDeadline::until(&*self.lease));
+        self.lease = Arc::clone(lease);
+        true
+    }
+
     /// Makes `data`, read under the current lease, the catalog for new statements. Returns whether
     /// the version increased.
     fn adopt(&mut self, data: Arc<CatalogData>) -> bool {
@@ -416,5 +232,36 @@ impl Catalog {
         }
         let mut reply = sql(self.kv.send(CatalogData::batch(), None, None).await)?;
         CatalogData::decode(&mut reply)?.ok_or_else(missing)
+    }
+
+    /// Returns the catalog as of a past timestamp.
+    pub(crate) async fn at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
+        if let Some(snapshot) = self.history.find(as_of.timestamp) {
+            return Ok(snapshot);
+        }
+        let missing = || {
+            SqlError::new(
+                SqlState::INVALID_PARAMETER_VALUE,
+                "AS OF SYSTEM TIME: the cluster did not exist at that time",
+            )
+        };
+        let mut batch = Batch::new();
+        batch.get(layout::catalog_version_key());
+        let record = self.kv.read_as_of(batch, as_of).await?.value(0)?.ok_or_else(missing)?;
+        let present = self.state.lock().current.as_ref().map(|s| s.data());
+        let present = present.filter(|data| data.record_bytes == record);
+        let data = match present.or_else(|| self.history.of_record(&record)) {
+            Some(data) => data,
+            None => {
+                let mut reply = self.kv.read_as_of(CatalogData::batch(), as_of).await?;
+                CatalogData::decode(&mut reply)?.ok_or_else(missing)?
+            }
+        };
+        Ok(self.history.confirm(&data, as_of.timestamp))
+    }
+
+    /// Returns the number of the version that was current at `at`, if it is cached.
+    pub(crate) fn version_at(&self, at: Timestamp) -> Option<u64> {
+        self.history.find(at).map(|snapshot| snapshot.version())
     }
 }

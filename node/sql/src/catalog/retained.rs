@@ -12,15 +12,13 @@
 //! 3. The partitions of a live table take precedence over every record, and a newer record over an
 //!    older one.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, layout};
 use crdb_value::Result;
 
 use super::desc::{damaged, decode, encode};
-use super::{CatalogData, Descriptor, TableDesc, ZoneObject};
+use super::{Descriptor, TableDesc};
 
 /// A record of keys of one table that are retained until their rows are garbage collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -77,72 +75,6 @@ impl Retained {
             return Err(damaged(WHAT, "it names no table"));
         };
         Ok(Self { id, table, database_name, whole_table, writable_until })
-    }
-}
-
-/// The innermost zone object that a span of keys belongs to.
-#[derive(Clone, Debug)]
-pub(crate) struct KeyOwner<'a> {
-    pub(crate) object: ZoneObject,
-    /// The record that retains the keys, or `None` if they belong to a live table.
-    pub(crate) retained: Option<&'a Retained>,
-}
-
-/// A map in which each owner applies from its key up to the next entry.
-#[derive(Default)]
-struct Owners<'a>(BTreeMap<Key, Option<KeyOwner<'a>>>);
-
-impl<'a> Owners<'a> {
-    fn assign(&mut self, span: Span, object: ZoneObject, retained: Option<&'a Retained>) {
-        let after = self.0.range(..=span.end.clone()).next_back().and_then(|(_, it)| it.clone());
-        let covered = self.0.range(span.start.clone()..span.end.clone());
-        for key in covered.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
-            self.0.remove(&key);
-        }
-        self.0.insert(span.start, Some(KeyOwner { object, retained }));
-        self.0.insert(span.end, after);
-    }
-}
-
-impl TableDesc {
-    /// The spans that lie in a partition and may hold rows, each with its innermost partition.
-    pub(crate) fn partition_zones(self: &Arc<Self>) -> Vec<(Span, ZoneObject)> {
-        let prefixes = self.declared_key_prefixes();
-        let is_listed = |key: &[u8]| {
-            let after = prefixes.partition_point(|prefix| prefix.as_slice() <= key);
-            prefixes.iter().take(after).next_back().is_some_and(|prefix| key.starts_with(prefix))
-        };
-        let spans = self.partition_spans().into_iter().filter(|(span, _)| is_listed(&span.start));
-        spans
-            .filter_map(|(span, it)| Some((span, ZoneObject::Partition(Arc::clone(self), it?.id))))
-            .collect()
-    }
-}
-
-impl CatalogData {
-    /// The keys of all tables, live or retained, as sorted and disjoint spans.
-    pub(crate) fn key_owners(&self) -> Vec<(Span, KeyOwner<'_>)> {
-        let live = || self.tables.values().map(|table| (table, None));
-        let retained = || self.retained.iter().map(|it| (&it.table, Some(it)));
-        let mut owners = Owners::default();
-        for (table, record) in retained().chain(live()) {
-            if record.is_none_or(|it| it.whole_table) {
-                // This includes the keys that the primary index had before it was rewritten.
-                let index = ZoneObject::Index(Arc::clone(table));
-                owners.assign(layout::table_span(table.id), index, record);
-            }
-        }
-        for (table, record) in retained().chain(live()) {
-            for (span, partition) in table.partition_zones() {
-                owners.assign(span, partition, record);
-            }
-        }
-        let pairs = owners.0.iter().zip(owners.0.keys().skip(1));
-        pairs
-            .filter_map(|((start, it), end)| {
-                Some((Span::new(start.clone(), end.clone()), it.clone()?))
-            })
-            .collect()
     }
 }
 

@@ -3,7 +3,9 @@
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
-use super::op::{Op, OutputBatch};
+use super::batch::OutputBatch;
+use super::context::row_memory;
+use super::op::Op;
 use super::sort::sort;
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
@@ -130,7 +132,7 @@ impl<'p> AggregateOp<'p> {
                 let at = match index.get(&key) {
                     Some(at) => *at,
                     None => {
-                        grown += 2 * super::row_memory(&key) + 200 * self.aggs.len();
+                        grown += 2 * row_memory(&key) + 200 * self.aggs.len();
                         index.insert(key.clone(), groups.len());
                         groups.push((key.clone(), self.group()));
                         groups.len() - 1
@@ -199,7 +201,7 @@ fn add_row(eval: &EvalCtx<'_>, aggs: &[AggCall], group: &mut Group, row: &Row) -
                 _ => state.add(eval, &arguments(eval, agg, row)?)?,
             };
         } else {
-            grown += super::row_memory(row);
+            grown += row_memory(row);
             ordered.push(row.clone());
         }
     }

@@ -1,10 +1,11 @@
 //! The apply operator: runs correlated subqueries and async functions once per input row, and
 //! appends their values to the row.
 
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::op::{Op, OutputBatch};
-use super::{ExecCtx, column_array, scalar};
+use super::ExecCtx;
+use super::batch::OutputBatch;
+use super::op::Op;
 use crate::expr::quantified;
 use crate::plan::{ApplyItem, ApplyKind, Plan, SubqueryKind};
 
@@ -74,4 +75,20 @@ async fn subquery(
             Ok(quantified(op, all, operands, &rows).map_or(Datum::Null, Datum::Bool))
         }
     }
+}
+
+/// The value of a scalar subquery.
+pub(super) fn scalar(rows: Vec<Row>) -> Result<Datum> {
+    if rows.len() > 1 {
+        return Err(SqlError::new(
+            SqlState::CARDINALITY,
+            "more than one row returned by a subquery used as an expression",
+        ));
+    }
+    Ok(rows.into_iter().next().and_then(|row| row.into_iter().next()).unwrap_or_default())
+}
+
+pub(super) fn column_array(elem: crdb_value::SqlType, rows: Vec<Row>) -> Datum {
+    let items = rows.into_iter().map(|row| row.into_iter().next().unwrap_or_default());
+    Datum::array(elem, items.collect())
 }

@@ -20,11 +20,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crdb_kv::Txn;
-use crdb_value::{Datum, Result, Row, SqlError};
+use crdb_value::{Datum, Result, SqlError};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use super::{ExecCtx, Op, StatementTxn, row_memory};
+use super::context::row_memory;
+use super::txn_slot::{BorrowedTxn, RowBatch, TxnSlot};
+use super::{ExecCtx, Op, StatementTxn};
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
@@ -40,12 +42,6 @@ pub(crate) struct QueryContext {
     pub(crate) lock_timeout: Duration,
 }
 
-/// A batch of result rows with their size in bytes.
-pub(crate) struct RowBatch {
-    pub(crate) rows: Vec<Row>,
-    pub(crate) bytes: usize,
-}
-
 /// A query that produces its rows batch by batch.
 pub(crate) struct Cursor {
     /// The query's future, or `None` once it has ended. The mutex is never contended; it only makes
@@ -54,18 +50,11 @@ pub(crate) struct Cursor {
     slot: Arc<TxnSlot>,
 }
 
-/// The slot through which a session and its cursor exchange the transaction and result batches.
-#[derive(Default)]
-struct TxnSlot {
-    txn: Mutex<Option<Txn>>,
-    batch: Mutex<Option<RowBatch>>,
-}
-
 impl Cursor {
     /// Creates a cursor for a query without starting it.
     pub(crate) fn new(query_context: QueryContext) -> Self {
         let slot = Arc::<TxnSlot>::default();
-        let borrowed = BorrowedTxn { txn: None, slot: Arc::clone(&slot) };
+        let borrowed = BorrowedTxn::new(&slot);
         Self { run: Some(Mutex::new(Box::pin(run(query_context, borrowed)))), slot }
     }
 
@@ -113,46 +102,6 @@ impl Drop for NextCall<'_> {
             self.cursor.run = None;
         }
         *self.owner = self.cursor.slot.txn.lock().take();
-    }
-}
-
-/// A cursor's handle on the session's transaction, which it takes from the slot on first use.
-pub(super) struct BorrowedTxn {
-    txn: Option<Txn>,
-    slot: Arc<TxnSlot>,
-}
-
-impl BorrowedTxn {
-    pub(super) fn txn(&mut self) -> Result<&mut Txn> {
-        if self.txn.is_none() {
-            self.txn = self.slot.txn.lock().take();
-        }
-        self.txn.as_mut().ok_or_else(|| SqlError::internal("a query has lost its transaction"))
-    }
-
-    fn give_back(&mut self) {
-        if let Some(txn) = self.txn.take() {
-            *self.slot.txn.lock() = Some(txn);
-        }
-    }
-
-    /// Publishes a batch and pauses until the caller asks for the next one.
-    async fn yield_batch(&mut self, batch: RowBatch) {
-        self.give_back();
-        *self.slot.batch.lock() = Some(batch);
-        let mut stopped = false;
-        // No waker is needed: the next call of `Cursor::next` polls again.
-        let asked = |_: &mut Context<'_>| match std::mem::replace(&mut stopped, true) {
-            true => Poll::Ready(()),
-            false => Poll::Pending,
-        };
-        poll_fn(asked).await;
-    }
-}
-
-impl Drop for BorrowedTxn {
-    fn drop(&mut self) {
-        self.give_back();
     }
 }
 

@@ -4,7 +4,8 @@
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
-use super::op::{Op, OutputBatch};
+use super::batch::OutputBatch;
+use super::op::Op;
 use crate::expr::{EvalCtx, Expr};
 use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 

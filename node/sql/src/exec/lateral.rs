@@ -3,7 +3,8 @@
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
-use super::op::{Op, OutputBatch};
+use super::batch::OutputBatch;
+use super::op::Op;
 use crate::plan::LateralJoin;
 
 /// The operator for lateral joins.

@@ -6,8 +6,10 @@ use std::cmp::Ordering;
 use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
+use super::batch::OutputBatch;
+use super::context::row_memory;
 use super::join::{pad_left, pad_right, probe};
-use super::op::{Op, OutputBatch};
+use super::op::Op;
 use crate::plan::{Join, JoinKind, MergeKey};
 
 /// The operator for merge joins.
@@ -153,7 +155,7 @@ impl<'p> MergeOp<'p> {
             }
             ctx.yield_budget.spend().await?;
             if let Some(row) = self.right.rows.next() {
-                let bytes = super::row_memory(&row);
+                let bytes = row_memory(&row);
                 ctx.hold(bytes)?;
                 self.held += bytes;
                 self.group.push(row);

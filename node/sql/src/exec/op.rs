@@ -1,11 +1,15 @@
 //! The operator tree: building it from a plan, pulling batches through it, and the simple
 //! operators.
 
+use std::sync::Arc;
+
 use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::aggregate::AggregateOp;
+use super::batch::{OutputBatch, keep, project, row_count};
+use super::context::row_memory;
 use super::count::CountOp;
 use super::join::JoinOp;
 use super::lateral::LateralOp;
@@ -17,7 +21,6 @@ use super::sort::ordered;
 use super::srf::ProjectSetOp;
 use super::{ExecCtx, apply};
 use crate::expr::{Expr, SortKey};
-use crate::limits::Limits;
 use crate::plan::{ApplyItem, Plan};
 
 /// A node of the operator tree.
@@ -315,7 +318,7 @@ async fn distinct(
         };
         let is_new = match seen {
             DistinctState::All(seen) => {
-                let bytes = super::row_memory(&key);
+                let bytes = row_memory(&key);
                 let is_new = seen.insert(key);
                 if is_new {
                     ctx.hold(bytes)?;
@@ -335,80 +338,6 @@ async fn distinct(
         }
     }
     Ok(out)
-}
-
-/// Keeps the rows that satisfy a predicate.
-pub(super) async fn keep(
-    ctx: &mut ExecCtx<'_>,
-    rows: &mut Vec<Row>,
-    predicate: &Expr,
-) -> Result<()> {
-    let (mut at, mut kept) = (0, 0);
-    while let Some(row) = rows.get(at) {
-        ctx.yield_budget.spend().await?;
-        if predicate.eval_bool(&ctx.eval(), row)? {
-            rows.swap(kept, at);
-            kept += 1;
-        }
-        at += 1;
-    }
-    rows.truncate(kept);
-    Ok(())
-}
-
-/// An operator's output batch under construction. It exceeds the row and byte limits of a batch by
-/// at most its last row, and does not count against the statement's memory.
-pub(super) struct OutputBatch {
-    pub(super) rows: Vec<Row>,
-    bytes: usize,
-    limits: Limits,
-}
-
-impl OutputBatch {
-    pub(super) fn new(ctx: &ExecCtx<'_>) -> Self {
-        Self { rows: Vec::new(), bytes: 0, limits: ctx.limits }
-    }
-
-    /// Adds a row. Fails if that row alone exceeds the statement's memory limit.
-    pub(super) fn push(&mut self, row: Row) -> Result<()> {
-        let bytes = super::row_memory(&row);
-        if bytes > self.limits.memory_bytes {
-            return Err(super::out_of_memory(self.limits.memory_bytes));
-        }
-        self.bytes = self.bytes.saturating_add(bytes);
-        self.rows.push(row);
-        Ok(())
-    }
-
-    /// Whether the batch has reached its row or byte limit.
-    pub(super) fn is_full(&self) -> bool {
-        self.rows.len() >= self.limits.batch_rows || self.bytes >= self.limits.batch_bytes
-    }
-}
-
-/// Projects the next batch of `rows` through `exprs`.
-pub(super) async fn project(
-    ctx: &mut ExecCtx<'_>,
-    rows: &mut std::vec::IntoIter<Row>,
-    exprs: &[Expr],
-) -> Result<Vec<Row>> {
-    let identity = exprs.iter().enumerate().all(|(i, e)| matches!(e, Expr::Column(c) if *c == i));
-    if identity {
-        let cut = |mut row: Row| {
-            row.truncate(exprs.len());
-            row
-        };
-        return Ok(rows.map(cut).collect());
-    }
-    let mut out = OutputBatch::new(ctx);
-    while !out.is_full()
-        && let Some(row) = rows.next()
-    {
-        ctx.yield_budget.spend().await?;
-        let eval = ctx.eval();
-        out.push(exprs.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?)?;
-    }
-    Ok(out.rows)
 }
 
 impl LimitOp<'_> {
@@ -439,22 +368,6 @@ impl LimitOp<'_> {
     }
 }
 
-/// Evaluates a LIMIT or OFFSET. Returns `None` if it is absent or NULL.
-pub(super) fn row_count(
-    ctx: &ExecCtx<'_>,
-    e: Option<&Expr>,
-    code: SqlState,
-    clause: &str,
-) -> Result<Option<u64>> {
-    let Some(e) = e else { return Ok(None) };
-    match e.eval(&ctx.eval(), &[])? {
-        Datum::Int(n) => u64::try_from(n)
-            .map(Some)
-            .map_err(|_| SqlError::new(code, format!("{clause} must not be negative"))),
-        _ => Ok(None),
-    }
-}
-
 /// Evaluates the next batch of a VALUES list.
 async fn values(
     ctx: &mut ExecCtx<'_>,
@@ -469,4 +382,21 @@ async fn values(
         out.push(exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?)?;
     }
     Ok((!out.rows.is_empty()).then_some(out.rows))
+}
+
+impl ExecCtx<'_> {
+    /// Returns the rows of a materialized WITH query, and runs it on first use.
+    async fn shared(&mut self, number: usize, plan: &Plan) -> Result<Arc<Vec<Row>>> {
+        if let Some(rows) = self.shared.get(&number) {
+            return Ok(Arc::clone(rows));
+        }
+        let before = self.memory;
+        let rows = Arc::new(Op::new(plan).drain(self).await?);
+        // The rows stay reserved until the statement ends, even if the running operator releases
+        // its memory.
+        self.shared_bytes += self.memory.saturating_sub(before);
+        self.memory = before;
+        self.shared.insert(number, Arc::clone(&rows));
+        Ok(rows)
+    }
 }

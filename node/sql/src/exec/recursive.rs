@@ -2,8 +2,9 @@
 
 use crdb_value::{Result, Row, RowSet};
 
+use super::ExecCtx;
+use super::context::row_memory;
 use super::op::Op;
-use super::{ExecCtx, row_memory};
 use crate::plan::Recursive;
 
 pub(crate) struct RecursiveOp<'p> {

@@ -15,9 +15,10 @@ use crdb_keys::Span;
 use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
-use super::op::{keep, row_count};
+use super::ExecCtx;
+use super::batch::{keep, row_count};
+use super::context::{LookupSizer, row_memory};
 use super::txn::{LookupResult, strength};
-use super::{ExecCtx, LookupSizer};
 use crate::encoding::RowDecoder;
 use crate::kv::Batch;
 use crate::plan::{LockWait, Point, Scan};
@@ -67,11 +68,11 @@ impl<'p> ScanOp<'p> {
 
     /// Returns the plan of this scan if it is a full table scan that has not started.
     pub(super) fn as_full_scan(&self) -> Option<&'p Scan> {
-        let as_full_scan = matches!(self.state, State::Start)
+        let is_full = matches!(self.state, State::Start)
             && self.narrowed.is_none()
             && self.scan.constraint.is_full()
             && self.scan.limit.is_none();
-        as_full_scan.then_some(self.scan)
+        is_full.then_some(self.scan)
     }
 
     /// Restricts the scan to `spans`.
@@ -223,7 +224,7 @@ impl<'p> ScanOp<'p> {
             for row in &rows {
                 ctx.yield_budget.spend().await?;
                 ctx.hold_row(row)?;
-                bytes += super::row_memory(row);
+                bytes += row_memory(row);
             }
             all.extend(rows);
         }

@@ -5,8 +5,9 @@ use std::cmp::Ordering;
 
 use crdb_value::{Datum, Result, Row};
 
+use super::ExecCtx;
+use super::context::row_memory;
 use super::op::Op;
-use super::{ExecCtx, row_memory};
 use crate::expr::SortKey;
 
 /// The number of rows sorted without yielding, which takes a few hundred microseconds.

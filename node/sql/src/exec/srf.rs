@@ -3,7 +3,8 @@
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
-use super::op::{Op, OutputBatch};
+use super::batch::OutputBatch;
+use super::op::Op;
 use crate::expr::{Expr, SrfKind};
 use crate::func::{json, op, regexp_matches, regexp_split};
 

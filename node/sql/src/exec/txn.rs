@@ -8,7 +8,7 @@ use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
 use crdb_proto::kv::{LockStrength, WaitPolicy};
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::cursor::BorrowedTxn;
+use super::txn_slot::BorrowedTxn;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::catalog::TableDesc;
 use crate::kv::{Batch, Reply, txn_error};

@@ -17,7 +17,7 @@ use crdb_value::Result;
 use crdb_value::names::quote_literal;
 use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
 
-use super::ddl::Change;
+use super::change::Change;
 use super::topology::{REGION, Topology};
 use crate::catalog::partition::Partition;
 use crate::catalog::{Snapshot, TableDesc, ZoneObject};

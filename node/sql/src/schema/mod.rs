@@ -16,6 +16,7 @@
 //! The invariants are those of `catalog`.
 
 mod auto_zones;
+mod change;
 mod conformance;
 mod ddl;
 mod gc;

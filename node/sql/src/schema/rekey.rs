@@ -29,7 +29,7 @@ use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfigs;
 
 use super::auto_zones::Placement;
-use super::ddl::{Change, Decision, mark_table};
+use super::change::{Change, Decision, mark_table};
 use crate::activity::CancelFlag;
 use crate::catalog::{DescState, Retained, Snapshot, TableDesc, TableName, undefined_table};
 use crate::encoding::{

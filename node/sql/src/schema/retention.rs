@@ -26,7 +26,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZoneConfig, ZoneConfigs};
 use futures::future::join_all;
 
-use super::ddl::{Change, Decision};
+use super::change::{Change, Decision};
 use crate::activity::CancelFlag;
 use crate::catalog::{CatalogData, Retained, Snapshot, TableDesc, ZoneObject};
 use crate::node::SqlNode;

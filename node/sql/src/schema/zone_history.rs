@@ -8,7 +8,7 @@ use crdb_zoneconfig::residency::ChangeRecord;
 use crdb_zoneconfig::{ChangeOutcome, NamedZone, Zone, ZoneConfig};
 use prost::Message as _;
 
-use super::ddl::Change;
+use super::change::Change;
 use crate::catalog::{CatalogData, Retained, ZoneName, ZoneObject};
 
 /// The author of a zone configuration change.

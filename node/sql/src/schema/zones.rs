@@ -12,7 +12,7 @@ use crdb_zoneconfig::{ChangeOutcome, Rules, ZoneChange, ZoneConfig};
 use prost::Message as _;
 
 use super::ZoneAuthor;
-use super::ddl::{Change, Decision};
+use super::change::{Change, Decision};
 use crate::catalog::{ZoneName, ZoneObject, zone_error};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;

@@ -4,8 +4,10 @@ use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{Statement, TransactionModes};
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::run::{RetryState, no_transaction, retryable};
-use super::txn::{LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT};
+use super::retry::RetryState;
+use super::txn::{
+    LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT, no_transaction, retryable,
+};
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::exec;
 use crate::expr::Vars;

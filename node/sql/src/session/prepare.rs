@@ -8,7 +8,7 @@ use crdb_sqlfront::{Parsed, Template};
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
-use super::{CancelFlag, Session, TransactionStatus, control, ranges, text_of};
+use super::{CancelFlag, Session, TransactionStatus, control, ranges};
 use crate::activity::StatementText;
 use crate::analyze;
 use crate::analyze::Analyzed;
@@ -222,4 +222,12 @@ pub(super) fn same_shape(a: Option<&[Column]>, b: Option<&[Column]>) -> bool {
         }
         _ => false,
     }
+}
+
+/// Returns the text under which a running statement is listed.
+pub(super) fn text_of(prepared: &Prepared) -> StatementText {
+    prepared.sent.clone().map_or_else(
+        || StatementText::Parsed(Arc::clone(&prepared.parsed)),
+        StatementText::Generated,
+    )
 }

@@ -29,10 +29,9 @@ use std::sync::Arc;
 
 use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
 use crdb_proto::kv::{Isolation, TxnPriority};
-use crdb_value::{Datum, Row, SqlError, SqlState};
+use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
 
-use super::results::OpenResults;
-use super::run::no_transaction;
+use super::open_result::OpenResults;
 use crate::activity::TxnInfo;
 use crate::catalog::{DescState, Snapshot};
 use crate::expr::Vars;
@@ -379,4 +378,15 @@ impl OpenTxn {
         self.savepoints.truncate(at + 1);
         Ok(vars)
     }
+}
+
+/// Returns the internal error for a transaction that should be open but is not.
+pub(super) fn no_transaction() -> SqlError {
+    SqlError::internal("no transaction is open")
+}
+
+/// Whether an error is a conflict, an abort or an expired catalog lease, all of which a retry may
+/// fix.
+pub(super) fn retryable(error: &SqlError) -> bool {
+    matches!(error.retry, Some(Retry::Conflict | Retry::Aborted | Retry::Expired))
 }

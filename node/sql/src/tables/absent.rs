@@ -10,7 +10,7 @@ use crdb_value::SqlType::{
 };
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 
-use super::{Rows, VirtualTable};
+use super::virtual_table::{Rows, VirtualTable};
 
 const CHARS: SqlType = SqlType::Array(&QChar);
 const FLOATS: SqlType = SqlType::Array(&Float4);

@@ -9,7 +9,7 @@ use crdb_sqlfront::ast::Activity;
 use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
-use super::text;
+use super::virtual_table::text;
 use crate::activity::format_id;
 use crate::context::SessionInfo;
 use crate::node::SqlNode;

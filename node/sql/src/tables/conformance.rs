@@ -7,7 +7,7 @@ use crdb_zoneconfig::residency::METHOD;
 use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
-use super::{Rows, VirtualTable, int, text};
+use super::virtual_table::{Rows, VirtualTable, int, text};
 use crate::context::SessionInfo;
 
 pub(super) const OF_SYSTEM: &[VirtualTable] = &[

@@ -6,7 +6,8 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 
 use super::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
-use super::{Rows, VirtualTable, nodes, settings, zones};
+use super::virtual_table::{Rows, VirtualTable};
+use super::{nodes, settings, zones};
 use crate::context::SessionInfo;
 use crate::func::{CRDB_VERSION, version_text};
 use crate::tables::locks;

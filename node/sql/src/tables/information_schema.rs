@@ -3,7 +3,7 @@
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
-use super::{Rows, VirtualTable, int, tables, text};
+use super::virtual_table::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::ColumnDesc;
 use crate::context::SessionInfo;
 
@@ -31,14 +31,14 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("table_type", S::Text),
             ("is_insertable_into", S::Text),
         ],
-        rows: Rows::Computed(all_tables),
+        rows: Rows::Introspected(all_tables),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
         name: "columns",
         oid: 13_003,
         columns: COLUMNS,
-        rows: Rows::Computed(columns),
+        rows: Rows::Introspected(columns),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
@@ -112,7 +112,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
     },
 ];
 
-fn all_tables(info: &SessionInfo) -> Result<Vec<Row>> {
+fn all_tables(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
     let row = |schema: &str, name: &str, kind: &str, insertable: &str| {
         vec![
             text(info.env.database.as_str()),
@@ -124,7 +124,7 @@ fn all_tables(info: &SessionInfo) -> Result<Vec<Row>> {
     };
     let user = tables(info).1;
     let user = user.iter().map(|t| row(PUBLIC, &t.name, "BASE TABLE", "YES"));
-    Ok(user.chain(super::all().map(|t| row(t.schema, t.name, "SYSTEM VIEW", "NO"))).collect())
+    Ok(user.chain(all.iter().map(|t| row(t.schema, t.name, "SYSTEM VIEW", "NO"))).collect())
 }
 
 fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDesc) -> Row {
@@ -236,14 +236,14 @@ const COLUMNS: &[(&str, S)] = &[
     ("identity_minimum", S::Text),
 ];
 
-fn columns(info: &SessionInfo) -> Result<Vec<Row>> {
+fn columns(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for t in tables(info).1 {
         for (i, c) in t.columns.iter().enumerate() {
             rows.push(column(info, PUBLIC, &t.name, i, c));
         }
     }
-    for t in super::all() {
+    for t in all {
         for (i, (name, ty)) in t.columns.iter().enumerate() {
             let c = ColumnDesc {
                 id: 0,

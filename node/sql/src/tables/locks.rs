@@ -9,7 +9,7 @@ use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlType as S};
 
 use super::range_columns::{TableSpans, micros};
-use super::text;
+use super::virtual_table::text;
 use crate::catalog::CatalogData;
 use crate::context::SessionInfo;
 use crate::kv::{Batch, sql};

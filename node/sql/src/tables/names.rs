@@ -6,6 +6,7 @@ use crdb_value::RelationNames;
 use crdb_value::names::quote_ident;
 use crdb_value::system_names::PUBLIC;
 
+use super::registry;
 use crate::catalog::CatalogData;
 use crate::expr::Env;
 use crate::func::procs;
@@ -49,13 +50,13 @@ impl RelationNames for CatalogNames {
                 return Some(table.oid());
             }
         }
-        super::find(schema, relation).map(|table| table.oid)
+        registry::find(schema, relation).map(|table| table.oid)
     }
 
     fn relation_name(&self, oid: u32) -> Option<String> {
         let stored = self.catalog.table_by_id(oid.into()).map(|table| quote_ident(&table.name));
         stored.or_else(|| {
-            super::all().find(|table| table.oid == oid).map(|table| table.name.to_owned())
+            registry::all().find(|table| table.oid == oid).map(|table| table.name.to_owned())
         })
     }
 

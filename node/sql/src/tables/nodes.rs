@@ -5,7 +5,7 @@ use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
 use crdb_value::{Datum, Json, Result, Row, SqlType as S};
 
-use super::text;
+use super::virtual_table::text;
 use crate::context::SessionInfo;
 
 pub(super) const GOSSIP_NODES: [(&str, S); 16] = [

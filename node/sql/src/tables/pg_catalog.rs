@@ -6,7 +6,7 @@ use crdb_value::system_names::{
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
-use super::{Rows, VirtualTable, int, tables, text};
+use super::virtual_table::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::{TableDesc, index_definition, index_oid};
 use crate::context::SessionInfo;
 
@@ -21,6 +21,15 @@ pub(super) const fn table(
     VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Computed(rows) }
 }
 
+const fn introspected(
+    oid: u32,
+    name: &'static str,
+    columns: &'static [(&'static str, S)],
+    rows: fn(&SessionInfo, &[&VirtualTable]) -> Result<Vec<Row>>,
+) -> VirtualTable {
+    VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Introspected(rows) }
+}
+
 pub(super) fn oid(value: u32) -> Datum {
     Datum::Oid(value)
 }
@@ -30,7 +39,7 @@ pub(super) fn char1(c: &str) -> Datum {
 }
 
 pub(super) const TABLES: &[VirtualTable] = &[
-    table(
+    introspected(
         1259,
         "pg_class",
         &[
@@ -86,7 +95,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             .collect())
         },
     ),
-    table(
+    introspected(
         1249,
         "pg_attribute",
         &[
@@ -357,7 +366,7 @@ fn class(id: u32, name: &str, namespace: u32, kind: &str, columns: usize, indexe
     ]
 }
 
-fn classes(info: &SessionInfo) -> Result<Vec<Row>> {
+fn classes(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for t in tables(info).1 {
         rows.push(class(t.oid(), &t.name, PUBLIC_OID, "r", t.columns.len(), true));
@@ -370,14 +379,14 @@ fn classes(info: &SessionInfo) -> Result<Vec<Row>> {
             false,
         ));
     }
-    for t in super::all() {
+    for t in all {
         let namespace = schema_oid(t.schema).unwrap_or(INFORMATION_SCHEMA_OID);
         rows.push(class(t.oid, t.name, namespace, "v", t.columns.len(), false));
     }
     Ok(rows)
 }
 
-fn attributes(info: &SessionInfo) -> Result<Vec<Row>> {
+fn attributes(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     let mut push = |table: u32,
                     at: usize,
@@ -435,7 +444,7 @@ fn attributes(info: &SessionInfo) -> Result<Vec<Row>> {
             }
         }
     }
-    for t in super::all() {
+    for t in all {
         for (i, (name, ty)) in t.columns.iter().enumerate() {
             push(t.oid, i, name, *ty, -1, false, false, false);
         }

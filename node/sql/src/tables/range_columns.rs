@@ -8,7 +8,7 @@ use crdb_proto::kv::ReplicaType;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Decimal, Json, SqlType as S};
 
-use super::text;
+use super::virtual_table::text;
 use crate::catalog::TableDesc;
 use crate::ranges::keys::{Bounds, KeyFormat};
 use crate::ranges::{RangeInfo, keys};

@@ -10,8 +10,9 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::activity::{SESSIONS, table_rows};
+use super::locks;
 use super::pg_catalog::{DEFAULT_TABLESPACE, oid, table};
-use super::{Rows, VirtualTable, locks, text};
+use super::virtual_table::{Rows, VirtualTable, text};
 use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[

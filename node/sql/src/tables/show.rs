@@ -5,7 +5,8 @@ use crdb_value::names::quote_ident;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 
-use super::{activity, partitions, settings, text, zones};
+use super::virtual_table::text;
+use super::{activity, partitions, registry, settings, zones};
 use crate::analyze::{display_name, user_table};
 use crate::catalog::{CatalogData, TableDesc, key_list};
 use crate::context::{Params, SessionInfo};
@@ -240,7 +241,7 @@ fn tables(
     };
     let id = database_id(snapshot, database)?;
     if schema != PUBLIC {
-        let listed = crate::tables::all().filter(|t| t.schema == schema);
+        let listed = registry::all().filter(|t| t.schema == schema);
         return Ok(listed.map(|t| table_row(schema, t.name, Datum::Null)).collect());
     }
     Ok(snapshot.tables(id).map(|t| table_row(PUBLIC, &t.name, text("root"))).collect())

@@ -7,7 +7,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use futures::FutureExt as _;
 use prost::Message as _;
 
-use super::{Rows, VirtualTable, int, text};
+use super::virtual_table::{Rows, VirtualTable, int, text};
 use crate::context::SessionInfo;
 use crate::kv::{Batch, sql};
 use crate::tables::range_columns::micros;

@@ -4,7 +4,7 @@ use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Category, Datum, Result, Row, SqlType as S};
 
 use super::pg_catalog::{char1, oid, table};
-use super::{VirtualTable, int, text};
+use super::virtual_table::{VirtualTable, int, text};
 use crate::context::SessionInfo;
 use crate::func::procs;
 use crate::func::procs::IoFunction;

@@ -8,7 +8,7 @@ use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use crdb_zoneconfig::{NamedZone, split_zone_id};
 
-use super::text;
+use super::virtual_table::text;
 use crate::analyze::user_table;
 use crate::catalog::{CatalogData, TableDesc, ZoneObject, zone_error};
 use crate::context::SessionInfo;

@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use crdb_keys::Key;
 use crdb_value::{Result, Row};
 
-use super::unique::identity;
-use super::{RowWriter, WriteOutcome, assigned, duplicate, insert_rows, returned};
+use super::rows::{WriteOutcome, assigned, insert_rows, returned};
+use super::unique::{duplicate, identity};
+use super::writer::RowWriter;
 use crate::encoding::encode_row_key;
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};

@@ -5,15 +5,29 @@ use std::collections::{HashMap, HashSet};
 use crdb_keys::Key;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::unique::{identity, lock_rows};
-use super::{
-    RowWriter, WriteOutcome, WrittenKeys, assigned, check_not_null, duplicate, insert_rows,
-    returned,
-};
+use super::rows::{WriteOutcome, assigned, check_not_null, insert_rows, returned};
+use super::unique::{duplicate, identity, lock_rows};
+use super::writer::RowWriter;
 use crate::catalog::TableDesc;
 use crate::encoding::{RowDecoder, has_exact_keys};
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{Conflict, InsertPlan, Plan};
+
+/// The keys that a statement has already written, to detect a row that is affected twice.
+#[derive(Default)]
+struct WrittenKeys(HashSet<Key>);
+
+impl WrittenKeys {
+    /// Adds a key and returns whether it is new. Its memory stays reserved until the statement
+    /// ends.
+    fn first_time(&mut self, ctx: &mut ExecCtx<'_>, key: &Key) -> Result<bool> {
+        let first = self.0.insert(key.clone());
+        if first {
+            ctx.hold(2 * size_of::<Key>() + key.len())?;
+        }
+        Ok(first)
+    }
+}
 
 /// Runs an INSERT or UPSERT.
 pub(crate) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {

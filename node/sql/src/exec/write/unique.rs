@@ -22,12 +22,16 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use crdb_keys::Key;
-use crdb_value::{Datum, Result, Row};
+use crdb_proto::kv::LockStrength;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::{duplicate, lock_keys};
 use crate::catalog::TableDesc;
-use crate::encoding::encode_declared_key;
-use crate::exec::{ExecCtx, LookupSizer};
+use crate::encoding::{encode_declared_key, shown_key};
+use crate::exec::ExecCtx;
+use crate::exec::context::LookupSizer;
+use crate::exec::txn::LookupResult;
+use crate::kv::Batch;
+use crate::plan::RowLock;
 
 /// Returns bytes that are equal for two rows exactly if their declared keys are. `key` is the row's
 /// stored key.
@@ -91,4 +95,44 @@ pub(super) async fn check_absent(
         rows = rows.get(count..).unwrap_or_default();
     }
     Ok(())
+}
+
+/// Reads and locks keys, including absent ones. Returns `None` if the rows exceed the budget; the
+/// caller then retries with fewer keys.
+async fn lock_keys(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: &[Key],
+) -> Result<Option<Vec<Option<Bytes>>>> {
+    ctx.cancel.check()?;
+    let mut batch = Batch::new();
+    for key in keys {
+        batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
+    }
+    let budget = LookupSizer::budget(&ctx.limits);
+    let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
+        LookupResult::Found(reply) => reply,
+        LookupResult::OverBudget(largest) => {
+            ctx.lookups.found(largest);
+            return Ok(None);
+        }
+    };
+    let mut values = Vec::with_capacity(keys.len());
+    for at in 0..keys.len() {
+        let value = reply.value(at)?;
+        ctx.lookups.found(value.as_ref().map_or(0, Bytes::len));
+        values.push(value);
+    }
+    Ok(Some(values))
+}
+
+/// Returns the unique violation error for a row.
+pub(super) fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
+    SqlError::new(
+        SqlState::UNIQUE_VIOLATION,
+        format!("duplicate key value violates unique constraint \"{}\"", table.primary.name),
+    )
+    .with_detail(format!("Key {} already exists.", shown_key(table, row, &ctx.info.env.format)))
+    .with_table(&table.name)
+    .with_constraint(&table.primary.name)
 }

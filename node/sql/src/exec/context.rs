@@ -1,0 +1,172 @@
+//! The state that the operators of a statement share: its transaction, its memory account and its
+//! caches.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crdb_keys::Span;
+use crdb_value::{Datum, Result, Row};
+
+use super::txn::StatementTxn;
+use crate::activity::{CancelFlag, WriteFlag};
+use crate::context::SessionInfo;
+use crate::expr::{EvalCtx, SlotRows, SlotValue};
+use crate::limits::Limits;
+use crate::memory::{Account, HeldMemory};
+use crate::yield_budget::YieldBudget;
+
+/// The execution state that all operators of a statement share.
+pub(crate) struct ExecCtx<'a> {
+    pub(crate) info: &'a SessionInfo,
+    pub(crate) params: &'a [Datum],
+    pub(crate) limits: Limits,
+    pub(crate) cancel: &'a CancelFlag,
+    pub(crate) write_flag: &'a WriteFlag,
+    pub(crate) txn: StatementTxn<'a>,
+    /// The budget to which every loop over rows charges its work.
+    pub(crate) yield_budget: YieldBudget<'a>,
+    pub(super) outer: Vec<Row>,
+    pub(super) slots: Vec<SlotValue>,
+    /// The bytes that operators hold. An operator may reset this to an earlier value without
+    /// updating `account`, which catches up at the next reservation.
+    pub(super) memory: usize,
+    account: Account,
+    /// Cached scan results of correlated subqueries.
+    pub(super) scans: HashMap<(usize, Vec<Span>), Arc<Vec<Row>>>,
+    scan_bytes: usize,
+    /// The rows of materialized WITH queries, by number.
+    pub(super) shared: HashMap<usize, Arc<Vec<Row>>>,
+    pub(super) shared_bytes: usize,
+    /// The working table of each running recursive query, by number.
+    pub(super) work_tables: HashMap<usize, Vec<Row>>,
+    /// The batch size for lookups in the table that the statement writes.
+    pub(super) lookups: LookupSizer,
+    /// Whether new rows are inserted without an existence check and without being kept in memory. A
+    /// duplicate key error is then built by decoding the key.
+    pub(super) inserts_unchecked: bool,
+}
+
+impl<'a> ExecCtx<'a> {
+    pub(crate) fn new(
+        info: &'a SessionInfo,
+        params: &'a [Datum],
+        cancel: &'a CancelFlag,
+        write_flag: &'a WriteFlag,
+        txn: StatementTxn<'a>,
+    ) -> Self {
+        Self {
+            limits: info.node.limits,
+            info,
+            params,
+            cancel,
+            write_flag,
+            txn,
+            yield_budget: YieldBudget::new(&info.node, cancel),
+            outer: Vec::new(),
+            slots: Vec::new(),
+            memory: 0,
+            account: Account::new(&info.memory, &info.node.limits),
+            scans: HashMap::new(),
+            scan_bytes: 0,
+            shared: HashMap::new(),
+            shared_bytes: 0,
+            work_tables: HashMap::new(),
+            lookups: LookupSizer::default(),
+            inserts_unchecked: false,
+        }
+    }
+
+    /// Returns the context for evaluating expressions.
+    pub(crate) fn eval(&self) -> EvalCtx<'_> {
+        EvalCtx { env: &self.info.env, params: self.params, outer: &self.outer, slots: &self.slots }
+    }
+
+    /// Reserves memory, or fails if that exceeds the statement's or the node's limit.
+    pub(super) fn hold(&mut self, bytes: usize) -> Result<()> {
+        self.memory = self.memory.saturating_add(bytes);
+        self.account.cover(self.memory.saturating_add(self.shared_bytes))
+    }
+
+    /// Releases memory that was reserved with [`Self::hold`].
+    pub(super) fn release(&mut self, bytes: usize) {
+        self.memory = self.memory.saturating_sub(bytes);
+    }
+
+    /// Returns the number of keys for the next lookup in the table that the statement writes.
+    pub(super) fn next_lookup(&mut self) -> usize {
+        self.lookups.next(&self.limits)
+    }
+
+    pub(super) fn hold_row(&mut self, row: &[Datum]) -> Result<()> {
+        self.hold(row_memory(row))
+    }
+
+    /// Caches the rows of a scan, and clears the cache first if it would grow too large.
+    pub(super) fn keep_scan(
+        &mut self,
+        key: (usize, Vec<Span>),
+        bytes: usize,
+        rows: &Arc<Vec<Row>>,
+    ) {
+        let most = self.limits.memory_bytes / 4;
+        if self.scan_bytes.saturating_add(bytes) > most {
+            self.scans.clear();
+            self.scan_bytes = 0;
+        }
+        if bytes <= most {
+            self.scan_bytes += bytes;
+            self.scans.insert(key, Arc::clone(rows));
+        }
+    }
+
+    /// Prepares the rows of a subquery for IN, ANY and ALL comparisons.
+    pub(super) async fn slot_rows(&mut self, rows: Vec<Row>) -> Result<SlotRows> {
+        let mut slot = SlotRows::with_capacity(rows.len());
+        for row in rows {
+            self.yield_budget.spend().await?;
+            slot.push(row);
+        }
+        Ok(slot)
+    }
+
+    /// Converts the statement's memory account into a reservation for the rows that it returns.
+    pub(crate) fn into_memory(self) -> HeldMemory {
+        HeldMemory::of(self.account)
+    }
+}
+
+/// Chooses the number of keys per lookup request from the row sizes seen so far, to keep responses
+/// near `lookup_bytes`. If the estimate is far too low, the request exceeds its budget and fails,
+/// and the next one is smaller.
+#[derive(Debug, Default)]
+pub(super) struct LookupSizer {
+    asked: bool,
+    /// The size in bytes of the largest row found so far.
+    pub(super) largest: usize,
+}
+
+impl LookupSizer {
+    /// Returns the number of keys for the next request.
+    pub(super) fn next(&mut self, limits: &Limits) -> usize {
+        let known = std::mem::replace(&mut self.asked, true);
+        let fits = limits.lookup_bytes / self.largest.max(1);
+        let most = if known { limits.lookup_keys } else { limits.lookup_first_keys };
+        most.min(limits.lookup_keys).min(fits).max(1)
+    }
+
+    /// Returns the maximum bytes that a request may read. It is at least `lookup_bytes`, so the
+    /// retry of a request that exceeded it has fewer keys.
+    pub(super) fn budget(limits: &Limits) -> usize {
+        limits.lookup_bytes.saturating_mul(limits.lookup_budget_factor)
+    }
+
+    /// Records the size of a row that was found.
+    pub(super) fn found(&mut self, bytes: usize) {
+        self.asked = true;
+        self.largest = self.largest.max(bytes);
+    }
+}
+
+pub(super) fn row_memory(row: &[Datum]) -> usize {
+    24 + row.iter().map(Datum::memory).sum::<usize>()
+}

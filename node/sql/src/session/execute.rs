@@ -1,0 +1,210 @@
+//! The entry points for executing a statement: its timeout, its dispatch, and the end of its
+//! implicit transaction.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast::Statement;
+use crdb_value::{Datum, Result, SqlError, SqlState};
+
+use super::prepare::text_of;
+use super::{ExecResult, Execution, Session};
+use crate::activity::{CancelFlag, StatementText};
+use crate::plan::{Prepared, StatementPlan};
+
+impl Session {
+    /// Runs a statement and buffers its whole result. If `last` is set, the statement ends its
+    /// implicit transaction and commits it; otherwise [`Self::finish`] commits later. Inside BEGIN,
+    /// `last` has no effect.
+    ///
+    /// Dropping the future cancels the statement. Check [`Self::write_flag`] before doing so, and
+    /// call [`Self::fail`] afterwards.
+    pub async fn execute(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        cancel: &CancelFlag,
+        last: bool,
+    ) -> Result<ExecResult> {
+        self.answer_within(prepared, params, cancel, last, usize::MAX).await?.into_complete()
+    }
+
+    /// Like [`Self::execute`], but returns the first rows of a large result before the rest is
+    /// read. In that case [`Self::finish`] commits after the last row, whatever `last` is.
+    pub async fn execute_streaming(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        cancel: &CancelFlag,
+        last: bool,
+    ) -> Result<Execution> {
+        let buffer = self.results_buffer().min(self.info.node.limits.results_bytes);
+        self.answer_within(prepared, params, cancel, last, buffer).await
+    }
+
+    async fn answer_within(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        cancel: &CancelFlag,
+        last: bool,
+        buffer: usize,
+    ) -> Result<Execution> {
+        let listed = self.list_statement(text_of(prepared), false);
+        // ROLLBACK has no timeout, so that a transaction that timed out can be rolled back.
+        let limit = match &prepared.parsed.statement {
+            Statement::Rollback { .. } => None,
+            _ => self.time_limit(),
+        };
+        let clock = self.start_clock(listed, limit);
+        self.info.env.changes.lock().clear();
+        let answer = match limit.map(|limit| self.start(limit)) {
+            None => self.run(prepared, params, cancel, last, buffer).await,
+            Some(limit) => {
+                let run = Box::pin(self.run(prepared, params, cancel, last, buffer));
+                limit.enforce(cancel, run).await
+            }
+        };
+        let answer = match answer {
+            Ok(answer) => self.apply_set_config().await.map(|changed| (answer, changed)),
+            Err(error) => Err(error),
+        };
+        self.publish_txn_state();
+        match answer {
+            Ok((mut answer, changed)) => {
+                let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut answer;
+                result.parameters.extend(changed);
+                // Pending reports are older, so they go first.
+                result.parameters.splice(0..0, self.pending_parameters.drain(..));
+                result.notices.splice(0..0, self.pending_notices.drain(..));
+                if let Execution::Partial(_, rest) = &mut answer {
+                    rest.keep_running(clock);
+                }
+                Ok(answer)
+            }
+            Err(error) => {
+                self.fail().await;
+                Err(error)
+            }
+        }
+    }
+
+    async fn run(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        cancel: &CancelFlag,
+        last: bool,
+        buffer: usize,
+    ) -> Result<Execution> {
+        if params.len() != prepared.param_types.len() {
+            return Err(SqlError::new(
+                SqlState("08P01"),
+                format!(
+                    "bind message supplies {} parameters, but the statement requires {}",
+                    params.len(),
+                    prepared.param_types.len()
+                ),
+            ));
+        }
+        if self.txn.is_some() {
+            self.check_usable(&prepared.parsed.statement)?;
+        }
+        if matches!(prepared.plan().statement, StatementPlan::Utility) {
+            let params = crate::context::Params { types: &prepared.param_types, values: params };
+            let done = Box::pin(self.utility(&prepared.parsed.statement, params, cancel)).await;
+            return done.map(Execution::Complete);
+        }
+        self.run_planned(prepared, params, cancel, last, buffer).await
+    }
+
+    async fn run_planned(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[Datum],
+        cancel: &CancelFlag,
+        last: bool,
+        buffer: usize,
+    ) -> Result<Execution> {
+        let mut as_of = self.statement_as_of(&prepared.parsed.statement).await?;
+        if as_of.is_none()
+            && self.txn.is_none()
+            && matches!(&prepared.plan().statement, StatementPlan::Query(query) if !query.locks)
+        {
+            as_of = self.follower_read().filter(|_| last);
+        }
+        if self.txn.is_none() {
+            if last {
+                return Box::pin(self.run_autocommit(prepared, params, cancel, as_of, buffer))
+                    .await;
+            }
+            self.open(self.defaults, false);
+        }
+        self.set_as_of(as_of)?;
+        // An implicit transaction that has written must commit before the client sees the rows of
+        // its last statement.
+        let commits = last && self.is_unfinished();
+        let buffer = if commits && self.has_written() { usize::MAX } else { buffer };
+        let ran = Box::pin(self.run_in_transaction(prepared, params, cancel, buffer)).await?;
+        match ran {
+            Execution::Complete(mut result) if commits => {
+                result.committed = self.has_written();
+                self.commit(cancel).await?;
+                Ok(Execution::Complete(result))
+            }
+            ran => Ok(ran),
+        }
+    }
+
+    /// Whether [`Self::finish`] has something to commit.
+    #[must_use]
+    pub fn is_unfinished(&self) -> bool {
+        self.txn.as_ref().is_some_and(|open| !open.explicit)
+    }
+
+    /// Commits the implicit transaction, if one is open. Call it at the end of a simple query
+    /// string and at a Sync.
+    pub async fn finish(&mut self, cancel: &CancelFlag) -> Result<()> {
+        if !self.is_unfinished() {
+            return Ok(());
+        }
+        // A read-only transaction commits instantly, so it is not worth listing.
+        let _listed =
+            self.has_written().then(|| self.list_statement(StatementText::Fixed("COMMIT"), false));
+        let committed = match self.time_limit().map(|limit| self.start(limit)) {
+            None => self.commit(cancel).await,
+            Some(limit) => limit.enforce(cancel, Box::pin(self.commit(cancel))).await,
+        };
+        match committed {
+            Ok(mut changed) => {
+                self.pending_parameters.append(&mut changed);
+                Ok(())
+            }
+            Err(error) => {
+                self.fail().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Handles the failure of a statement at any stage: marks an explicit transaction as aborted,
+    /// and rolls back an implicit one.
+    pub async fn fail(&mut self) {
+        let Some(open) = &mut self.txn else { return };
+        if open.released {
+            // The transaction has already committed.
+            return;
+        }
+        if open.explicit && !open.ends {
+            open.failed = true;
+            open.results.close();
+            // Without a savepoint it cannot recover, so release its locks before the ROLLBACK.
+            if open.savepoints.is_empty() {
+                open.restart().await;
+            }
+        } else {
+            let mut changed = self.rollback_open().await;
+            self.pending_parameters.append(&mut changed);
+        }
+        self.publish_txn_state();
+    }
+}
