@@ -11,6 +11,18 @@ use super::{ExecResult, Execution, Session};
 use crate::activity::{CancelFlag, StatementText};
 use crate::plan::{Prepared, StatementPlan};
 
+/// One execution of a prepared statement.
+#[derive(Clone, Copy)]
+struct Request<'a> {
+    prepared: &'a Arc<Prepared>,
+    params: &'a [Datum],
+    cancel: &'a CancelFlag,
+    /// Whether the statement ends its implicit transaction.
+    last: bool,
+    /// The bytes of rows to buffer before the result is streamed.
+    buffer: usize,
+}
+
 impl Session {
     /// Runs a statement and buffers its whole result. If `last` is set, the statement ends its
     /// implicit transaction and commits it; otherwise [`Self::finish`] commits later. Inside BEGIN,
@@ -25,7 +37,8 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
     ) -> Result<ExecResult> {
-        self.answer_within(prepared, params, cancel, last, usize::MAX).await?.into_complete()
+        let request = Request { prepared, params, cancel, last, buffer: usize::MAX };
+        self.execute_request(request).await?.into_complete()
     }
 
     /// Like [`Self::execute`], but returns the first rows of a large result before the rest is
@@ -38,17 +51,12 @@ impl Session {
         last: bool,
     ) -> Result<Execution> {
         let buffer = self.results_buffer().min(self.info.node.limits.results_bytes);
-        self.answer_within(prepared, params, cancel, last, buffer).await
+        self.execute_request(Request { prepared, params, cancel, last, buffer }).await
     }
 
-    async fn answer_within(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        cancel: &CancelFlag,
-        last: bool,
-        buffer: usize,
-    ) -> Result<Execution> {
+    /// Runs a statement under its timeout, and adds the pending notices and variable changes.
+    async fn execute_request(&mut self, request: Request<'_>) -> Result<Execution> {
+        let Request { prepared, cancel, .. } = request;
         let listed = self.list_statement(text_of(prepared), false);
         // ROLLBACK has no timeout, so that a transaction that timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
@@ -57,29 +65,29 @@ impl Session {
         };
         let clock = self.start_clock(listed, limit);
         self.info.env.changes.lock().clear();
-        let answer = match limit.map(|limit| self.start(limit)) {
-            None => self.run(prepared, params, cancel, last, buffer).await,
+        let execution = match limit.map(|limit| self.start(limit)) {
+            None => self.dispatch(request).await,
             Some(limit) => {
-                let run = Box::pin(self.run(prepared, params, cancel, last, buffer));
+                let run = Box::pin(self.dispatch(request));
                 limit.enforce(cancel, run).await
             }
         };
-        let answer = match answer {
-            Ok(answer) => self.apply_set_config().await.map(|changed| (answer, changed)),
+        let execution = match execution {
+            Ok(execution) => self.apply_set_config().await.map(|changed| (execution, changed)),
             Err(error) => Err(error),
         };
         self.publish_txn_state();
-        match answer {
-            Ok((mut answer, changed)) => {
-                let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut answer;
+        match execution {
+            Ok((mut execution, changed)) => {
+                let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut execution;
                 result.parameters.extend(changed);
                 // Pending reports are older, so they go first.
                 result.parameters.splice(0..0, self.pending_parameters.drain(..));
                 result.notices.splice(0..0, self.pending_notices.drain(..));
-                if let Execution::Partial(_, rest) = &mut answer {
+                if let Execution::Partial(_, rest) = &mut execution {
                     rest.keep_running(clock);
                 }
-                Ok(answer)
+                Ok(execution)
             }
             Err(error) => {
                 self.fail().await;
@@ -88,14 +96,8 @@ impl Session {
         }
     }
 
-    async fn run(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        cancel: &CancelFlag,
-        last: bool,
-        buffer: usize,
-    ) -> Result<Execution> {
+    async fn dispatch(&mut self, request: Request<'_>) -> Result<Execution> {
+        let Request { prepared, params, cancel, .. } = request;
         if params.len() != prepared.param_types.len() {
             return Err(SqlError::new(
                 SqlState("08P01"),
@@ -114,17 +116,11 @@ impl Session {
             let done = Box::pin(self.utility(&prepared.parsed.statement, params, cancel)).await;
             return done.map(Execution::Complete);
         }
-        self.run_planned(prepared, params, cancel, last, buffer).await
+        self.run_planned(request).await
     }
 
-    async fn run_planned(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        cancel: &CancelFlag,
-        last: bool,
-        buffer: usize,
-    ) -> Result<Execution> {
+    async fn run_planned(&mut self, request: Request<'_>) -> Result<Execution> {
+        let Request { prepared, params, cancel, last, buffer } = request;
         let mut as_of = self.statement_as_of(&prepared.parsed.statement).await?;
         if as_of.is_none()
             && self.txn.is_none()
