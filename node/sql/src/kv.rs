@@ -176,7 +176,7 @@ impl Page {
         match self.rest {
             ResumeSpan::Nothing => Ok(self.rows),
             ResumeSpan::More(_) => {
-                Err(SqlError::internal("a scan without a bound was answered in part"))
+                Err(SqlError::internal("a scan without limits returned a partial response"))
             }
         }
     }
@@ -229,7 +229,7 @@ impl From<Option<kv::Span>> for ResumeSpan {
 }
 
 fn other_kind() -> SqlError {
-    SqlError::internal("a range gave an answer of another kind")
+    SqlError::internal("a range returned the wrong type of response")
 }
 
 impl Kv {
@@ -272,7 +272,7 @@ impl Kv {
         if response.responses.len() != expected {
             return Err(SendError::Invalid {
                 message: format!(
-                    "a batch of {expected} requests got {} answers",
+                    "a batch of {expected} requests got {} responses",
                     response.responses.len()
                 ),
             });
@@ -339,12 +339,12 @@ pub(crate) fn to_sql_error(error: SendError) -> SqlError {
         SendError::TooLarge { key, bytes, limit } => SqlError::new(
             SqlState::PROGRAM_LIMIT,
             format!(
-                "a row with what savepoints can go back to is {bytes} bytes, more than the limit of \
+                "a row with its versions kept for savepoints is {bytes} bytes, more than the limit of \
                  {limit}"
             ),
         )
         .with_detail(format!("Key {:.200}", Pretty(&key).to_string()))
-        .with_hint("Write less to one row, or release savepoints before."),
+        .with_hint("Write less to one row, or release savepoints earlier."),
         // Only lookups set a budget, and they handle this error by retrying.
         error @ SendError::OverBudget { .. } => SqlError::internal(error.to_string()),
         SendError::Invalid { message } => SqlError::internal(message),

@@ -148,11 +148,11 @@ pub(crate) fn share(node_bytes: usize, limits: &Limits) -> usize {
 pub(crate) fn out_of_memory(share: usize) -> SqlError {
     SqlError::new(
         SqlState::OUT_OF_MEMORY,
-        format!("statement needs more than its memory of {share} bytes"),
+        format!("statement needs more than its memory limit of {share} bytes"),
     )
     .with_hint(
         "Select fewer rows or columns, or add a LIMIT; or start the nodes with a larger \
-         --max-sql-memory, of which a statement may have a part.",
+         --max-sql-memory, which also raises the limit per statement.",
     )
 }
 
@@ -201,7 +201,7 @@ mod tests {
         assert_eq!((node.used(), session.used()), (100, (100, 700)));
         let error = first.cover(901).unwrap_err();
         assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
-        assert!(error.message.ends_with("its memory of 900 bytes"), "{error:?}");
+        assert!(error.message.ends_with("its memory limit of 900 bytes"), "{error:?}");
         drop(first);
         assert_eq!((node.used(), session.used()), (0, (0, 700)));
     }

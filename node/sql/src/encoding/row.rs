@@ -154,7 +154,7 @@ pub(super) fn decode_key_values(
         take(part.column, decode_key_datum(&mut rest, ty, part.descending)?);
     }
     if prim::decode_uvarint(&mut rest).map_err(corrupt)? != FAMILY || !rest.is_empty() {
-        return Err(corrupt("its key has bytes behind the columns"));
+        return Err(corrupt("its key has trailing bytes"));
     }
     Ok(())
 }

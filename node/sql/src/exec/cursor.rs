@@ -108,7 +108,7 @@ impl Drop for NextCall<'_> {
 async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     let QueryContext { info, plan, params, cancel, write_flag, lock_timeout } = query_context;
     let StatementPlan::Query(query) = &plan.statement else {
-        return Err(SqlError::internal("only queries run piece by piece"));
+        return Err(SqlError::internal("a cursor needs a query plan"));
     };
     let txn = StatementTxn::borrowed(borrowed, lock_timeout);
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);

@@ -113,7 +113,9 @@ impl<'p> MergeOp<'p> {
                 }
                 return Ok(true);
             }
-            Some(Ordering::Less) => return Err(SqlError::internal("a merged side is unordered")),
+            Some(Ordering::Less) => {
+                return Err(SqlError::internal("an input of a merge join is not sorted"));
+            }
             Some(Ordering::Greater) => self.release_group(ctx, out).await?,
             None => {}
         }

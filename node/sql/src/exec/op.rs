@@ -259,7 +259,9 @@ impl<'p> Op<'p> {
             Self::Recursive(recursive) => recursive.next(ctx).await,
             Self::WorkTable(number) => {
                 let rows = ctx.work_tables.get(number).cloned();
-                Ok(self.become_rows(rows.ok_or_else(|| SqlError::internal("no recursion runs"))?))
+                Ok(self.become_rows(rows.ok_or_else(|| {
+                    SqlError::internal("a work table was read outside its recursive query")
+                })?))
             }
             Self::Combine(setop) => setop.next(ctx).await,
             Self::Shared { number, plan } => {

@@ -219,7 +219,7 @@ async fn series_time(
         _ => SqlType::Timestamp,
     };
     let plus = op::binary("+", ty, SqlType::Interval)
-        .ok_or_else(|| SqlError::internal("times cannot be moved"))?;
+        .ok_or_else(|| SqlError::internal("there is no operator for timestamp + interval"))?;
     let mut out = Vec::new();
     let mut at = from.clone();
     while if forward { at <= *to } else { at >= *to } {

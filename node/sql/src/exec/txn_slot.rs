@@ -37,7 +37,7 @@ impl BorrowedTxn {
         if self.txn.is_none() {
             self.txn = self.slot.txn.lock().take();
         }
-        self.txn.as_mut().ok_or_else(|| SqlError::internal("a query has lost its transaction"))
+        self.txn.as_mut().ok_or_else(|| SqlError::internal("a cursor ran without a transaction"))
     }
 
     fn give_back(&mut self) {

@@ -20,8 +20,10 @@ pub(super) async fn call(
     args: &[Datum],
 ) -> Result<Datum> {
     let env = &ctx.info.env;
-    let catalog =
-        env.catalog.as_ref().ok_or_else(|| SqlError::internal("a call without a catalog"))?;
+    let catalog = env
+        .catalog
+        .as_ref()
+        .ok_or_else(|| SqlError::internal("a function was called without a catalog"))?;
     match (function, args) {
         _ if args.iter().any(Datum::is_null) => Ok(Datum::Null),
         (BlockingFn::Sleep, [Datum::Float(seconds)]) => {
@@ -50,7 +52,7 @@ pub(super) async fn call(
             let taken = ctx.txn.lock_durably(key, wait).await?;
             Ok(if wait == LockWait::Block { Datum::text("") } else { Datum::Bool(taken) })
         }
-        _ => Err(SqlError::internal("a function got arguments of other types")),
+        _ => Err(SqlError::internal("a function got arguments of unexpected types")),
     }
 }
 

@@ -167,9 +167,9 @@ async fn request_status(
     match reply.responses.into_iter().next().and_then(|response| response.kind) {
         Some(response::Kind::RangeStatus(status)) => match status.descriptor.clone() {
             Some(descriptor) => Ok(RangeInfo { descriptor, status: Some(status) }),
-            None => Err(invalid("a range did not describe itself")),
+            None => Err(invalid("a range status has no descriptor")),
         },
-        _ => Err(invalid("a range gave an answer of another kind")),
+        _ => Err(invalid("a range returned the wrong type of response")),
     }
 }
 

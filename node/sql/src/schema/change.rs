@@ -98,7 +98,7 @@ fn wait_timeout(version: u64, nodes: &[NodeId]) -> SqlError {
         ),
     )
     .with_hint(
-        "A statement of that node still uses the version before, or the node is slow. The schema \
+        "A statement of that node still uses the previous version, or the node is slow. The schema \
          change goes on in the background once the node has adopted the version.",
     )
 }
@@ -109,7 +109,7 @@ fn busy_object() -> SqlError {
         SqlState::LOCK_NOT_AVAILABLE,
         "another schema change of the same object is under way",
     )
-    .with_hint("Repeat the statement when that one has ended.")
+    .with_hint("Repeat the statement after that change has finished.")
 }
 
 impl Catalog {

@@ -119,7 +119,7 @@ impl SqlNode {
         };
         let outcome = async {
             let hint =
-                "The table is as it was; repeat the statement when long transactions have ended.";
+                "The table is unchanged; repeat the statement when long transactions have ended.";
             self.wait(version).await.map_err(|error| error.with_hint(hint))?;
             let new = rewritten(&old, new_key)?;
             if same_rows(&old, &new) {
@@ -237,7 +237,7 @@ impl SqlNode {
                         SqlState::CANNOT_CONNECT_NOW,
                         format!("the rows could not be moved to the new key: {message}"),
                     )
-                    .with_hint("The table is as it was; repeat the statement."));
+                    .with_hint("The table is unchanged; repeat the statement."));
                 }
                 Err(SendError::DeadlineExceeded { .. }) => return Err(rewrite_aborted()),
                 Err(error) => return Err(to_sql_error(error)),
@@ -415,9 +415,9 @@ fn under_rewriting(
 fn rewrite_aborted() -> SqlError {
     SqlError::new(
         SqlState::OBJECT_NOT_IN_STATE,
-        "the new primary key was given up by another node, which did not hear of this one",
+        "another node aborted the primary key change because it appeared to be stalled",
     )
-    .with_hint("The table is as it was; repeat the statement.")
+    .with_hint("The table is unchanged; repeat the statement.")
 }
 
 /// The table with its new key, under the index that the rows are copied to.

@@ -265,6 +265,6 @@ fn not_placed(target: &Retained, span: &Span) -> SqlError {
          that its constraints allow"
     );
     SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
-        .with_detail("No row was copied, because it would have left these nodes.")
-        .with_hint("The table is as it was; repeat the statement when these nodes are live.")
+        .with_detail("No row was copied, because it would have been stored on other nodes.")
+        .with_hint("The table is unchanged; repeat the statement when these nodes are live.")
 }

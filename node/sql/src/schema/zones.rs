@@ -133,8 +133,9 @@ impl SqlNode {
         }
         let active = self.settings.get(CLUSTER_VERSION);
         let message = format!("{what} need version {needed} of the cluster, which is at {active}");
-        Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
-            .with_hint("Start every node with the newer binary; the version follows by itself."))
+        Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).with_hint(
+            "Start every node with the newer binary; the cluster then upgrades automatically.",
+        ))
     }
 
     /// Reads the localities of all nodes that ever joined the cluster.

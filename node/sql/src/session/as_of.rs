@@ -84,7 +84,9 @@ impl Session {
             Some((name @ ("with_max_staleness" | "with_min_timestamp"), [bound, rest @ ..])) => {
                 if !matches!(rest, [] | [Expr::Literal(Literal::Bool(false), _)]) {
                     return Err(SqlError::unsupported(format!("{name} with nearest_only"))
-                        .with_hint("The leaseholder serves where no nearer replica can.")
+                        .with_hint(
+                            "Without it, the leaseholder serves the read if no nearer replica can.",
+                        )
                         .with_position(e.pos().0));
                 }
                 let bound = self.moment(bound, now, true).await?;

@@ -281,5 +281,5 @@ fn insert_of(head: &str, rows: usize, width: usize) -> Result<Parsed> {
 fn parse_one(text: &str) -> Result<Parsed> {
     let parsed = crdb_sqlfront::parse(text).map_err(|error| SqlError::internal(error.message))?;
     let mut parsed = parsed.into_iter();
-    parsed.next().ok_or_else(|| SqlError::internal("a statement became none"))
+    parsed.next().ok_or_else(|| SqlError::internal("a generated statement is empty"))
 }

@@ -80,7 +80,7 @@ impl OpenResult {
                         (self.held, self.held_bytes) = (VecDeque::new(), 0);
                         drop(self.memory.cover(self.out_bytes));
                         break error.with_detail(
-                            "What is left of an open result is held when its transaction writes.",
+                            "The remaining rows of an open result are buffered when its transaction writes.",
                         );
                     }
                     self.held.push_back(batch);

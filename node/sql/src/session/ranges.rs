@@ -250,10 +250,10 @@ async fn split_range(node: &SqlNode, key: &Key, until: Timestamp) -> Result<kv::
     }));
     let reply = sql(node.kv.send(batch, None, None).await)?;
     let Some(response::Kind::Increment(counter)) = first(reply.responses) else {
-        return Err(SqlError::internal("a counter gave an answer of another kind"));
+        return Err(SqlError::internal("an increment returned the wrong type of response"));
     };
     let new_range_id = u64::try_from(counter.value)
-        .map_err(|_| SqlError::internal("the counter of ranges is negative"))?;
+        .map_err(|_| SqlError::internal("the range ID counter is negative"))?;
     let mut batch = Batch::new();
     batch.push(request::Kind::Split(kv::SplitRequest {
         key: key.clone(),
@@ -263,7 +263,7 @@ async fn split_range(node: &SqlNode, key: &Key, until: Timestamp) -> Result<kv::
     let reply = sql(node.kv.send(batch, None, None).await)?;
     match first(reply.responses) {
         Some(response::Kind::Split(kv::SplitResponse { right: Some(right) })) => Ok(right),
-        _ => Err(SqlError::internal("a split gave an answer of another kind")),
+        _ => Err(SqlError::internal("a split returned the wrong type of response")),
     }
 }
 

@@ -43,7 +43,7 @@ impl Session {
                 let (_, rows) = self.rows_of(query, params, cancel).await?;
                 let number = |row: Row| match row.into_iter().next() {
                     Some(Datum::Int(number)) => Ok(number),
-                    _ => Err(SqlError::syntax("RELOCATE takes numbers of ranges")),
+                    _ => Err(SqlError::syntax("RELOCATE takes range IDs")),
                 };
                 rows.into_iter().map(number).collect::<Result<_>>()?
             }
@@ -89,7 +89,7 @@ impl Session {
             }
         };
         if span.start >= span.end {
-            let text = "SCATTER: the key behind FROM is not below the one behind TO";
+            let text = "SCATTER: the FROM key must be less than the TO key";
             return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, text));
         }
         let node = Arc::clone(&self.info.node);
@@ -109,7 +109,7 @@ impl Session {
     async fn store(&mut self, value: &ast::Expr, params: Params<'_>) -> Result<u32> {
         let number = self.number(value, "the store", params).await?;
         u32::try_from(number).map_err(|_| {
-            let text = format!("no store has the number {number}");
+            let text = format!("{number} is not a valid store ID");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, text)
         })
     }
@@ -118,10 +118,9 @@ impl Session {
         let snapshot = self.begin_statement().await?;
         match constant(&self.info, &snapshot, value, TypeSpec::plain(S::Int8), params)? {
             Datum::Int(number) => Ok(number),
-            _ => Err(SqlError::new(
-                SqlState::NULL_NOT_ALLOWED,
-                format!("the number of {what} is NULL"),
-            )),
+            _ => {
+                Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, format!("the ID of {what} is NULL")))
+            }
         }
     }
 }
@@ -160,7 +159,7 @@ async fn move_replica(
     cancel: &CancelFlag,
 ) -> Result<String> {
     let (mut generation, mut unchanged) = (0, 0);
-    let mut why = "it does not answer".to_owned();
+    let mut why = "the range does not respond".to_owned();
     while unchanged < node.limits.relocation_polls {
         cancel.check()?;
         let wanted = Some(kv::ReplicaMove { from_node, to_node });
@@ -186,7 +185,7 @@ async fn move_replica(
         let waits = range.status.map(|status| status.waits_for).filter(|text| !text.is_empty());
         why = waits.unwrap_or_else(|| "other changes of the range came first".to_owned());
     }
-    Ok(format!("not done yet, and getting no further: {why}"))
+    Ok(format!("the move is not making progress: {why}"))
 }
 
 /// Asks the leaseholder of the range at `key` to rebalance it, until nothing changes or the range

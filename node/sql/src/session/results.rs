@@ -47,7 +47,9 @@ impl Execution {
     pub(super) fn into_complete(self) -> Result<ExecResult> {
         match self {
             Self::Complete(result) => Ok(result),
-            Self::Partial(..) => Err(SqlError::internal("a part of a result is not all of it")),
+            Self::Partial(..) => {
+                Err(SqlError::internal("expected a complete result, got a partial one"))
+            }
         }
     }
 }

@@ -299,7 +299,7 @@ impl PlanRun<'_> {
                 ("DELETE", &delete.table, run_delete(&mut ctx, delete).await?)
             }
             StatementPlan::Query(_) | StatementPlan::Utility => {
-                return Err(SqlError::internal("a statement without a plan of its own"));
+                return Err(SqlError::internal("a query or utility statement was run as a write"));
             }
         };
         let WriteOutcome { count, rows, unchecked } = outcome;

@@ -40,7 +40,7 @@ impl SqlNode {
     pub async fn set_cluster_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
         let setting = setting(name)?;
         if setting.kind == Kind::Version {
-            return Err(SqlError::unsupported("a new version of the cluster from here")
+            return Err(SqlError::unsupported("changing the cluster version through this API")
                 .with_hint("Use SET CLUSTER SETTING version = ..."));
         }
         let key = layout::setting_key(setting.name);

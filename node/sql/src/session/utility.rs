@@ -107,7 +107,7 @@ impl Session {
             }
             Statement::Maintenance(what) => {
                 let mut result = tagged(what.tag());
-                let message = format!("{} has nothing to do here", what.tag());
+                let message = format!("{} has no effect in this database", what.tag());
                 result.notices.push(Notice::new(message));
                 Ok(result)
             }

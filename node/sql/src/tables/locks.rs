@@ -68,7 +68,7 @@ async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
         let Some(response::Kind::QueryLocks(mut found)) =
             reply.responses.into_iter().next().and_then(|response| response.kind)
         else {
-            return Err(SqlError::internal("a range gave an answer of another kind"));
+            return Err(SqlError::internal("a range returned the wrong type of response"));
         };
         match next_page(&mut found.locks, before) {
             NextPage::End => return Ok(out),

@@ -24,7 +24,7 @@ pub(crate) fn setting(name: &str) -> Result<&'static Definition> {
         SqlError::new(SqlState::UNDEFINED_OBJECT, format!("unknown cluster setting '{name}'"))
             .with_hint(match name {
                 "kv.gc.ttl" => "Use ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = ...",
-                _ => "SHOW ALL CLUSTER SETTINGS lists those there are.",
+                _ => "SHOW ALL CLUSTER SETTINGS lists the available settings.",
             })
     })
 }
