@@ -1,4 +1,4 @@
--- Changes of more rows than a statement may hold.
+-- Writes of more rows than fit in a statement's memory.
 
 CREATE TABLE large (k INT PRIMARY KEY, v TEXT)
 

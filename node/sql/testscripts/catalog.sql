@@ -1,4 +1,4 @@
--- What pg_catalog and information_schema say of tables.
+-- The description of tables in pg_catalog and information_schema.
 
 CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(5) NOT NULL DEFAULT 'x')
 

@@ -1,4 +1,4 @@
--- What drivers and frameworks say and ask when they connect. Each spelling of an encoding is one.
+-- The statements that drivers and frameworks send when they connect, with each spelling of an encoding.
 
 SET client_encoding = 'utf-8'
 
@@ -48,7 +48,7 @@ SELECT interval '1 year 2 mons -3 days 04:05:06.789', interval '0', interval '-1
 
 SET intervalstyle = postgres
 
--- Settings of PostgreSQL that nothing here goes by.
+-- PostgreSQL settings that are accepted but have no effect.
 
 SET work_mem = '8MB'
 
@@ -88,7 +88,7 @@ SELECT set_config('timezone', NULL, false)
 
 SELECT set_config(NULL, 'x', false)
 
--- Who is asked.
+-- The identity of the server and the session.
 
 SELECT version(), current_setting('server_version'), current_setting('server_version_num')
 
@@ -120,7 +120,7 @@ SELECT t.typname, p.proname FROM pg_type t JOIN pg_proc p ON p.oid = t.typreceiv
 
 SELECT proname, provolatile, prorettype::regtype FROM pg_proc WHERE proname IN ('now', 'random', 'lower') ORDER BY 1
 
--- Tables of the catalog that are there, if only to say that there is nothing.
+-- Catalog tables that exist but are always empty.
 
 SELECT (SELECT count(*) FROM pg_sequence), (SELECT count(*) FROM pg_opclass), (SELECT count(*) FROM pg_views), (SELECT count(*) FROM pg_depend), (SELECT count(*) FROM information_schema.sequences), (SELECT count(*) FROM information_schema.referential_constraints)
 

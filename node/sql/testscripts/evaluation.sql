@@ -1,4 +1,4 @@
--- What is evaluated, and how often.
+-- Lazy and repeated evaluation of expressions and subqueries.
 
 CREATE TABLE many (a INT PRIMARY KEY, b INT)
 
@@ -20,7 +20,7 @@ SELECT 1 WHERE 1 IN (SELECT 1 / b FROM many)
 
 SELECT CASE WHEN false THEN 1 IN (SELECT 1 / b FROM many) ELSE false END
 
--- The same of those that run for each row.
+-- The same holds for correlated subqueries.
 
 SELECT a, CASE WHEN a = 3 THEN 0 ELSE (SELECT 1 / m.b FROM many m WHERE m.a = many.a) END FROM many ORDER BY a
 
@@ -32,7 +32,7 @@ SELECT a, CASE (SELECT b FROM many m WHERE m.a = many.a) WHEN 0 THEN 'none' WHEN
 
 SELECT a, CASE WHEN a < 3 THEN 0 ELSE (SELECT 1 / m.b FROM many m WHERE m.a = many.a) END FROM many ORDER BY a
 
--- A WITH query that is another one each time runs once.
+-- A volatile WITH query runs only once.
 
 WITH s AS (SELECT random() AS r) SELECT a.r = b.r, a.r = (SELECT r FROM s) FROM s AS a, s AS b
 
@@ -48,7 +48,7 @@ SELECT (WITH c (f) AS (SELECT t.x) SELECT f FROM c) FROM (VALUES (1)) t (x)
 
 SELECT (WITH c (f) AS (SELECT t.x) SELECT (SELECT f FROM c)) FROM (VALUES (1)) t (x)
 
--- Aggregates are seen wherever they stand.
+-- Aggregates are detected anywhere in an expression.
 
 SELECT pg_typeof(sum(a)), pg_typeof(count(*)) FROM many
 
@@ -68,7 +68,7 @@ DELETE FROM many WHERE a NOT IN (SELECT b FROM many) RETURNING a
 
 EXPLAIN SELECT * FROM many WHERE a IN (SELECT b FROM many)
 
--- What is refused.
+-- Rejected statements.
 
 SELECT DISTINCT ON (b) a FROM many ORDER BY a
 

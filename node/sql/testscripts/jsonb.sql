@@ -42,7 +42,7 @@ SELECT '"\u0000"'::jsonb
 
 SELECT jsonb_build_object(ARRAY[1], 1)
 
--- What could not be read again is not written, and exponents cannot fill the memory.
+-- A value that could not be parsed again is not stored, and exponents cannot exhaust memory.
 
 INSERT INTO docs VALUES (5, (repeat('[', 200) || repeat(']', 200))::jsonb)
 

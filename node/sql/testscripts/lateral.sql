@@ -1,4 +1,4 @@
--- Members of FROM that read the members before them.
+-- Lateral joins: FROM items that refer to earlier items.
 
 CREATE TABLE a (id INT PRIMARY KEY, n INT, tags STRING[])
 
@@ -44,7 +44,7 @@ CREATE TABLE pgbench_accounts (aid INT NOT NULL, bid INT, abalance INT, filler C
 
 select o.n, p.partstrat, pg_catalog.count(i.inhparent) from pg_catalog.pg_class as c join pg_catalog.pg_namespace as n on (n.oid = c.relnamespace) cross join lateral (select pg_catalog.array_position(pg_catalog.current_schemas(true), n.nspname)) as o(n) left join pg_catalog.pg_partitioned_table as p on (p.partrelid = c.oid) left join pg_catalog.pg_inherits as i on (c.oid = i.inhparent) where c.relname = 'pgbench_accounts' and o.n is not null group by 1, 2 order by 1 asc limit 1
 
--- Not possible.
+-- Invalid lateral references.
 
 SELECT * FROM a, (SELECT a.id) s
 

@@ -1,4 +1,4 @@
--- Multi-region databases are not there yet. Each form says so.
+-- Multi-region databases are not supported. Each form of the syntax reports that.
 
 CREATE DATABASE d
 

@@ -20,7 +20,7 @@ SELECT power(0.0, -1)
 
 SELECT exp(6001.0)
 
--- Nothing is rounded before it is cut.
+-- A value is not rounded before it is truncated.
 
 SELECT div(999999999999999999999, 1000000000000000000000), div(-7.5, 2), trunc(9.9e2500::numeric, -2500) = 9e2500
 
@@ -30,7 +30,7 @@ SELECT width_bucket(0, -1e100::float8, 1, 10), width_bucket(1, 0, 1, 10), width_
 
 SELECT width_bucket(1, 2, 2, 10)
 
--- The spread of values that lie close together, and of those that are no numbers.
+-- The variance of nearly equal values, and of values that are not finite.
 
 SELECT var_pop(x::float8), var_samp(x), stddev_pop(x) FROM (VALUES (100000003), (100000004), (100000006), (100000007)) AS t (x)
 

@@ -70,7 +70,7 @@ ALTER TABLE t PARTITION BY HASH (a)
 
 ALTER TABLE t PARTITION BY RANGE (a)
 
--- The strict side refuses implicit columns, unless the session asks for them.
+-- In strict mode, implicit columns need the session's opt-in.
 
 SET CLUSTER SETTING sql.defaults.strict_partition_prefix = true
 

@@ -44,7 +44,7 @@ SELECT * FROM e
 
 INSERT INTO e VALUES (NULL, 2, 3)
 
--- What does not fit leaves the table as it was.
+-- Rows that violate the new key leave the table unchanged.
 
 CREATE TABLE d (a INT, b STRING)
 

@@ -14,7 +14,7 @@ SELECT a, b, (WITH RECURSIVE r (n) AS (SELECT o.b UNION SELECT b FROM edge, r WH
 
 WITH RECURSIVE r AS (SELECT 1 UNION SELECT 2.5) SELECT * FROM r ORDER BY 1
 
--- The rounds together are larger than the memory of a statement.
+-- The iterations together exceed the memory of a statement.
 
 WITH RECURSIVE r (n, s) AS (SELECT 1, '' UNION ALL SELECT n + 1, repeat('x', 100000) FROM r WHERE n < 200) SELECT count(s) FROM r
 

@@ -1,4 +1,4 @@
--- Functions that yield rows.
+-- Set-returning functions.
 
 CREATE TABLE t (id INT PRIMARY KEY, tags STRING[])
 
@@ -8,7 +8,7 @@ SELECT generate_series(1, 10, 2.5)
 
 SELECT generate_series(2.5, 1, -0.5)
 
--- They may be grouped by, and stand in the arguments of others.
+-- They may appear in GROUP BY and in the arguments of other functions.
 
 SELECT unnest(tags), count(*) FROM t GROUP BY 1 ORDER BY 1
 

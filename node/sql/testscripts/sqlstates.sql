@@ -162,7 +162,7 @@ SHOW nosuch
 
 SHOW COLUMNS FROM nosuch
 
--- What is not available says so, and names it.
+-- The error for an unsupported feature names the feature.
 
 BEGIN
 

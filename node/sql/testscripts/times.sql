@@ -1,4 +1,4 @@
--- Within a day a time keeps its offset when it is cut, also where an hour came twice.
+-- Truncation within a day keeps the offset, also in an hour that is repeated.
 
 SET timezone = 'America/Chicago'
 
@@ -6,7 +6,7 @@ SELECT date_trunc('hour', '2024-11-03 01:40-06'::timestamptz), date_trunc('day',
 
 RESET timezone
 
--- Infinity stays, has no distance, and of its parts those that grow are infinite.
+-- Infinite times stay infinite and cannot be subtracted. Their monotonic fields are infinite.
 
 SELECT 'infinity'::date + 5, '-infinity'::date - 5, 5 + 'infinity'::date
 

@@ -1,4 +1,4 @@
--- What UPSERT and ON CONFLICT do with the columns that they do not name.
+-- The values that UPSERT and ON CONFLICT give to columns that they do not name.
 
 CREATE TABLE t (k INT8 PRIMARY KEY, a INT8, n INT8 DEFAULT 7)
 

@@ -17,7 +17,7 @@ ALTER TABLE company.employees CONFIGURE ZONE USING num_replicas = 5
 
 SHOW ZONE CONFIGURATION FROM TABLE company.employees
 
--- Each field comes from the nearest that sets it.
+-- Each field is inherited from the nearest zone that sets it.
 
 ALTER DATABASE company CONFIGURE ZONE USING gc.ttlseconds = 600, num_replicas = 7, constraints = '[-region=us]'
 
@@ -52,7 +52,7 @@ ALTER TABLE company.employees CONFIGURE ZONE = NULL
 
 SELECT target FROM [SHOW ZONE CONFIGURATION FROM TABLE company.employees]
 
--- A zone of the system goes back to what it was, and the default stays.
+-- A system zone reverts to its built-in values, and the default zone cannot be removed.
 
 ALTER RANGE meta CONFIGURE ZONE USING num_replicas = 3
 
@@ -64,7 +64,7 @@ ALTER RANGE default CONFIGURE ZONE USING DEFAULT
 
 SELECT target, raw_config_yaml FROM crdb_internal.zones WHERE range_name IN ('default', 'meta')
 
--- It goes with its object.
+-- A configuration is removed with its object.
 
 ALTER TABLE company.employees CONFIGURE ZONE USING gc.ttlseconds = 60
 
@@ -78,7 +78,7 @@ DROP DATABASE company CASCADE
 
 SELECT target FROM crdb_internal.zones WHERE zone_id > 100
 
--- What is refused.
+-- Rejected statements.
 
 CREATE TABLE t (a INT PRIMARY KEY)
 

@@ -1,4 +1,4 @@
--- Who is there, what runs, and what is open. Each letter is a session on a node of its own.
+-- Lists of sessions, queries and transactions, and CANCEL. Each letter is a session on its own node.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20)
 a> SET application_name = 'teller'
@@ -24,7 +24,7 @@ a> COMMIT
 c> SELECT * FROM t
 c> SHOW TRANSACTIONS
 
--- In a transaction of several statements the cancelled one fails it, as any error does.
+-- A cancelled statement aborts its explicit transaction, like any error.
 a> BEGIN
 a> UPDATE t SET v = 21 WHERE k = 2
 b> BEGIN
@@ -37,7 +37,7 @@ b> SELECT 1
 b> ROLLBACK
 a> ROLLBACK
 
--- What waits for a lock as it commits is cancelled, too, and leaves no lock.
+-- A commit that waits for a lock can be cancelled too, and leaves no lock.
 a> BEGIN
 a> UPDATE t SET v = 21 WHERE k = 2
 b& INSERT INTO t VALUES (2, 22)
@@ -52,7 +52,7 @@ b> SHOW transaction_status
 a> ROLLBACK
 c> SELECT * FROM t FOR UPDATE NOWAIT
 
--- A write to more keys than are locked for it decides by itself how it ends: it goes on.
+-- A write that is already in flight ignores the cancellation and completes.
 a> BEGIN
 a> UPDATE t SET v = 21 WHERE k = 2
 b& INSERT INTO t SELECT k, 22 FROM generate_series(2, 601) AS g(k)
@@ -65,7 +65,7 @@ b> DELETE FROM t WHERE k > 2
 b> INSERT INTO t VALUES (2, 20) ON CONFLICT (k) DO UPDATE SET v = excluded.v
 b> UPSERT INTO t VALUES (2, 20)
 
--- What a client did over counts as a retry of its transaction.
+-- A restart by the client counts as a retry of its transaction.
 a> BEGIN
 a> SAVEPOINT cockroach_restart
 a> SELECT v FROM t WHERE k = 1
@@ -74,7 +74,7 @@ a> SELECT v FROM t WHERE k = 1
 c> SELECT num_stmts, num_retries, num_auto_retries FROM [SHOW TRANSACTIONS] WHERE application_name = 'teller'
 a> ROLLBACK
 
--- So does what the gateway did over.
+-- So does an automatic retry by the gateway.
 a> BEGIN
 a> SELECT count(*) FROM t WHERE k = 1
 b> UPDATE t SET v = 13 WHERE k = 1
@@ -82,7 +82,7 @@ a> UPDATE t SET v = 14 WHERE k = 1
 c> SELECT num_stmts, num_retries, num_auto_retries, last_auto_retry_reason <> '' AS why FROM crdb_internal.cluster_transactions WHERE application_name = 'teller'
 a> ROLLBACK
 
--- Ids that mean nothing.
+-- Invalid and unknown ids.
 c> CANCEL QUERY '00000000000000000000000000000001'
 c> CANCEL QUERY IF EXISTS '00000000000000000000000000000001'
 c> CANCEL QUERY '00000000000000000000000000000009'
@@ -99,7 +99,7 @@ c> CANCEL QUERIES VALUES (NULL::STRING), ('00000000000000000000000000000001')
 -- The statement of a CANCEL is a statement like any other.
 c> CANCEL QUERIES (SELECT query_id FROM crdb_internal.node_queries)
 
--- A node that does not answer has a row that says so.
+-- An unreachable node gets a row with the error.
 down 0
 c> SELECT node_id, session_id IS NULL AS unknown, active_queries FROM [SHOW SESSIONS] WHERE node_id <> 3
 c> SELECT node_id, query FROM [SHOW QUERIES]

@@ -1,4 +1,4 @@
--- Reads of the past.
+-- Historical reads with AS OF SYSTEM TIME.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10)
 advance 10000
@@ -46,7 +46,7 @@ a> BEGIN
 a> SELECT v FROM t
 a> COMMIT
 
--- The catalog is that of the time that is read at.
+-- A historical read uses the catalog of its timestamp.
 a> RESET default_transaction_use_follower_reads
 advance 10000
 a> CREATE TABLE later (k INT PRIMARY KEY)
@@ -82,7 +82,7 @@ a> SELECT * FROM later
 a> SELECT * FROM later AS OF SYSTEM TIME '-5s'
 a> SELECT * FROM t AS OF SYSTEM TIME '-100h'
 
--- A gateway that was counted out can read what was before.
+-- A gateway whose liveness record expired can still read historical data.
 down 0
 advance 20000
 a> SELECT v FROM t

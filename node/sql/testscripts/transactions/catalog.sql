@@ -11,7 +11,7 @@ a> COMMIT
 b> DROP TABLE t
 a> SELECT * FROM u
 
--- A gateway that was counted out can neither read nor commit by what it knew.
+-- A gateway whose liveness record expired can neither read nor commit with its stale catalog.
 a> BEGIN
 a> INSERT INTO u VALUES (2, 2)
 down 0

@@ -12,14 +12,14 @@ b.
 b> COMMIT
 c> SELECT * FROM t WHERE k = 1
 
--- One that waits for a transaction that is rolled back.
+-- A write that waits for a transaction that then rolls back.
 a> BEGIN
 a> UPDATE t SET v = 0 WHERE k = 1
 b& UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
 a> ROLLBACK
 b.
 
--- The first statement of a transaction read something the second is told otherwise: 40001.
+-- A transaction whose earlier result no longer holds fails with 40001.
 a> BEGIN
 a> SELECT v FROM t WHERE k = 2
 b> UPDATE t SET v = 21 WHERE k = 2
@@ -27,7 +27,7 @@ a> UPDATE t SET v = v + 1 WHERE k = 2
 a> SELECT 1
 a> ROLLBACK
 
--- What was read did not change: the transaction goes on at a later time.
+-- If its reads are unchanged, the transaction continues at a later timestamp.
 a> BEGIN
 a> SELECT v FROM t WHERE k = 3
 b> UPDATE t SET v = 22 WHERE k = 2
@@ -65,7 +65,7 @@ b& INSERT INTO t VALUES (9, 2)
 a> COMMIT
 b.
 
--- A deadlock is broken: one of the two runs again, which its client need not know.
+-- A deadlock is broken by retrying one of the two transactions automatically.
 a> BEGIN
 b> BEGIN
 a> UPDATE t SET v = 1 WHERE k = 1
@@ -77,7 +77,7 @@ a.
 a> COMMIT
 c> SELECT * FROM t WHERE k < 3 ORDER BY k
 
--- Unless it was told what is not so any more.
+-- The retry fails if a result that the client saw has changed.
 a> BEGIN
 b> BEGIN
 a> UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
@@ -98,14 +98,14 @@ a> SELECT v FROM t WHERE k = 3
 a> COMMIT
 a> SELECT v FROM t WHERE k = 3
 
--- The row that was read changed, but not in what the client saw: the transaction runs again.
+-- The row changed, but the result that the client saw did not, so the transaction is retried.
 a> BEGIN
 a> SELECT k FROM t WHERE k = 1
 b> UPDATE t SET v = 50 WHERE k = 1
 a> UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
 a> COMMIT
 
--- Not after settings changed on which its statements depend.
+-- There is no automatic retry after a change of variables that its statements depend on.
 a> BEGIN
 a> SELECT k FROM t WHERE k = 1
 a> SET timezone = 'Europe/Berlin'
@@ -119,7 +119,7 @@ b> UPDATE t SET v = 56 WHERE k = 1
 a> UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
 a> COMMIT
 
--- After a change of settings it does not run again by itself: what it did may depend on them.
+-- Any change of a session variable disables the automatic retry, because results may depend on it.
 a> SET app.who = 'me'
 a> BEGIN
 a> UPDATE t SET v = length(current_setting('app.who')) WHERE k = 2 RETURNING v < 10
@@ -129,7 +129,7 @@ b> INSERT INTO t VALUES (150, 1)
 b> UPDATE t SET v = 90 WHERE k = 1
 a> UPDATE t SET v = v + 1 WHERE k = 1
 a> ROLLBACK
--- One that sets what was set already does.
+-- Setting a variable to its current value does not disable it.
 a> BEGIN
 a> UPDATE t SET v = length(current_setting('app.who')) WHERE k = 2 RETURNING v < 10
 a> SELECT count(*) FROM t WHERE k BETWEEN 100 AND 200 AND v > 1000
@@ -140,7 +140,7 @@ a> UPDATE t SET v = v + 1 WHERE k = 1
 a> COMMIT
 b> SELECT v FROM t WHERE k < 3 ORDER BY k
 
--- No more is kept to compare with than a setting says.
+-- A cluster setting limits the results that are kept for a replay.
 a> SET CLUSTER SETTING sql.defaults.results_buffer.size = '0'
 a> BEGIN
 a> SELECT k FROM t WHERE k = 1
@@ -148,7 +148,7 @@ b> UPDATE t SET v = 60 WHERE k = 1
 a> UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
 a> ROLLBACK
 
--- A name that nothing has set before can be set for a transaction alone; it is empty afterwards.
+-- SET LOCAL can set a new custom variable, which is empty after the transaction.
 a> BEGIN
 a> SELECT set_config('request.claims', 'me', true)
 a> SET LOCAL request.role = 'web'

@@ -1,4 +1,4 @@
--- A single statement runs again by itself, and locks what it changes.
+-- An autocommit statement is retried automatically, and locks the rows that it changes.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10)
 a> INSERT INTO t VALUES (1, 11)

@@ -2,7 +2,7 @@
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20), (3, 30), (4, 40)
 
--- FOR UPDATE holds writers and lockers off, not readers.
+-- FOR UPDATE blocks writers and locking reads, but not plain reads.
 a> BEGIN
 a> SELECT * FROM t WHERE k = 1 FOR UPDATE
 b> SELECT * FROM t WHERE k = 1
@@ -27,7 +27,7 @@ a> COMMIT
 b> COMMIT
 c.
 
--- A filter locks only what passes, LIMIT only what comes out.
+-- Only the rows that pass the filter and the LIMIT are locked.
 a> BEGIN
 a> SELECT k FROM t WHERE v > 10 LIMIT 1 FOR UPDATE
 b> SELECT k FROM t WHERE k > 1 ORDER BY k FOR UPDATE NOWAIT
@@ -72,7 +72,7 @@ a> COMMIT
 b> COMMIT
 c> SELECT k FROM t ORDER BY k
 
--- They take and mark them in one statement: of the table only the rows that were taken are locked.
+-- Claiming and marking jobs in one statement locks only the claimed rows.
 a> CREATE TABLE jobs (id INT PRIMARY KEY, state STRING)
 a> INSERT INTO jobs VALUES (1, 'new'), (2, 'new'), (3, 'new'), (4, 'new')
 a> BEGIN
@@ -99,7 +99,7 @@ b> SELECT 1
 b> ROLLBACK
 a> ROLLBACK
 
--- What is written without a look waits for locks as it commits, and no longer than it may.
+-- A blind write waits for locks at commit, and obeys the timeouts there.
 a> BEGIN
 a> SELECT k FROM t WHERE k = 3 FOR UPDATE
 b> SET lock_timeout = '30ms'
@@ -131,7 +131,7 @@ c> ROLLBACK
 b> ROLLBACK
 a> ROLLBACK
 
--- A join that locks reads its left side in pages, and of the right side only the partners.
+-- A locking join reads its left side in pages, and only the matching rows of the right side.
 a> CREATE TABLE orders (id INT PRIMARY KEY, customer INT)
 a> CREATE TABLE customers (id INT PRIMARY KEY)
 a> INSERT INTO orders SELECT g, g % 7 FROM generate_series(1, 3000) AS g

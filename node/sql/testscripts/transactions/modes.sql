@@ -52,7 +52,7 @@ b> COMMIT
 a> COMMIT
 a> SELECT * FROM t
 
--- now() stands still in a transaction.
+-- now() is constant within a transaction.
 a> BEGIN
 a> CREATE TABLE never (k INT PRIMARY KEY)
 a> ROLLBACK
@@ -62,7 +62,7 @@ advance 100
 a> SELECT now() = transaction_timestamp(), now() < statement_timestamp(), statement_timestamp() - now()
 a> COMMIT
 
--- A transaction may be given a time to end.
+-- transaction_timeout.
 a> SET transaction_timeout = '1s'
 a> BEGIN
 a> SELECT * FROM t

@@ -1,5 +1,5 @@
 -- Workers that skip each other's rows do not fail each other. A SET between the statements keeps
--- the gateway from running a transaction again unseen.
+-- the gateway from retrying a transaction automatically.
 a> CREATE TABLE jobs (id INT PRIMARY KEY, state STRING)
 a> INSERT INTO jobs VALUES (1, 'new'), (2, 'new'), (3, 'new')
 a> BEGIN

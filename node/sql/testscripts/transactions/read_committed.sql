@@ -1,4 +1,4 @@
--- What the statements of a READ COMMITTED transaction see.
+-- Visibility under READ COMMITTED.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20)
 
@@ -10,7 +10,7 @@ a> SELECT * FROM t ORDER BY k
 a> UPDATE t SET v = v + 100 WHERE k = 1 RETURNING v
 a> COMMIT
 
--- A write that waited sees what it waited for.
+-- A blocked write sees the changes of the transaction that it waited for.
 a> BEGIN ISOLATION LEVEL READ COMMITTED
 b> BEGIN ISOLATION LEVEL READ COMMITTED
 a> UPDATE t SET v = v + 1 WHERE k = 1
@@ -50,7 +50,7 @@ a> ROLLBACK
 a> SET default_transaction_isolation = 'repeatable read'
 a> SHOW default_transaction_isolation
 
--- A cluster may do without it.
+-- A cluster setting can disable READ COMMITTED.
 a> SET CLUSTER SETTING sql.txn.read_committed_isolation.enabled = false
 a> BEGIN ISOLATION LEVEL READ COMMITTED
 a> SHOW transaction_isolation

@@ -1,4 +1,4 @@
--- Savepoints, and the protocol of restarts by the client.
+-- Savepoints, and the client-side retry protocol.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10)
 a> SAVEPOINT s
@@ -37,7 +37,7 @@ a> ROLLBACK TO "S"
 a> COMMIT
 a> SELECT * FROM t ORDER BY k
 
--- Settings go back, too.
+-- Session variables are restored too.
 a> BEGIN
 a> SET application_name = 'one'
 a> SAVEPOINT s
@@ -72,7 +72,7 @@ a> SAVEPOINT cockroach_restart
 a> SAVEPOINT cockroach_restart
 a> ROLLBACK
 
--- Another savepoint does not help a transaction that lost a race.
+-- An ordinary savepoint cannot recover from a serialization failure.
 a> BEGIN
 a> SELECT v FROM t WHERE k = 1
 a> SAVEPOINT s
@@ -82,7 +82,7 @@ a> ROLLBACK TO s
 a> COMMIT
 a> SELECT * FROM t ORDER BY k
 
--- A transaction that runs again by itself does so with its savepoints.
+-- An automatic retry replays the savepoints too.
 a> BEGIN
 a> UPDATE t SET v = 1 WHERE k = 3
 a> SAVEPOINT s
@@ -93,7 +93,7 @@ a> UPDATE t SET v = v + 1 WHERE k = 1 RETURNING v
 a> COMMIT
 a> SELECT * FROM t ORDER BY k
 
--- Not after an error, of which nobody knows whether it would come again.
+-- There is no automatic retry after an error, which a replay could not verify.
 a> BEGIN
 a> SAVEPOINT s
 a> INSERT INTO t VALUES (3, 0)
@@ -103,8 +103,8 @@ b> UPDATE t SET v = 80 WHERE k = 1
 a> UPDATE t SET v = v + 1 WHERE k = 1
 a> ROLLBACK
 
--- One that is stopped while it runs again by itself is half there: no savepoint leads back to what
--- its client was told, not even an earlier one of the same name.
+-- An interrupted replay leaves the transaction incomplete. No savepoint restores the state that
+-- its client saw, not even an earlier savepoint of the same name.
 a> BEGIN
 a> SAVEPOINT s
 a> UPDATE t SET v = 5 WHERE k = 3

@@ -1,4 +1,4 @@
--- What BEGIN, COMMIT and ROLLBACK answer in each state.
+-- The results of BEGIN, COMMIT and ROLLBACK in each transaction state.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> BEGIN
 a> SHOW transaction_status
@@ -16,7 +16,7 @@ a> COMMIT AND CHAIN
 a> SHOW transaction_isolation
 a> ROLLBACK
 
--- An error fails the transaction; only its end helps.
+-- An error aborts the transaction, which can then only be ended.
 a> BEGIN
 a> UPDATE t SET v = 11
 a> SELECT 1/0
@@ -98,7 +98,7 @@ a> SELECT * FROM u
 a> RESET autocommit_before_ddl
 a> DROP TABLE u
 
--- TRUNCATE is taken back like the rest; so are settings.
+-- ROLLBACK also undoes TRUNCATE and SET.
 a> BEGIN
 a> TRUNCATE t
 a> SELECT count(*) FROM t
