@@ -3,8 +3,8 @@
 //! This module has the part of a table descriptor that lists the partitions, and the mapping from
 //! keys to partitions. A partition alone moves no data; a zone configuration on it does.
 //!
-//! When the partition columns do not lead the declared primary key, they are *implicit*: the stored
-//! key is the implicit columns followed by the declared key.
+//! Partition columns that do not lead the declared primary key are *implicit*: the stored key
+//! is the implicit columns followed by the declared key.
 //!
 //! ```text
 //! PRIMARY KEY (id) PARTITION BY LIST (region)        /Table/104/1/"eu"/7

@@ -29,7 +29,7 @@ pub struct CatalogData {
     pub(crate) zones: ZoneConfigs,
     /// The keys that keep their zone configuration until they are collected, oldest first.
     pub(crate) retained: Vec<Retained>,
-    /// The dropped databases that these keys belonged to, by id.
+    /// The dropped databases that retained keys belonged to, by id.
     pub(super) dropped_databases: BTreeMap<u64, Arc<DatabaseDesc>>,
 }
 

@@ -1,7 +1,8 @@
 //! Zone configurations for partitions whose values name regions (`sql.partition.auto_zones`).
 //!
-//! A value names the regions `value` and `value-<number>`. A partition of one region requires that
-//! region. Constraints have no OR, so a partition of several regions prohibits all others.
+//! A partition value such as `us-east` matches the regions `us-east` and `us-east-<number>`. A
+//! partition that matches one region is constrained to it. Constraints have no OR, so a partition
+//! that matches several regions prohibits all others instead.
 //!
 //! Invariants:
 //! 1. The zone configurations change in the same catalog version as the partitions.

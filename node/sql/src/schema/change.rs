@@ -55,7 +55,7 @@ impl Change {
         self.writes.push((layout::descriptor_key(database.id), Some(database.encode())));
     }
 
-    pub(super) fn name(&mut self, parent: u64, name: &str, id: Option<u64>) {
+    pub(super) fn set_name(&mut self, parent: u64, name: &str, id: Option<u64>) {
         let value = id.map(|id| Bytes::copy_from_slice(&id.to_be_bytes()));
         self.writes.push((layout::namespace_key(parent, name), value));
     }
@@ -269,7 +269,7 @@ impl Catalog {
 
 impl SqlNode {
     /// Asks all nodes to adopt `version`, and waits until none can use an older one.
-    pub(super) async fn wait(&self, version: u64) -> Result<()> {
+    pub(super) async fn wait_for_adoption(&self, version: u64) -> Result<()> {
         let autocommit = || ready(()).boxed();
         let adopted = self.peers().map_or_else(autocommit, |peers| peers.adopt_catalog(version));
         self.catalog().wait_for_version(version, adopted).await

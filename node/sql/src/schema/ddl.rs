@@ -32,12 +32,12 @@ impl SqlNode {
                     modified: snapshot.version() + 1,
                     modified_nanos: now,
                 };
-                change.name(ROOT, name, Some(desc.id));
+                change.set_name(ROOT, name, Some(desc.id));
                 change.put_database(&desc);
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        self.wait(version).await?;
+        self.wait_for_adoption(version).await?;
         Ok(created)
     }
 
@@ -70,7 +70,7 @@ impl SqlNode {
                 desc.id = change.take_id();
                 desc.modified = snapshot.version() + 1;
                 desc.modified_nanos = now;
-                change.name(new.database, &desc.name, Some(desc.id));
+                change.set_name(new.database, &desc.name, Some(desc.id));
                 let mut notices = Vec::from_iter(implicit_notice(&desc));
                 if let Some(placement) = &placement {
                     notices.extend(placement.apply(snapshot, &mut desc, &mut change));
@@ -79,7 +79,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, Some(notices)))
             })
             .await?;
-        self.wait(version).await?;
+        self.wait_for_adoption(version).await?;
         Ok(created)
     }
 
@@ -219,7 +219,7 @@ impl SqlNode {
             tables.filter(|t| t.state != DescState::Public).map(|t| t.modified).max()
         };
         let Some(started) = started else { return Ok(()) };
-        self.wait(started).await?;
+        self.wait_for_adoption(started).await?;
         let retains = self.may_retain().await?;
         self.catalog()
             .change(self.env.random_u64(), |snapshot, now| {
@@ -249,7 +249,7 @@ impl SqlNode {
                         }
                         DescState::Dropping => {
                             change.drop_rows(table.id, None, now);
-                            change.name(table.database, &table.name, None);
+                            change.set_name(table.database, &table.name, None);
                             change.writes.push((layout::descriptor_key(table.id), None));
                             change.drop_table_zones(snapshot, table, retains);
                         }
@@ -271,7 +271,7 @@ impl SqlNode {
             snapshot.unfinished_databases().find(|d| d.id == id).map(|d| d.modified)
         };
         let Some(started) = started else { return Ok(()) };
-        self.wait(started).await?;
+        self.wait_for_adoption(started).await?;
         self.catalog()
             .change(self.env.random_u64(), |snapshot, _| {
                 let Some(database) = snapshot.unfinished_databases().find(|d| d.id == id) else {
@@ -281,7 +281,7 @@ impl SqlNode {
                     return Ok(Decision::Wait);
                 }
                 let mut change = Change::new(snapshot);
-                change.name(ROOT, &database.name, None);
+                change.set_name(ROOT, &database.name, None);
                 change.writes.push((layout::descriptor_key(id), None));
                 if !snapshot.retained.iter().any(|record| record.table.database == id) {
                     change.drop_zone(snapshot, id);

@@ -114,13 +114,15 @@ impl SqlNode {
             })
             .await?;
         let old = match begun {
-            FirstStep::Done(notices) => return self.wait(version).await.map(|()| notices),
+            FirstStep::Done(notices) => {
+                return self.wait_for_adoption(version).await.map(|()| notices);
+            }
             FirstStep::Offline(old) => old,
         };
         let outcome = async {
             let hint =
                 "The table is unchanged; repeat the statement when long transactions have ended.";
-            self.wait(version).await.map_err(|error| error.with_hint(hint))?;
+            self.wait_for_adoption(version).await.map_err(|error| error.with_hint(hint))?;
             let new = rewritten(&old, new_key)?;
             if same_rows(&old, &new) {
                 self.check_removed_values(&old, &new, cancel).await?;

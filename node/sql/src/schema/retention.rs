@@ -142,7 +142,7 @@ impl CatalogData {
             .find(|it| it.table.id == table && it.writable_until == Retained::COPYING)
     }
 
-    /// The spans whose configuration depends on a record, by the id of the record.
+    /// Returns the spans whose zone configuration each retained-key record preserves, by record id.
     fn retained_spans(&self) -> BTreeMap<u64, Vec<Span>> {
         let dropped = self.retained.iter().filter(|record| record.whole_table);
         let mut spans: BTreeMap<_, _> =

@@ -32,7 +32,7 @@ impl Topology {
         self.nodes.iter().filter(|node| !self.decommissioned.contains(&node.node_id))
     }
 
-    /// The regions of the members, each with its availability zones.
+    /// Returns the regions of the nodes that are not decommissioned, with their availability zones.
     pub(crate) fn regions(&self) -> BTreeMap<&str, BTreeSet<&str>> {
         let mut regions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
         for node in self.members() {
@@ -49,7 +49,7 @@ impl Topology {
         self.nodes.iter().filter_map(|node| tier(node, REGION)).collect()
     }
 
-    /// Whether every member derived its locality from its host name.
+    /// Whether every node that is not decommissioned derived its locality from its host name.
     pub(crate) fn is_inferred(&self) -> bool {
         self.members().all(|node| node.locality_inferred)
     }

@@ -162,10 +162,10 @@ impl Session {
     }
 
     async fn commit_statement(&mut self, chain: bool, cancel: &CancelFlag) -> Result<ExecResult> {
-        let Some(open) = &mut self.txn else { return no_block("COMMIT", chain) };
+        let Some(open) = &mut self.txn else { return outside_transaction("COMMIT", chain) };
         let (modes, explicit, failed) = (open.modes, open.explicit, open.failed);
         if !explicit && chain {
-            return no_block("COMMIT", chain);
+            return outside_transaction("COMMIT", chain);
         }
         open.ends = true;
         let mut result = if failed {
@@ -191,10 +191,10 @@ impl Session {
     }
 
     async fn rollback(&mut self, chain: bool) -> Result<ExecResult> {
-        let Some(open) = &self.txn else { return no_block("ROLLBACK", chain) };
+        let Some(open) = &self.txn else { return outside_transaction("ROLLBACK", chain) };
         let (modes, explicit) = (open.modes, open.explicit);
         if !explicit && chain {
-            return no_block("ROLLBACK", chain);
+            return outside_transaction("ROLLBACK", chain);
         }
         let parameters = self.rollback_open().await;
         let mut result = ExecResult { parameters, ..tagged("ROLLBACK") };
@@ -363,7 +363,7 @@ impl Session {
 }
 
 /// Handles COMMIT and ROLLBACK outside a transaction.
-fn no_block(what: &str, chain: bool) -> Result<ExecResult> {
+fn outside_transaction(what: &str, chain: bool) -> Result<ExecResult> {
     if chain {
         return Err(only_in_transaction(&format!("{what} AND CHAIN")));
     }

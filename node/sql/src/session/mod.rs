@@ -64,7 +64,7 @@ pub struct Session {
     applied: Vars,
     /// The session settings that plans depend on.
     plan_settings: Arc<PlanSettings>,
-    /// `statement_timeout` and `idle_session_timeout` in milliseconds, 0 for none.
+    /// This and the next three timeouts are in milliseconds, with 0 for none.
     statement_timeout: u64,
     idle_timeout: u64,
     idle_in_transaction_timeout: u64,

@@ -19,7 +19,7 @@ fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
 }
 
-fn noticed(tag: &str, notices: Vec<String>) -> ExecResult {
+fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
     ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
 }
 
@@ -36,7 +36,7 @@ pub(super) fn altered(
         }
         outcome => outcome?,
     };
-    Ok(noticed(tag, notices))
+    Ok(with_notices(tag, notices))
 }
 
 impl Session {
@@ -76,7 +76,7 @@ impl Session {
             Statement::Repartition(alter) => Box::pin(self.repartition(alter, cancel)).await,
             Statement::Truncate(truncate) => Box::pin(self.truncate(truncate, cancel)).await,
             Statement::DropDatabase(_) | Statement::DropTable(_) => {
-                self.drop_something(statement).await
+                self.drop_object(statement).await
             }
             Statement::Show(show) => self.show(show, params, cancel).await,
             Statement::SplitAt(_)
@@ -118,7 +118,7 @@ impl Session {
                 set.map_err(|error| error.with_position(pos.0))
             }
             Statement::Cancel(ids) => self.cancel(ids, params, cancel).await,
-            other => Err(refused(other)),
+            other => Err(unsupported_statement(other)),
         }
     }
 
@@ -129,7 +129,7 @@ impl Session {
         };
         let created = self.info.node.create_table(&new).await?;
         let skipped = || vec![format!("relation \"{}\" already exists, skipping", new.desc.name)];
-        Ok(noticed("CREATE TABLE", created.unwrap_or_else(skipped)))
+        Ok(with_notices("CREATE TABLE", created.unwrap_or_else(skipped)))
     }
 
     async fn add_primary_key(
@@ -146,7 +146,7 @@ impl Session {
         altered("ALTER TABLE", &name, add.if_exists, outcome)
     }
 
-    async fn drop_something(&mut self, statement: &Statement) -> Result<ExecResult> {
+    async fn drop_object(&mut self, statement: &Statement) -> Result<ExecResult> {
         let node = std::sync::Arc::clone(&self.info.node);
         let started = node.clock.wall_nanos();
         let result = match statement {
@@ -177,7 +177,7 @@ impl Session {
                 }
                 result
             }
-            other => return Err(refused(other)),
+            other => return Err(unsupported_statement(other)),
         };
         // The DROP has taken effect. If deleting the rows fails, catalog maintenance does it later.
         if node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await.is_err() {
@@ -505,7 +505,7 @@ fn schema_change(statement: &Statement) -> Option<&'static str> {
     })
 }
 
-fn refused(statement: &Statement) -> SqlError {
+fn unsupported_statement(statement: &Statement) -> SqlError {
     match statement {
         Statement::Unsupported(what) => {
             let error = SqlError::unsupported(&what.feature).with_position(what.pos.0);

@@ -1,7 +1,7 @@
 //! The always empty tables of `pg_catalog` and `information_schema`, for features that this
 //! database does not have.
 //!
-//! When a feature is added, its table moves to a module that computes its rows.
+//! A table moves to a module that computes its rows once its feature is added.
 
 use crdb_value::SqlType;
 use crdb_value::SqlType::{

@@ -11,7 +11,7 @@ use crate::catalog::CatalogData;
 use crate::expr::Env;
 use crate::func::procs;
 
-/// Stored and virtual tables at one catalog version, seen from one database.
+/// Resolves the names of stored and virtual tables for one catalog version and current database.
 #[derive(Debug)]
 pub(crate) struct CatalogNames {
     catalog: Arc<CatalogData>,

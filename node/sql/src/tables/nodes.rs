@@ -81,7 +81,7 @@ fn time(nanos: u64) -> Datum {
     }
 }
 
-/// No node has attributes.
+/// Returns the `attrs` column, which is always empty.
 fn attributes() -> Datum {
     Datum::json(Json::Array(Vec::new()))
 }

@@ -15,7 +15,7 @@ use crate::exec::txn::NewKeys;
 pub(super) struct RowWriter<'t>(pub(super) &'t TableDesc);
 
 impl RowWriter<'_> {
-    /// Writes a row that must be new.
+    /// Writes a row whose key must not exist.
     pub(super) async fn insert(
         &self,
         ctx: &mut ExecCtx<'_>,
