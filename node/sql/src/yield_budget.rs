@@ -27,13 +27,13 @@ use crate::node::SqlNode;
 const STEP_MAX: usize = 64;
 
 /// Counts a statement's work and yields to other tasks after each time slice.
-pub(crate) struct Pace<'a> {
+pub(crate) struct YieldBudget<'a> {
     node: &'a SqlNode,
     cancel: &'a CancelFlag,
     slice: Slice,
 }
 
-impl<'a> Pace<'a> {
+impl<'a> YieldBudget<'a> {
     pub(crate) fn new(node: &'a SqlNode, cancel: &'a CancelFlag) -> Self {
         Self { node, cancel, slice: Slice::begin(node.clock.wall_nanos(), 1) }
     }
