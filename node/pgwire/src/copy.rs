@@ -4,11 +4,12 @@ use crdb_sql::{CopyOut, SqlError, SqlState};
 use crdb_sqlfront::ast;
 use tokio::io::AsyncWrite;
 
-use crate::connection::{End, Step, Worker, shutting_down, unreadable};
 use crate::frame::Message;
 use crate::inbox::Inbox;
-use crate::report::{Fatal, violation};
+use crate::interrupt::{End, Step};
+use crate::report::{Fatal, shutting_down, unreadable, violation};
 use crate::rows::{Rows, Shape};
+use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Runs a COPY. `last` is set if a Sync follows it or it ends a simple query.

@@ -1,4 +1,4 @@
-//! The extended query protocol: prepared statements and portals.
+//! The extended query protocol: Parse, Bind, Describe, Execute and Close.
 
 use std::sync::Arc;
 
@@ -7,36 +7,14 @@ use crdb_sql::{Datum, ExecResult, FormatSettings, Prepared, SqlError, SqlState, 
 use crdb_sqlfront::ast;
 use tokio::io::AsyncWrite;
 
-use crate::connection::{Step, Worker};
 use crate::frame::{Bind, Target};
 use crate::inbox::Inbox;
+use crate::interrupt::Step;
 use crate::output::Formats;
+use crate::portal::{Portal, State, Statement};
 use crate::report::{from_parse, violation};
 use crate::rows::{Rows, Shape, tag};
-
-/// A prepared statement. `prepared` is `None` for an empty query string.
-#[derive(Debug)]
-pub(crate) struct Statement {
-    prepared: Option<Arc<Prepared>>,
-}
-
-/// A statement with its parameters bound.
-#[derive(Debug)]
-pub(crate) struct Portal {
-    prepared: Option<Arc<Prepared>>,
-    params: Vec<Datum>,
-    formats: Formats,
-    state: State,
-}
-
-/// The execution state of a portal.
-#[derive(Debug)]
-enum State {
-    Bound,
-    /// The statement's result, and the rows that are still to be sent.
-    Suspended(Box<(ExecResult, Rows)>),
-    Done,
-}
+use crate::worker::Worker;
 
 fn no_statement(name: &str) -> SqlError {
     let message = if name.is_empty() {

@@ -5,12 +5,7 @@
 
 use std::time::Duration;
 
-use crdb_sql::{Column, Datum, SqlError, SqlState, SqlType};
-use tokio::io::AsyncWrite;
-
-use crate::connection::{Step, Worker};
-use crate::output::Formats;
-use crate::rows::{Rows, Shape};
+use crdb_sql::{Column, Datum, Row, SqlError, SqlState, SqlType};
 
 const STATEMENT: [&str; 4] = ["SHOW", "LAST", "QUERY", "STATISTICS"];
 
@@ -48,6 +43,13 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
+    /// Returns the columns and the only row of the statement's result.
+    pub(crate) fn result(self, wanted: &[Latency]) -> (Vec<Column>, Row) {
+        let columns = wanted.iter().map(|latency| Column::new(latency.name(), SqlType::Text));
+        let times = wanted.iter().map(|latency| clock_text(self.of(*latency)));
+        (columns.collect(), times.map(|text| Datum::Text(text.into())).collect())
+    }
+
     fn of(self, latency: Latency) -> Duration {
         match latency {
             Latency::Parse => self.parse,
@@ -85,21 +87,6 @@ pub(crate) fn asked(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
         })
     };
     Some(names.split(',').map(find).collect())
-}
-
-impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// Sends the latencies of the last statement.
-    pub(crate) async fn tell_latencies(&mut self, wanted: Vec<Latency>) -> Step {
-        let columns: Vec<Column> =
-            wanted.iter().map(|latency| Column::new(latency.name(), SqlType::Text)).collect();
-        let times = wanted.iter().map(|latency| clock_text(self.latencies.of(*latency)));
-        let row: Vec<Datum> = times.map(|text| Datum::Text(text.into())).collect();
-        self.output.row_description(&columns, &Formats::Text);
-        let mut rows = Rows::made(vec![row]);
-        self.send(&mut rows, &Shape::Data(&columns, &Formats::Text), usize::MAX).await?;
-        self.output.complete("SHOW LAST QUERY STATISTICS");
-        Ok(())
-    }
 }
 
 /// Formats a duration as `00:00:00.001234`.

@@ -3,6 +3,8 @@
 use crdb_sql::{Notice, Severity, SqlError, SqlState};
 use crdb_sqlfront::ParseError;
 
+use crate::frame::FrameError;
+
 /// An error that ends the connection.
 #[derive(Debug)]
 pub(crate) struct Fatal(pub(crate) SqlError);
@@ -80,4 +82,25 @@ pub(crate) fn notice_fields(notice: &Notice) -> Vec<(u8, String)> {
         fields.push((b'H', clean(hint)));
     }
     fields
+}
+
+/// Converts a framing error to the error that the client receives.
+pub(crate) fn unreadable(error: &FrameError) -> SqlError {
+    match error {
+        FrameError::TooLong(..) | FrameError::Skipped(..) => {
+            SqlError::new(SqlState::PROGRAM_LIMIT, error.to_string()).with_hint(
+                "Send large values as parameters or by COPY, rows in several statements.",
+            )
+        }
+        FrameError::TooShort(..) | FrameError::UnknownType(_) | FrameError::Malformed(_) => {
+            violation(error.to_string())
+        }
+    }
+}
+
+pub(crate) fn shutting_down() -> Fatal {
+    Fatal(
+        SqlError::new(SqlState::ADMIN_SHUTDOWN, "the node is shutting down")
+            .with_hint("Connect to another node."),
+    )
 }

@@ -6,14 +6,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use crdb_sql::SqlNode;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::cancel::{self, Registry};
 use crate::config::Config;
-use crate::connection;
-use crate::retirement::Retirement;
 
 /// The SQL server of a node. The node's listener passes it each connection, which runs entirely in
 /// the task that calls [`PgServer::serve`].
@@ -36,8 +33,8 @@ impl fmt::Debug for PgServer {
     }
 }
 
-/// Counts a connection as open until dropped.
-struct Counted<'a>(&'a PgServer);
+/// An open connection, which is counted until this is dropped.
+pub(crate) struct Counted<'a>(&'a PgServer);
 
 impl Drop for Counted<'_> {
     fn drop(&mut self) {
@@ -62,24 +59,6 @@ impl PgServer {
         })
     }
 
-    /// Serves one connection until it closes. `peer` is the client address that its session shows.
-    pub async fn serve<S>(&self, stream: S, peer: &str)
-    where
-        S: AsyncRead + AsyncWrite + Unpin + Send,
-    {
-        self.serve_retirable(stream, peer, &Retirement::default()).await;
-    }
-
-    /// Like [`PgServer::serve`], but `retirement` lets the caller end the session gracefully.
-    pub async fn serve_retirable<S>(&self, stream: S, peer: &str, retirement: &Retirement)
-    where
-        S: AsyncRead + AsyncWrite + Unpin + Send,
-    {
-        self.connections.fetch_add(1, Ordering::AcqRel);
-        let _counted = Counted(self);
-        Box::pin(connection::serve(self, stream, peer, retirement)).await;
-    }
-
     /// Cancels the statement of a session on this node, if the secret matches.
     #[must_use]
     pub fn cancel_here(&self, process_id: i32, secret: &[u8]) -> bool {
@@ -100,6 +79,12 @@ impl PgServer {
     #[must_use]
     pub fn connections(&self) -> u64 {
         self.connections.load(Ordering::Acquire)
+    }
+
+    /// Counts a connection as open until the guard is dropped.
+    pub(crate) fn count_connection(&self) -> Counted<'_> {
+        self.connections.fetch_add(1, Ordering::AcqRel);
+        Counted(self)
     }
 
     /// Allocates a session number.

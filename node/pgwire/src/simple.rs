@@ -8,12 +8,13 @@ use crdb_sqlfront::{Parsed, ast};
 use tokio::io::AsyncWrite;
 use tokio::time::Instant;
 
-use crate::connection::{End, Step, Worker};
 use crate::inbox::Inbox;
-use crate::latency::{self, Latencies};
+use crate::interrupt::{End, Step};
+use crate::latency::{self, Latencies, Latency};
 use crate::output::Formats;
 use crate::report::from_parse;
 use crate::rows::{Rows, Shape, tag};
+use crate::worker::Worker;
 
 /// A statement of a simple query.
 enum Simple<'t> {
@@ -31,7 +32,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.statements.remove("");
         self.portals.remove("");
         let outcome = match latency::asked(text) {
-            Some(Ok(wanted)) => self.tell_latencies(wanted).await,
+            Some(Ok(wanted)) => self.tell_latencies(&wanted).await,
             Some(Err(error)) => Err(End::Sql(error)),
             None => self.simple_text(text, inbox).await,
         };
@@ -44,6 +45,16 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             outcome => outcome?,
         }
         self.ready().await
+    }
+
+    /// Sends the latencies of the last statement.
+    async fn tell_latencies(&mut self, wanted: &[Latency]) -> Step {
+        let (columns, row) = self.latencies.result(wanted);
+        self.output.row_description(&columns, &Formats::Text);
+        let mut rows = Rows::made(vec![row]);
+        self.send(&mut rows, &Shape::Data(&columns, &Formats::Text), usize::MAX).await?;
+        self.output.complete("SHOW LAST QUERY STATISTICS");
+        Ok(())
     }
 
     async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> Step {

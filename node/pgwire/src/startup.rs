@@ -44,6 +44,12 @@ pub(crate) enum StartupError {
     Io(std::io::Error),
 }
 
+impl From<Fatal> for StartupError {
+    fn from(fatal: Fatal) -> StartupError {
+        StartupError::Refused(fatal)
+    }
+}
+
 impl From<std::io::Error> for StartupError {
     fn from(error: std::io::Error) -> StartupError {
         StartupError::Io(error)

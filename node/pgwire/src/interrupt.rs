@@ -1,0 +1,95 @@
+//! Interruption of a running statement by cancellation, disconnection or shutdown.
+
+use std::future::Future;
+use std::io;
+use std::pin::pin;
+
+use crdb_sql::{CancelFlag, SqlError, SqlState, WriteFlag};
+use tokio_util::sync::CancellationToken;
+
+use crate::report::{Fatal, shutting_down};
+
+/// An error that interrupts the worker.
+#[derive(Debug)]
+pub(crate) enum End {
+    /// The statement failed, and the session continues.
+    Sql(SqlError),
+    /// The session ends with this error to the client.
+    Fatal(Fatal),
+    /// The client disconnected or sent Terminate.
+    Gone,
+    /// Reading or writing the stream failed.
+    Io(io::Error),
+}
+
+impl From<SqlError> for End {
+    fn from(error: SqlError) -> End {
+        End::Sql(error)
+    }
+}
+
+impl From<io::Error> for End {
+    fn from(error: io::Error) -> End {
+        End::Io(error)
+    }
+}
+
+pub(crate) type Step<T = ()> = Result<T, End>;
+
+/// The signals that can interrupt a statement.
+#[derive(Clone)]
+pub(crate) struct Guard {
+    /// Set when the statement or the session is cancelled.
+    pub(crate) flag: CancelFlag,
+    pub(crate) write: WriteFlag,
+    pub(crate) closed: CancellationToken,
+    pub(crate) stopping: CancellationToken,
+}
+
+impl Guard {
+    /// Runs a statement until it ends or is interrupted. Waits for a write in flight, because its
+    /// result decides the statement's outcome.
+    pub(crate) async fn run<T>(
+        &self,
+        statement: impl Future<Output = Result<T, SqlError>>,
+    ) -> Step<T> {
+        let mut statement = pin!(statement);
+        let end = tokio::select! {
+            biased;
+            result = &mut statement => return self.ended(result),
+            () = self.flag.cancelled() => self.cancelled(),
+            () = self.closed.cancelled() => End::Gone,
+            () = self.stopping.cancelled() => End::Fatal(shutting_down()),
+        };
+        self.flag.cancel();
+        if !self.write.in_flight() {
+            return Err(end);
+        }
+        match statement.await {
+            // The statement saw the same cancellation and had no effect.
+            Err(error) if error.code == SqlState::QUERY_CANCELED => Err(end),
+            result => self.ended(result),
+        }
+    }
+
+    /// Converts a statement's result. The error of a cancelled session becomes fatal.
+    fn ended<T>(&self, result: Result<T, SqlError>) -> Step<T> {
+        result.map_err(|error| {
+            let closed = self.flag.is_closed() && error.code == SqlState::ADMIN_SHUTDOWN;
+            if closed { End::Fatal(Fatal(error)) } else { End::Sql(error) }
+        })
+    }
+
+    /// Fails if sending a result must stop. Cancelling a query does not cut off a committed result,
+    /// because the client would believe that the statement had no effect.
+    pub(crate) fn check(&self, committed: bool) -> Step {
+        let stop = self.flag.is_closed() || (self.flag.is_cancelled() && !committed);
+        if stop { Err(self.cancelled()) } else { Ok(()) }
+    }
+
+    /// Returns the error for a set cancel flag, which is fatal if the whole session was cancelled.
+    pub(crate) fn cancelled(&self) -> End {
+        let error = self.flag.error();
+        if self.flag.is_closed() { End::Fatal(Fatal(error)) } else { End::Sql(error) }
+    }
+}

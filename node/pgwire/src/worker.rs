@@ -1,0 +1,289 @@
+//! The worker of a session, which handles the client's messages in order.
+//!
+//! This file has the message loop. `simple`, `extended`, `copy` and `stream` add the handlers.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crdb_sql::{Effect, ExecResult, Prepared, Session, SqlError, SqlState, TransactionStatus};
+use tokio::io::AsyncWrite;
+use tokio::sync::mpsc;
+
+use crate::frame::{FrameError, Message};
+use crate::inbox::{Inbox, Queued};
+use crate::interrupt::{End, Guard, Step};
+use crate::latency::Latencies;
+use crate::output::Output;
+use crate::portal::{Portal, Statement};
+use crate::report::{Fatal, error_fields, notice_fields, shutting_down, unreadable};
+use crate::retirement::Retirement;
+use crate::rows::Rows;
+use crate::server::PgServer;
+use crate::writer::Writer;
+
+/// The protocol state of one session, which handles the client's messages in order.
+pub(crate) struct Worker<'a, W> {
+    pub(crate) server: &'a PgServer,
+    pub(crate) retirement: &'a Retirement,
+    pub(crate) session: Session,
+    pub(crate) output: Output,
+    pub(crate) writer: Writer<W>,
+    pub(crate) guard: Guard,
+    pub(crate) statements: HashMap<String, Arc<Statement>>,
+    pub(crate) portals: HashMap<String, Portal>,
+    /// The latencies of the last statement of the simple protocol.
+    pub(crate) latencies: Latencies,
+    /// Whether messages are skipped until the next Sync, after an error.
+    pub(crate) skipping: bool,
+    /// Whether extended-protocol messages have arrived since the last Sync.
+    pub(crate) in_batch: bool,
+    /// The offset of the last statement's result in the output buffer, until it is flushed.
+    pub(crate) answer: Option<usize>,
+}
+
+impl<W: AsyncWrite + Unpin> Worker<'_, W> {
+    pub(crate) async fn run(&mut self, queue: mpsc::Receiver<Queued>) -> Step {
+        let mut inbox = Inbox::new(queue);
+        let end = Box::pin(self.serve(&mut inbox)).await;
+        let end = match end {
+            Err(End::Fatal(fatal)) => {
+                self.output.error(error_fields(&fatal.0, "FATAL"));
+                // Unblock a client that is still sending. Its input is no longer needed.
+                drop(inbox);
+                self.writer.closed.cancel();
+                self.writer.last(&mut self.output).await
+            }
+            Err(End::Gone) => {
+                self.writer.closed.cancel();
+                self.writer.last(&mut self.output).await
+            }
+            end => end,
+        };
+        // Release the session's locks, so that other transactions do not wait for them.
+        self.session.close().await;
+        end
+    }
+
+    async fn serve(&mut self, inbox: &mut Inbox) -> Step {
+        self.flush().await?;
+        loop {
+            let queued = self.next(inbox).await?;
+            // A pipeline of short statements never blocks, so yield to other tasks here.
+            tokio::task::consume_budget().await;
+            let last = queued.kind == b'E' && (queued.before_sync || inbox.sync_is_next());
+            match self.message(queued.kind, queued.message, last, inbox).await {
+                Err(End::Sql(error)) => {
+                    self.failed(&error).await;
+                    self.skipping = true;
+                    // The client may be waiting for the error after a Flush, which is skipped too.
+                    self.flush().await?;
+                }
+                step => step?,
+            }
+        }
+    }
+
+    /// Sends an error, and fails the open transaction if there is one.
+    pub(crate) async fn failed(&mut self, error: &SqlError) {
+        self.session.fail().await;
+        let notices = self.session.take_notices();
+        self.aside(&notices, &[]);
+        self.output.error(error_fields(error, "ERROR"));
+    }
+
+    /// Commits the implicit transaction at the end of a simple query or at a Sync. If the commit
+    /// fails, its error replaces the last result, provided that is still buffered.
+    pub(crate) async fn finish(&mut self) -> Step {
+        if !self.session.is_unfinished() {
+            return Ok(());
+        }
+        self.guard.flag.reset();
+        let flag = self.guard.flag.clone();
+        let finished = self.guard.run(self.session.finish(&flag)).await;
+        if let (Err(End::Sql(_)), Some(at)) = (&finished, self.answer.take()) {
+            self.output.buffer.truncate(at);
+        }
+        finished
+    }
+
+    /// Waits for the next message, or for a shutdown, cancellation or idle timeout.
+    async fn next(&mut self, inbox: &mut Inbox) -> Step<Queued> {
+        // Fast path. Nothing ends a session in the middle of a batch, and statements check for
+        // shutdown themselves, so skip the waits on tokens that all sessions share.
+        if self.in_batch
+            && let Some(queued) = inbox.try_next()
+        {
+            return Ok(queued);
+        }
+        let in_transaction = self.session.status() != TransactionStatus::Idle;
+        let idle = if in_transaction {
+            self.session.idle_in_transaction_timeout().filter(|_| !self.in_batch)
+        } else {
+            self.session.idle_timeout()
+        };
+        let idle_over = async {
+            match idle {
+                Some(idle) => tokio::time::sleep(idle).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            biased;
+            () = self.server.stopping.cancelled() => Err(End::Fatal(shutting_down())),
+            () = self.guard.flag.closed() => Err(self.guard.cancelled()),
+            () = self.server.draining.cancelled(), if !self.in_batch && !in_transaction => {
+                Err(End::Fatal(shutting_down()))
+            }
+            fatal = self.retirement.requested(), if !self.in_batch && !in_transaction => {
+                Err(End::Fatal(fatal))
+            }
+            queued = inbox.next() => queued.ok_or(End::Gone),
+            () = idle_over => Err(End::Fatal(if in_transaction {
+                Fatal::new("25P03", "terminating connection due to idle-in-transaction timeout")
+            } else {
+                Fatal::new("57P05", "terminating connection due to idle-session timeout")
+            })),
+        }
+    }
+
+    pub(crate) async fn flush(&mut self) -> Step {
+        self.answer = None;
+        self.writer.flush(&mut self.output).await
+    }
+
+    /// Flushes in the middle of a result if the buffer is full. `committed` is set if the statement
+    /// has already committed.
+    pub(crate) async fn flush_full(&mut self, committed: bool) -> Step {
+        if self.output.buffer.len() < self.server.config.output_bytes {
+            return Ok(());
+        }
+        self.flush().await?;
+        // Writes to a fast client never block, so yield explicitly.
+        tokio::task::yield_now().await;
+        self.guard.check(committed)
+    }
+
+    /// Handles one message. `last` is set if a Sync follows it.
+    async fn message(
+        &mut self,
+        kind: u8,
+        message: Result<Message, FrameError>,
+        last: bool,
+        inbox: &mut Inbox,
+    ) -> Step {
+        let message = match message {
+            Err(error) if !error.in_step() => {
+                return Err(End::Fatal(Fatal(unreadable(&error))));
+            }
+            Err(_) if self.skipping => return Ok(()),
+            Err(error) => {
+                let error = unreadable(&error);
+                if kind == b'Q' {
+                    self.failed(&error).await;
+                    return self.ready().await;
+                }
+                return Err(End::Sql(error));
+            }
+            Ok(message) => message,
+        };
+        match message {
+            Message::Terminate => return Err(End::Gone),
+            Message::Sync => {
+                match self.finish().await {
+                    Err(End::Sql(error)) => self.failed(&error).await,
+                    finished => finished?,
+                }
+                return self.ready().await;
+            }
+            _ if self.skipping => return Ok(()),
+            Message::Query(text) => return Box::pin(self.simple_query(&text, inbox)).await,
+            Message::Password => {
+                return Err(End::Fatal(Fatal::new("08P01", "no password was asked for")));
+            }
+            Message::FunctionCall => {
+                let error = SqlError::unsupported("the function call protocol");
+                self.failed(&error).await;
+                return self.ready().await;
+            }
+            // A client keeps sending after its COPY has failed. The protocol says to drop that
+            // data.
+            Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => return Ok(()),
+            _ => {}
+        }
+        self.in_batch = true;
+        match message {
+            Message::Parse { name, query, types } => {
+                Box::pin(self.parse(name, &query, &types)).await
+            }
+            Message::Bind(bind) => self.bind(bind).await,
+            Message::Describe { target, name } => self.describe(target, &name).await,
+            Message::Execute { portal, max_rows } => {
+                Box::pin(self.execute(&portal, max_rows, last, inbox)).await
+            }
+            Message::Close { target, name } => {
+                self.close(target, &name);
+                Ok(())
+            }
+            _ => self.flush().await,
+        }
+    }
+
+    pub(crate) async fn ready(&mut self) -> Step {
+        self.skipping = false;
+        self.in_batch = false;
+        let status = self.session.status();
+        if status == TransactionStatus::Idle {
+            // Portals end with their transaction.
+            self.portals.clear();
+        }
+        self.output.ready(status);
+        self.flush().await
+    }
+
+    /// Runs a bound statement. `last` is set if a Sync follows it.
+    pub(crate) async fn run_prepared(
+        &mut self,
+        prepared: &Arc<Prepared>,
+        params: &[crdb_sql::Datum],
+        last: bool,
+    ) -> Step<(ExecResult, Rows)> {
+        self.guard.flag.reset();
+        let flag = self.guard.flag.clone();
+        let answer =
+            self.guard.run(self.session.execute_streaming(prepared, params, &flag, last)).await?;
+        let (result, rows) = Rows::of(answer);
+        self.answer = Some(self.output.buffer.len());
+        self.aside(&result.notices, &result.parameters);
+        self.effect(result.effect.clone())?;
+        Ok((result, rows))
+    }
+
+    /// Sends notices and ParameterStatus messages.
+    pub(crate) fn aside(&mut self, notices: &[crdb_sql::Notice], parameters: &[(String, String)]) {
+        for notice in notices {
+            self.output.notice(notice_fields(notice));
+        }
+        for (name, value) in parameters {
+            self.output.parameter(name, value);
+        }
+    }
+
+    /// Applies a statement's effect on prepared statements and portals.
+    pub(crate) fn effect(&mut self, effect: Effect) -> Step {
+        match effect {
+            Effect::None => {}
+            Effect::Deallocate(name) => {
+                if self.statements.remove(&name).is_none() {
+                    let message = format!("prepared statement \"{name}\" does not exist");
+                    return Err(SqlError::new(SqlState::INVALID_STATEMENT_NAME, message).into());
+                }
+            }
+            Effect::DeallocateAll => self.statements.clear(),
+            Effect::DiscardAll => {
+                self.statements.clear();
+                self.portals.clear();
+            }
+        }
+        Ok(())
+    }
+}
