@@ -4,7 +4,8 @@ use crdb_sqlfront::ast::Statement;
 use expect_test::expect_file;
 use proptest::prelude::*;
 
-use super::*;
+use super::{Format, Reader, write_row};
+use crate::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
 /// Parses the options of a COPY statement.
 fn format(options: &str) -> Result<Format> {

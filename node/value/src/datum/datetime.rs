@@ -5,9 +5,8 @@ use std::fmt::Write as _;
 use jiff::Timestamp as JiffTimestamp;
 use jiff::tz::{Offset, TimeZone};
 
-use super::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
+use super::civil::{self, Civil, DAY, HOUR, MINUTE, SECOND};
 use super::interval::write_fraction;
-use super::{DateOrder, civil};
 use crate::error::{Result, SqlError, SqlState};
 
 /// The DATE value `infinity`.
@@ -18,6 +17,18 @@ pub const DATE_NEG_INFINITY: i32 = i32::MIN;
 pub const TS_INFINITY: i64 = i64::MAX;
 /// The timestamp value `-infinity`.
 pub const TS_NEG_INFINITY: i64 = i64::MIN;
+
+/// The order of month, day and year in ambiguous dates, as set by `DateStyle`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum DateOrder {
+    #[default]
+    /// January 2, 2003 is `1/2/03`.
+    Mdy,
+    /// January 2, 2003 is `2/1/03`.
+    Dmy,
+    /// January 2, 2003 is `03/1/2`.
+    Ymd,
+}
 
 /// The session state that parsing a date or time depends on.
 #[derive(Clone, Copy, Debug, Default)]

@@ -18,6 +18,7 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+pub use datetime::DateOrder;
 pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
 use foldhash::fast::RandomState;
 pub use interval::Interval;
@@ -117,18 +118,6 @@ pub trait RelationNames: std::fmt::Debug + Send + Sync {
     fn function_oid(&self, name: &str) -> Option<u32>;
     /// Returns the name of a function, without its schema.
     fn function_name(&self, oid: u32) -> Option<String>;
-}
-
-/// The order of month, day and year in ambiguous dates, as set by `DateStyle`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum DateOrder {
-    #[default]
-    /// January 2, 2003 is `1/2/03`.
-    Mdy,
-    /// January 2, 2003 is `2/1/03`.
-    Dmy,
-    /// January 2, 2003 is `03/1/2`.
-    Ymd,
 }
 
 impl Default for FormatSettings {

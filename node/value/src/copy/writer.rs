@@ -1,0 +1,42 @@
+//! Formatting of rows as COPY lines.
+
+use super::{Format, csv, text};
+use crate::datum::{Datum, FormatSettings};
+use crate::types::SqlType;
+
+/// Appends a row as one line.
+pub fn write_row(
+    out: &mut Vec<u8>,
+    format: &Format,
+    row: &[Datum],
+    types: &[SqlType],
+    settings: &FormatSettings,
+) {
+    for (at, (value, ty)) in row.iter().zip(types).enumerate() {
+        if at > 0 {
+            out.push(format.delimiter);
+        }
+        let text = (!value.is_null()).then(|| value.to_text(*ty, settings));
+        write_field(out, format, text.as_deref(), types.len() == 1);
+    }
+    out.push(b'\n');
+}
+
+/// Appends the header line.
+pub fn write_header(out: &mut Vec<u8>, format: &Format, names: &[&str]) {
+    for (at, name) in names.iter().enumerate() {
+        if at > 0 {
+            out.push(format.delimiter);
+        }
+        write_field(out, format, Some(name), names.len() == 1);
+    }
+    out.push(b'\n');
+}
+
+fn write_field(out: &mut Vec<u8>, format: &Format, field: Option<&str>, alone: bool) {
+    match (field, format.csv) {
+        (None, _) => out.extend_from_slice(format.null.as_bytes()),
+        (Some(field), None) => text::write(out, field, format),
+        (Some(field), Some(quoting)) => csv::write(out, field, format, quoting, alone),
+    }
+}
