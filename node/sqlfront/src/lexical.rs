@@ -22,7 +22,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use crate::ast::{ALL_FIELDS, Pos};
 use crate::error::{ParseError, ParseErrorKind};
-use crate::front::count::pieces;
+use crate::parser::scanner::pieces;
 use crate::source::{DIALECT, is_word};
 
 /// Words that the library reserves, but that PostgreSQL accepts as aliases even without AS.

@@ -20,40 +20,14 @@
 pub mod ast;
 mod convert;
 mod error;
-mod front;
 mod lexical;
+mod limits;
+mod parser;
 mod source;
 mod template;
 
-use ast::{Expr, Statement};
 pub use convert::{RESERVED, is_reserved};
 pub use error::{ParseError, ParseErrorKind};
+pub use limits::{MAX_DEPTH, MAX_TOKENS};
+pub use parser::{Parsed, parse, parse_expression};
 pub use template::Template;
-
-/// The maximum nesting depth of expressions and queries.
-pub const MAX_DEPTH: usize = 200;
-
-/// The maximum number of tokens in a text. Each token takes a few hundred bytes until its statement
-/// is planned.
-pub const MAX_TOKENS: usize = 1_000_000;
-
-/// One statement with its source.
-#[derive(Clone, Debug)]
-pub struct Parsed {
-    /// The statement.
-    pub statement: Statement,
-    /// Its source text, without the semicolon and surrounding blanks.
-    pub text: String,
-    /// The highest `$n` it uses, 0 for none.
-    pub placeholders: u16,
-}
-
-/// Parses a whole submitted string into its statements.
-pub fn parse(sql: &str) -> Result<Vec<Parsed>, ParseError> {
-    front::parse(sql)
-}
-
-/// Parses one scalar expression, such as a stored default.
-pub fn parse_expression(sql: &str) -> Result<Expr, ParseError> {
-    front::parse_expression(sql)
-}

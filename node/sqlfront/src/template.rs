@@ -8,7 +8,7 @@
 
 use std::fmt::Write as _;
 
-use crate::front::count::pieces;
+use crate::parser::scanner::pieces;
 
 /// A statement whose integer literals were replaced by parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]

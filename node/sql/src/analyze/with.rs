@@ -6,25 +6,10 @@ use std::sync::Arc;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
+use super::Analyzer;
 use super::query::settle_unknown;
-use super::{Analyzer, Place, Relation};
+use super::scope::{Cte, Place, Relation};
 use crate::plan::{Column, Plan, Recursive};
-
-/// The binding of a CTE's name.
-pub(super) enum Cte {
-    Query {
-        relation: Relation,
-        /// The number of outer queries at the CTE's definition, if it is correlated.
-        reads_at: Option<usize>,
-    },
-    /// A recursive CTE, seen from inside its own definition.
-    Itself {
-        /// The work table, which the recursive term may reference once.
-        work_table: Option<Relation>,
-        /// The number of outer queries at the CTE's definition.
-        depth: usize,
-    },
-}
 
 impl Analyzer<'_> {
     /// Brings the CTEs of a WITH clause into scope. Returns true if the caller must pop `ctes`.
@@ -33,7 +18,7 @@ impl Analyzer<'_> {
 
         self.ctes.push(HashMap::new());
         for cte in &with.ctes {
-            let ast::Statement::Query(query) = cte.statement.as_ref() else {
+            let ast::DataStatement::Query(query) = &cte.statement else {
                 self.ctes.pop();
                 return Err(SqlError::unsupported("INSERT, UPDATE or DELETE in WITH")
                     .with_position(with.pos.0));

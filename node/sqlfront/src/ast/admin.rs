@@ -2,17 +2,8 @@
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
-use super::display::list;
-use super::{Expr, Ident, ObjectName, Pos, Query};
-
-/// A table, or one index of it.
-#[derive(Clone, Debug)]
-pub struct TableOrIndex {
-    /// The table.
-    pub table: ObjectName,
-    /// The index, when one was named.
-    pub index: Option<Ident>,
-}
+use super::list::list;
+use super::{Expr, Ident, ObjectName, Pos, Query, TableOrIndex};
 
 /// `ALTER TABLE | INDEX t[@i] SPLIT AT rows [WITH EXPIRATION at]`.
 #[derive(Clone, Debug)]
@@ -166,15 +157,6 @@ pub struct CopyOptions {
     pub quote: Option<String>,
     /// `ESCAPE`.
     pub escape: Option<String>,
-}
-
-impl Display for TableOrIndex {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match &self.index {
-            None => write!(f, "TABLE {}", self.table),
-            Some(index) => write!(f, "INDEX {}@{index}", self.table),
-        }
-    }
 }
 
 impl Display for SplitAt {

@@ -4,6 +4,7 @@
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
+use super::list::list;
 use super::{
     BinaryOp, ColumnRef, Distinct, Expr, FunctionArgs, FunctionCall, Ident, IsTest, Join,
     JoinConstraint, JoinKind, LikeKind, Literal, LockStrength, LockWait, Locking, ObjectName,
@@ -11,20 +12,6 @@ use super::{
     TableExpr, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
 };
 use crate::convert::is_reserved;
-
-/// Writes a comma-separated list.
-pub(super) fn list<T: Display>(
-    f: &mut Formatter<'_>,
-    items: impl IntoIterator<Item = T>,
-) -> fmt::Result {
-    for (at, item) in items.into_iter().enumerate() {
-        if at > 0 {
-            f.write_str(", ")?;
-        }
-        item.fmt(f)?;
-    }
-    Ok(())
-}
 
 impl Display for Ident {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {

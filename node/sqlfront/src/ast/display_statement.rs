@@ -2,10 +2,10 @@
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
-use super::display::list;
+use super::list::list;
 use super::{
-    Assignment, AssignmentTarget, BeginMode, ColumnDef, ConflictTarget, CreateTable, Delete,
-    DropBehavior, Explain, IndexColumn, Insert, InsertSource, IsolationLevel, OnConflict,
+    Assignment, AssignmentTarget, BeginMode, ColumnDef, ConflictTarget, CreateTable, DataStatement,
+    Delete, DropBehavior, Explain, IndexColumn, Insert, InsertSource, IsolationLevel, OnConflict,
     SelectItem, SetScope, SetValue, Statement, TableConstraint, TransactionModes, Update, With,
 };
 
@@ -98,6 +98,17 @@ impl Statement {
                 write!(f, "unsupported: {}", unsupported.feature)
             }
             _ => Ok(()),
+        }
+    }
+}
+
+impl Display for DataStatement {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Query(query) => query.fmt(f),
+            Self::Insert(insert) => insert.fmt(f),
+            Self::Update(update) => update.fmt(f),
+            Self::Delete(delete) => delete.fmt(f),
         }
     }
 }

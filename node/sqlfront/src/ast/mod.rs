@@ -15,17 +15,24 @@
 mod admin;
 mod display;
 mod display_statement;
+mod dml;
 mod expr;
+mod list;
 mod name;
 mod partition;
 mod query;
 mod show;
 mod statement;
+mod target;
 mod zone;
 
 pub use admin::{
     AddPrimaryKey, Cancel, CancelIds, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget,
-    RangeIds, Relocate, Scatter, SplitAt, TableOrIndex, UnsplitAt,
+    RangeIds, Relocate, Scatter, SplitAt, UnsplitAt,
+};
+pub use dml::{
+    Assignment, AssignmentTarget, ConflictTarget, DataStatement, Delete, Insert, InsertSource,
+    OnConflict, Update,
 };
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
@@ -40,12 +47,12 @@ pub use query::{
 };
 pub use show::{Activity, RangesTarget, Show};
 pub use statement::{
-    Assignment, AssignmentTarget, BeginMode, ColumnDef, ConflictTarget, CreateDatabase,
-    CreateTable, Delete, DiscardTarget, DropBehavior, DropDatabase, DropTable, Explain, ForeignKey,
-    IndexColumn, Insert, InsertSource, IsolationLevel, Maintenance, OnConflict, SetScope, SetValue,
-    Statement, TableConstraint, TransactionModes, Truncate, Unsupported, Update,
+    BeginMode, ColumnDef, CreateDatabase, CreateTable, DiscardTarget, DropBehavior, DropDatabase,
+    DropTable, Explain, ForeignKey, IndexColumn, IsolationLevel, Maintenance, SetScope, SetValue,
+    Statement, TableConstraint, TransactionModes, Truncate, Unsupported,
 };
-pub use zone::{ConfigureZone, ZoneAction, ZoneField, ZoneTarget};
+pub use target::{TableOrIndex, ZoneTarget};
+pub use zone::{ConfigureZone, ZoneAction, ZoneField};
 
 /// The name of the field in `(x).*` and `f(t.*)`.
 pub const ALL_FIELDS: &str = "*";

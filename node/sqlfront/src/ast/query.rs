@@ -145,7 +145,7 @@ pub struct Cte {
     /// `MATERIALIZED` (true) or `NOT MATERIALIZED` (false), if written.
     pub materialized: Option<bool>,
     /// The CTE's body: a query, or an INSERT, UPDATE or DELETE with RETURNING.
-    pub statement: Box<super::Statement>,
+    pub statement: super::DataStatement,
 }
 
 /// An item of FROM.

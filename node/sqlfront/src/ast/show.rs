@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display, Formatter};
 
-use super::display::list;
+use super::list::list;
 use super::{Expr, Ident, ObjectName, Pos, TableOrIndex, ZoneTarget};
 
 /// A SHOW statement.

@@ -1,9 +1,9 @@
-//! The `Statement` enum, and the DML, DDL and session statements.
+//! The `Statement` enum, and the DDL and session statements.
 
 use super::{
-    AddPrimaryKey, Cancel, ConfigureZone, Copy, Expr, Ident, ObjectName, PartitionBy, Pos, Query,
-    Relocate, Repartition, Scatter, SelectItem, Show, SplitAt, TableExpr, TableRef, TypeName,
-    UnsplitAt,
+    AddPrimaryKey, Cancel, ConfigureZone, Copy, DataStatement, Delete, Expr, Ident, Insert,
+    ObjectName, PartitionBy, Pos, Query, Relocate, Repartition, Scatter, Show, SplitAt, TypeName,
+    UnsplitAt, Update,
 };
 
 /// One statement.
@@ -115,6 +115,17 @@ pub enum Statement {
     Unsupported(Unsupported),
 }
 
+impl From<DataStatement> for Statement {
+    fn from(statement: DataStatement) -> Self {
+        match statement {
+            DataStatement::Query(query) => Self::Query(query),
+            DataStatement::Insert(insert) => Self::Insert(insert),
+            DataStatement::Update(update) => Self::Update(update),
+            DataStatement::Delete(delete) => Self::Delete(delete),
+        }
+    }
+}
+
 /// A recognised but unimplemented feature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsupported {
@@ -150,116 +161,6 @@ impl Maintenance {
             Maintenance::CreateExtension => "CREATE EXTENSION",
         }
     }
-}
-
-/// INSERT or UPSERT.
-#[derive(Clone, Debug)]
-pub struct Insert {
-    /// The table.
-    pub table: ObjectName,
-    /// `AS alias`.
-    pub alias: Option<Ident>,
-    /// The named columns; empty when none were named.
-    pub columns: Vec<Ident>,
-    /// The source of the rows.
-    pub source: InsertSource,
-    /// Whether it was spelled UPSERT.
-    pub upsert: bool,
-    /// `ON CONFLICT`.
-    pub on_conflict: Option<OnConflict>,
-    /// `RETURNING`; empty when absent or `RETURNING NOTHING`.
-    pub returning: Vec<SelectItem>,
-    /// `WITH ...`.
-    pub with: Option<super::With>,
-}
-
-/// The source of an INSERT's rows.
-#[derive(Clone, Debug)]
-pub enum InsertSource {
-    /// `DEFAULT VALUES`.
-    DefaultValues,
-    /// `VALUES ...` or `SELECT ...`.
-    Query(Box<Query>),
-}
-
-/// `ON CONFLICT [target] DO ...`.
-#[derive(Clone, Debug)]
-pub struct OnConflict {
-    /// The columns or constraint whose conflicts are handled.
-    pub target: Option<ConflictTarget>,
-    /// The assignments of `DO UPDATE SET`; `None` for `DO NOTHING`.
-    pub update: Option<Vec<Assignment>>,
-    /// `WHERE` of the DO UPDATE.
-    pub filter: Option<Expr>,
-    /// The position of the table's name, which errors about the clause use.
-    pub pos: Pos,
-}
-
-/// The target of an ON CONFLICT.
-#[derive(Clone, Debug)]
-pub enum ConflictTarget {
-    /// `(a, b)`.
-    Columns(Vec<Ident>),
-    /// `ON CONSTRAINT name`.
-    Constraint(ObjectName),
-}
-
-/// UPDATE.
-#[derive(Clone, Debug)]
-pub struct Update {
-    /// The table, with its alias.
-    pub table: TableRef,
-    /// `SET`.
-    pub assignments: Vec<Assignment>,
-    /// `FROM`.
-    pub from: Vec<TableExpr>,
-    /// `WHERE`.
-    pub filter: Option<Expr>,
-    /// `ORDER BY`.
-    pub order_by: Vec<super::OrderBy>,
-    /// `LIMIT`.
-    pub limit: Option<Expr>,
-    /// `RETURNING`; empty when absent.
-    pub returning: Vec<SelectItem>,
-    /// `WITH ...`.
-    pub with: Option<super::With>,
-}
-
-/// One assignment of SET.
-#[derive(Clone, Debug)]
-pub struct Assignment {
-    /// The column or columns to assign.
-    pub target: AssignmentTarget,
-    /// The value.
-    pub value: Expr,
-}
-
-/// The left side of an assignment.
-#[derive(Clone, Debug)]
-pub enum AssignmentTarget {
-    /// `a = ...`.
-    Column(Ident),
-    /// `(a, b) = ...`.
-    Columns(Vec<Ident>),
-}
-
-/// DELETE.
-#[derive(Clone, Debug)]
-pub struct Delete {
-    /// The table, with its alias.
-    pub table: TableRef,
-    /// `USING`.
-    pub using: Vec<TableExpr>,
-    /// `WHERE`.
-    pub filter: Option<Expr>,
-    /// `ORDER BY`.
-    pub order_by: Vec<super::OrderBy>,
-    /// `LIMIT`.
-    pub limit: Option<Expr>,
-    /// `RETURNING`; empty when absent.
-    pub returning: Vec<SelectItem>,
-    /// `WITH ...`.
-    pub with: Option<super::With>,
 }
 
 /// CREATE DATABASE.

@@ -4,13 +4,13 @@ use sqlparser::ast as sp;
 
 use super::{Converter, Result};
 use crate::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, Delete, Insert, InsertSource, OnConflict, Pos,
-    SelectItem, Statement, TableExpr, TableRef, Update, With,
+    Assignment, AssignmentTarget, ConflictTarget, DataStatement, Delete, Insert, InsertSource,
+    OnConflict, Pos, SelectItem, TableExpr, TableRef, Update, With,
 };
 
 impl Converter<'_> {
     /// Converts a statement that the library parsed.
-    pub(crate) fn statement(&mut self, statement: sp::Statement) -> Result<Statement> {
+    pub(crate) fn statement(&mut self, statement: sp::Statement) -> Result<DataStatement> {
         match statement {
             sp::Statement::Query(query) => self.query_statement(*query),
             other => self.data_change(other, None),
@@ -22,16 +22,16 @@ impl Converter<'_> {
         &mut self,
         statement: sp::Statement,
         with: Option<With>,
-    ) -> Result<Statement> {
+    ) -> Result<DataStatement> {
         match statement {
             sp::Statement::Insert(insert) => {
-                Ok(Statement::Insert(Box::new(self.insert(insert, with)?)))
+                Ok(DataStatement::Insert(Box::new(self.insert(insert, with)?)))
             }
             sp::Statement::Update(update) => {
-                Ok(Statement::Update(Box::new(self.update(update, with)?)))
+                Ok(DataStatement::Update(Box::new(self.update(update, with)?)))
             }
             sp::Statement::Delete(delete) => {
-                Ok(Statement::Delete(Box::new(self.delete(delete, with)?)))
+                Ok(DataStatement::Delete(Box::new(self.delete(delete, with)?)))
             }
             _ => self.unsupported("this statement"),
         }

@@ -4,8 +4,8 @@ use sqlparser::ast as sp;
 
 use super::{Converter, Result};
 use crate::ast::{
-    Cte, Distinct, Expr, FunctionCall, Join, JoinConstraint, JoinKind, Locking, ObjectName,
-    OrderBy, Pos, Query, QueryBody, Select, SelectItem, SetOp, ShowSource, Statement, TableAlias,
+    Cte, DataStatement, Distinct, Expr, FunctionCall, Join, JoinConstraint, JoinKind, Locking,
+    ObjectName, OrderBy, Pos, Query, QueryBody, Select, SelectItem, SetOp, ShowSource, TableAlias,
     TableExpr, TableFunction, TableRef, Values, With,
 };
 
@@ -66,14 +66,14 @@ impl Converter<'_> {
             let materialized =
                 materialized.map(|choice| matches!(choice, sp::CteAsMaterialized::Materialized));
             let (alias, _) = self.table_alias(alias)?;
-            let statement = Box::new(self.deeper(|this| this.query_statement(*query))?);
+            let statement = self.deeper(|this| this.query_statement(*query))?;
             ctes.push(Cte { alias, materialized, statement });
         }
         Ok(With { recursive: with.recursive, ctes, pos })
     }
 
     /// Converts a query, whose body after WITH may be an INSERT, UPDATE or DELETE.
-    pub(crate) fn query_statement(&mut self, mut query: sp::Query) -> Result<Statement> {
+    pub(crate) fn query_statement(&mut self, mut query: sp::Query) -> Result<DataStatement> {
         match *query.body {
             sp::SetExpr::Insert(statement)
             | sp::SetExpr::Update(statement)
@@ -83,7 +83,7 @@ impl Converter<'_> {
             }
             body => {
                 query.body = Box::new(body);
-                Ok(Statement::Query(self.boxed_query(query)?))
+                Ok(DataStatement::Query(self.boxed_query(query)?))
             }
         }
     }

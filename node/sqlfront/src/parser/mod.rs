@@ -2,24 +2,23 @@
 
 mod alter;
 mod copy;
-pub(crate) mod count;
 mod create;
 mod cursor;
 mod library_error;
 mod partition;
 mod prepass;
+pub(crate) mod scanner;
 mod select_list;
 mod session;
 mod show;
-mod unavailable;
+mod unsupported;
 mod zone;
 
 use cursor::Cursor;
 
-use crate::Parsed;
 use crate::ast::{
-    CreateDatabase, DropBehavior, DropDatabase, DropTable, Explain, Expr, Maintenance, Statement,
-    Truncate, Unsupported,
+    DropBehavior, DropDatabase, DropTable, Explain, Expr, Maintenance, Statement, Truncate,
+    Unsupported,
 };
 use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
@@ -28,8 +27,19 @@ use crate::source::{Source, StatementTokens};
 /// The stack size for parsing a statement that may be deeply nested.
 const DEEP_STACK_BYTES: usize = 64 << 20;
 
-/// Parses a whole submitted string.
-pub(crate) fn parse(sql: &str) -> Result<Vec<Parsed>> {
+/// One statement with its source.
+#[derive(Clone, Debug)]
+pub struct Parsed {
+    /// The statement.
+    pub statement: Statement,
+    /// Its source text, without the semicolon and surrounding blanks.
+    pub text: String,
+    /// The highest `$n` it uses, 0 for none.
+    pub placeholders: u16,
+}
+
+/// Parses a whole submitted string into its statements.
+pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
     if let Some(at) = sql.find('\0') {
         let pos = crate::ast::Pos(u32::try_from(at).unwrap_or(0) + 1);
         return Err(ParseError::new(
@@ -38,7 +48,7 @@ pub(crate) fn parse(sql: &str) -> Result<Vec<Parsed>> {
             pos,
         ));
     }
-    if count::tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
+    if scanner::tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
         let message =
             format!("the text has more than {} words, numbers and signs", crate::MAX_TOKENS);
         let mut error =
@@ -50,8 +60,8 @@ pub(crate) fn parse(sql: &str) -> Result<Vec<Parsed>> {
     source.statements()?.into_iter().map(|statement| parse_one(&source, statement)).collect()
 }
 
-/// Parses one scalar expression.
-pub(crate) fn parse_expression(sql: &str) -> Result<Expr> {
+/// Parses one scalar expression, such as a stored default.
+pub fn parse_expression(sql: &str) -> Result<Expr> {
     let source = Source::new(sql);
     let mut statements = source.statements()?;
     match (statements.pop(), statements.is_empty()) {
@@ -126,7 +136,7 @@ fn head(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("VACUUM" | "ANALYZE" | "ANALYSE" | "REINDEX" | "CLUSTER" | "CHECKPOINT") => {
             return Ok(maintenance(cursor));
         }
-        _ => return unavailable::unavailable(cursor),
+        _ => return unsupported::unsupported(cursor),
     };
     cursor.expect_end()?;
     Ok(statement)
@@ -160,7 +170,7 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
         let behavior = drop_behavior(cursor);
         return Ok(Statement::DropTable(DropTable { names, if_exists, behavior }));
     }
-    unavailable::object_command(cursor, "DROP", start)
+    unsupported::object_command(cursor, "DROP", start)
 }
 
 fn drop_behavior(cursor: &mut Cursor<'_>) -> DropBehavior {
@@ -219,53 +229,4 @@ fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {
         _ => head(cursor)?,
     });
     Ok(Statement::Explain(Explain { analyze, options, statement }))
-}
-
-/// Parses the rest of a statement after `CREATE DATABASE`.
-fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
-    let name = cursor.ident()?;
-    let with = cursor.eat_word("WITH");
-    let mut options = 0;
-    loop {
-        let pos = cursor.pos();
-        let Some(option) = cursor.peek_word() else { break };
-        let multi_region =
-            matches!(option.as_str(), "PRIMARY" | "REGIONS" | "SURVIVE" | "PLACEMENT");
-        if multi_region || option == "SECONDARY" {
-            return Err(ParseError::unsupported("multi-region databases", pos));
-        }
-        if !matches!(
-            option.as_str(),
-            "OWNER" | "TEMPLATE" | "ENCODING" | "LC_COLLATE" | "LC_CTYPE" | "CONNECTION" | "LOCALE"
-        ) {
-            return cursor.syntax_here();
-        }
-        cursor.next();
-        if option == "CONNECTION" {
-            cursor.expect_word("LIMIT")?;
-        }
-        cursor.eat_equals();
-        let value = cursor.setting_text()?;
-        options += 1;
-        // Tools spell out the defaults, so values that change nothing are accepted.
-        let acceptable = match option.as_str() {
-            "OWNER" => true,
-            "TEMPLATE" => matches!(value.as_str(), "template0" | "template1" | "default"),
-            "ENCODING" => matches!(
-                value.to_ascii_uppercase().as_str(),
-                "UTF8" | "UTF-8" | "UNICODE" | "DEFAULT"
-            ),
-            "CONNECTION" => matches!(value.as_str(), "-1" | "default"),
-            _ => matches!(value.as_str(), "C" | "C.UTF-8" | "POSIX" | "default"),
-        };
-        if !acceptable {
-            let feature = format!("CREATE DATABASE with {option} {value}");
-            return Err(ParseError::unsupported(feature, pos));
-        }
-    }
-    if with && options == 0 {
-        return cursor.syntax_here();
-    }
-    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists }))
 }

@@ -183,7 +183,7 @@ fn table_or_index(cursor: &mut Cursor<'_>) -> Result<TableOrIndex> {
     if !cursor.eat_word("TABLE") {
         cursor.eat_word("INDEX");
     }
-    super::alter::named(cursor)
+    cursor.table_or_index()
 }
 
 fn ranges(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
@@ -260,7 +260,7 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
     cursor.expect_word("FOR")?;
     cursor.expect_word("ROW")?;
     let pos = cursor.pos();
-    let values = super::alter::values(cursor)?;
+    let values = cursor.paren_exprs()?;
     Ok(Show::RangeForRow { of, values, pos })
 }
 

@@ -4,10 +4,10 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use super::{partition, unavailable};
+use super::{partition, unsupported};
 use crate::ast::{
-    ColumnDef, CreateTable, ForeignKey, Ident, IndexColumn, Maintenance, Pos, Statement,
-    TableConstraint,
+    ColumnDef, CreateDatabase, CreateTable, ForeignKey, Ident, IndexColumn, Maintenance, Pos,
+    Statement, TableConstraint,
 };
 use crate::convert::{Result, feature};
 use crate::error::ParseError;
@@ -17,7 +17,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let start = cursor.pos();
     cursor.expect_word("CREATE")?;
     if cursor.eat_word("DATABASE") {
-        return super::create_database(cursor);
+        return create_database(cursor);
     }
     if cursor.eat_word("TABLE") {
         return create_table(cursor);
@@ -34,7 +34,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_words(&["UNLOGGED", "TABLE"]) {
         return create_table(cursor);
     }
-    unavailable::object_command(cursor, "CREATE", start)
+    unsupported::object_command(cursor, "CREATE", start)
 }
 
 fn create_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -363,4 +363,53 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
             Some(_) => return cursor.syntax_here(),
         }
     }
+}
+
+/// Parses the rest of a statement after `CREATE DATABASE`.
+fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
+    let name = cursor.ident()?;
+    let with = cursor.eat_word("WITH");
+    let mut options = 0;
+    loop {
+        let pos = cursor.pos();
+        let Some(option) = cursor.peek_word() else { break };
+        let multi_region =
+            matches!(option.as_str(), "PRIMARY" | "REGIONS" | "SURVIVE" | "PLACEMENT");
+        if multi_region || option == "SECONDARY" {
+            return Err(ParseError::unsupported("multi-region databases", pos));
+        }
+        if !matches!(
+            option.as_str(),
+            "OWNER" | "TEMPLATE" | "ENCODING" | "LC_COLLATE" | "LC_CTYPE" | "CONNECTION" | "LOCALE"
+        ) {
+            return cursor.syntax_here();
+        }
+        cursor.next();
+        if option == "CONNECTION" {
+            cursor.expect_word("LIMIT")?;
+        }
+        cursor.eat_equals();
+        let value = cursor.setting_text()?;
+        options += 1;
+        // Tools spell out the defaults, so values that change nothing are accepted.
+        let acceptable = match option.as_str() {
+            "OWNER" => true,
+            "TEMPLATE" => matches!(value.as_str(), "template0" | "template1" | "default"),
+            "ENCODING" => matches!(
+                value.to_ascii_uppercase().as_str(),
+                "UTF8" | "UTF-8" | "UNICODE" | "DEFAULT"
+            ),
+            "CONNECTION" => matches!(value.as_str(), "-1" | "default"),
+            _ => matches!(value.as_str(), "C" | "C.UTF-8" | "POSIX" | "default"),
+        };
+        if !acceptable {
+            let feature = format!("CREATE DATABASE with {option} {value}");
+            return Err(ParseError::unsupported(feature, pos));
+        }
+    }
+    if with && options == 0 {
+        return cursor.syntax_here();
+    }
+    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists }))
 }

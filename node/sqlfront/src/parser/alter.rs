@@ -1,10 +1,10 @@
 //! Parsing of CANCEL, and of the supported forms of ALTER TABLE, INDEX, RANGE, DATABASE and
 //! PARTITION.
 
-use sqlparser::tokenizer::{Token, TokenWithSpan};
+use sqlparser::tokenizer::TokenWithSpan;
 
 use super::cursor::Cursor;
-use super::{create, partition, prepass, unavailable, zone};
+use super::{create, partition, prepass, unsupported, zone};
 use crate::ast::{
     AddPrimaryKey, Cancel, CancelIds, CancelKind, Expr, Pos, Query, RangeIds, Relocate,
     Repartition, Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
@@ -29,7 +29,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("PARTITION") => configure_zone(cursor, start),
         Some("DATABASE") if zone::follows(cursor, 3) => configure_zone(cursor, start),
         Some("DATABASE") if changes_regions(cursor) => Ok(multi_region(cursor, start)),
-        _ => unavailable::unavailable(cursor),
+        _ => unsupported::unsupported(cursor),
     }
 }
 
@@ -53,13 +53,6 @@ fn configure_zone(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     zone::configure(cursor, target, start)
 }
 
-/// Parses `t` or `t@i`.
-pub(super) fn named(cursor: &mut Cursor<'_>) -> Result<TableOrIndex> {
-    let table = cursor.object_name()?;
-    let index = if cursor.eat(&Token::AtSign) { Some(cursor.ident()?) } else { None };
-    Ok(TableOrIndex { table, index })
-}
-
 fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     let is_table = cursor.eat_word("TABLE");
     if !is_table {
@@ -70,7 +63,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         cursor.eat_word("ONLY");
     }
     // The rest is the same for both, because a table's ranges are those of its primary index.
-    let of = named(cursor)?;
+    let of = cursor.table_or_index()?;
     if cursor.eat_words(&["SPLIT", "AT"]) {
         let (rows, expiration) = rows_with_expiration(cursor)?;
         return Ok(Statement::SplitAt(SplitAt { of, rows, expiration, pos: start }));
@@ -89,9 +82,9 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         let bounds = match cursor.eat_word("FROM") {
             false => None,
             true => {
-                let from = values(cursor)?;
+                let from = cursor.paren_exprs()?;
                 cursor.expect_word("TO")?;
-                Some((from, values(cursor)?))
+                Some((from, cursor.paren_exprs()?))
             }
         };
         return Ok(Statement::Scatter(Box::new(Scatter { of, bounds, pos: start })));
@@ -107,18 +100,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         return add_primary_key(cursor, of, if_exists);
     }
     cursor.skip_rest();
-    Ok(unavailable::altered(if is_table { "TABLE" } else { "INDEX" }, start))
-}
-
-/// Parses `(value, ...)`.
-pub(super) fn values(cursor: &mut Cursor<'_>) -> Result<Vec<Expr>> {
-    cursor.expect_open_paren()?;
-    let mut values = vec![cursor.expr()?];
-    while cursor.eat_comma() {
-        values.push(cursor.expr()?);
-    }
-    cursor.expect_close_paren()?;
-    Ok(values)
+    Ok(unsupported::altered(if is_table { "TABLE" } else { "INDEX" }, start))
 }
 
 /// Whether `ADD [CONSTRAINT name] PRIMARY KEY` follows.
@@ -159,7 +141,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         Some("RELOCATE") => None,
         Some(_) => {
             cursor.skip_rest();
-            return Ok(unavailable::altered("RANGE", start));
+            return Ok(unsupported::altered("RANGE", start));
         }
         None => Some(cursor.expr()?),
     };
@@ -171,7 +153,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         Some(cursor.expr()?)
     } else {
         cursor.skip_rest();
-        return Ok(unavailable::altered("RANGE", start));
+        return Ok(unsupported::altered("RANGE", start));
     };
     cursor.expect_word("TO")?;
     let to = cursor.expr()?;

@@ -45,7 +45,7 @@ const HEADS: [(&str, Option<&str>); 36] = [
 ];
 
 /// Parses an unimplemented statement. Fails with a syntax error if its first keyword is unknown.
-pub(super) fn unavailable(cursor: &mut Cursor<'_>) -> Result<Statement> {
+pub(super) fn unsupported(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     let Some(head) = cursor.peek_word() else { return cursor.syntax_here() };
     let Some((_, hint)) = HEADS.iter().find(|(known, _)| *known == head) else {

@@ -5,7 +5,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::library_error;
-use crate::ast::{Expr, Ident, ObjectName, Pos};
+use crate::ast::{Expr, Ident, ObjectName, Pos, TableOrIndex};
 use crate::convert::{Converter, Result, is_reserved};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{DIALECT, Source, bare_word, is_word};
@@ -245,6 +245,24 @@ impl<'a> Cursor<'a> {
         }
         self.expect_close_paren()?;
         Ok(idents)
+    }
+
+    /// Parses `t` or `t@i`.
+    pub(crate) fn table_or_index(&mut self) -> Result<TableOrIndex> {
+        let table = self.object_name()?;
+        let index = if self.eat(&Token::AtSign) { Some(self.ident()?) } else { None };
+        Ok(TableOrIndex { table, index })
+    }
+
+    /// Parses `(value, ...)`.
+    pub(crate) fn paren_exprs(&mut self) -> Result<Vec<Expr>> {
+        self.expect_open_paren()?;
+        let mut values = vec![self.expr()?];
+        while self.eat_comma() {
+            values.push(self.expr()?);
+        }
+        self.expect_close_paren()?;
+        Ok(values)
     }
 
     /// Parses one expression.

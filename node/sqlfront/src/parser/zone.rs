@@ -2,7 +2,6 @@
 
 use sqlparser::tokenizer::Token;
 
-use super::alter::named;
 use super::cursor::Cursor;
 use crate::ast::{ConfigureZone, Pos, Statement, TableOrIndex, ZoneAction, ZoneField, ZoneTarget};
 use crate::convert::Result;
@@ -36,7 +35,7 @@ pub(super) fn target(cursor: &mut Cursor<'_>) -> Result<ZoneTarget> {
     if !is_table {
         cursor.expect_word("INDEX")?;
     }
-    Ok(table_or_index(named(cursor)?, is_table))
+    Ok(table_or_index(cursor.table_or_index()?, is_table))
 }
 
 /// Returns a table target, unless the statement said INDEX or named an index.

@@ -99,7 +99,7 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
         sqlparser::ast::Statement::Query(cursor.library(Parser::parse_query)?)
     };
     cursor.expect_end()?;
-    let mut statement = cursor.converter.statement(statement)?;
+    let mut statement = Statement::from(cursor.converter.statement(statement)?);
     if let Some(hint) = cursor.converter.index_hints.values().next() {
         return Err(ParseError::new(
             ParseErrorKind::Syntax,
