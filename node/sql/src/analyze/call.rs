@@ -4,9 +4,10 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
+use super::scope::{Place, Scope};
 use super::types::common_type;
-use super::{Analyzer, Place, Scope};
 use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};

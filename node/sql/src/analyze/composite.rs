@@ -8,9 +8,10 @@ use std::sync::Arc;
 use crdb_sqlfront::ast::{self, ALL_FIELDS};
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::raw::{Raw, Typed};
+use super::scope::{Place, Scope, qualifier_matches};
 use super::types::common_type;
-use super::{Analyzer, Place, Scope, qualifier_matches};
 use crate::expr::FuncRef;
 use crate::func::{Builtin, array_at, int_at};
 

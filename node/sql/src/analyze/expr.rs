@@ -5,11 +5,12 @@ use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::raw::{Raw, Typed, lower};
+use super::scope::{Place, Scope};
 use super::types::{common_type, type_spec};
-use super::{Analyzer, Place, Scope};
-use crate::expr::{BinaryFn, CmpOp, FuncRef, like, srf_not_allowed};
-use crate::func::{Arg, Builtin, op, str_at};
+use crate::expr::{CmpOp, FuncRef, like, srf_not_allowed};
+use crate::func::{Arg, BinaryFn, Builtin, op, str_at};
 
 static LIKE: Builtin = Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
     Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?, false)?))

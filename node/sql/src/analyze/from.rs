@@ -6,10 +6,12 @@ use crdb_sqlfront::ast;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::call::function_name;
+use super::names::Named;
 use super::raw::{Raw, Typed, lower, lower_all};
+use super::scope::{Frame, Place, Relation, Scope, ScopeColumn};
 use super::select::expand_sets;
-use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
 use crate::expr::CmpOp;
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, ShowPlan, with_condition};

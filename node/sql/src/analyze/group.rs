@@ -5,9 +5,10 @@
 
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
+use super::Analyzer;
 use super::raw::{Aggregate, Raw, Unplanned, lower_all};
+use super::scope::Scope;
 use super::select::{Stage, expand_sets};
-use super::{Analyzer, Scope};
 use crate::expr::Expr;
 use crate::func::agg::AggKind;
 use crate::plan::Plan;

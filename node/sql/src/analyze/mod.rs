@@ -10,9 +10,11 @@ mod expr;
 mod from;
 mod group;
 mod locking;
+mod names;
 mod partition;
 mod query;
 mod raw;
+mod scope;
 mod select;
 mod sets;
 mod subquery;
@@ -27,113 +29,26 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
-use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crdb_value::{Datum, Fields, Result, Retry, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+pub(crate) use names::{display_name, qualify, table_name, user_table};
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
-use types::coerce;
 pub(crate) use utility::zone_field_type;
 
+use self::names::{Named, lookup_table};
 use self::raw::{Raw, Typed, lower};
-use self::with::Cte;
-use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
+use self::scope::{Cte, Frame, Place, Scope, find_column, undefined_column};
+use self::types::coerce;
+use crate::catalog::{CatalogData, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::expr::EvalCtx;
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
-
-/// A column that expressions can reference.
-#[derive(Clone, Debug)]
-pub(crate) struct ScopeColumn {
-    /// The name or alias of the column's table, if it has one.
-    table: Option<String>,
-    /// The database and schema of the table, for qualified references.
-    schema: Option<(String, String)>,
-    name: String,
-    spec: TypeSpec,
-    /// Whether `*` omits the column.
-    hidden: bool,
-    /// Whether USING merged it into another column, so that only a qualified name finds it.
-    merged: bool,
-    /// Whether it is on the nullable side of an outer join.
-    optional: bool,
-    /// Whether it is the only column of a table function, so that the table's name also refers to
-    /// it.
-    is_function: bool,
-    /// The stored table that the column comes from, and its index there.
-    origin: Option<(Arc<TableDesc>, usize)>,
-    used: bool,
-}
-
-impl ScopeColumn {
-    fn new(table: Option<String>, name: String, spec: TypeSpec) -> Self {
-        Self {
-            table,
-            schema: None,
-            name,
-            spec,
-            hidden: false,
-            merged: false,
-            optional: false,
-            is_function: false,
-            origin: None,
-            used: false,
-        }
-    }
-}
-
-/// The columns of a FROM clause, in row order.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Scope {
-    columns: Vec<ScopeColumn>,
-    /// The aggregates over this scope that appear in subqueries, which read them as extra columns.
-    aggregates: Vec<Raw>,
-}
-
-impl Scope {
-    fn of(columns: Vec<ScopeColumn>) -> Self {
-        Self { columns, aggregates: Vec::new() }
-    }
-}
-
-/// An outer query of the subquery that is being analyzed.
-struct Frame {
-    scope: Scope,
-    /// Whether the subquery reads this query or one further out.
-    correlated: bool,
-    /// The columns of `scope` that the subquery reads.
-    columns: Vec<usize>,
-    /// The clause that contains the subquery.
-    place: Place,
-}
-
-/// An analyzed query: its plan and output columns.
-#[derive(Clone, Debug)]
-pub(crate) struct Relation {
-    pub(crate) plan: Plan,
-    pub(crate) columns: Vec<Column>,
-}
 
 /// An analyzed statement.
 pub(crate) struct Analyzed {
     pub(crate) plan: StatementPlan,
     pub(crate) columns: Option<Vec<Column>>,
     pub(crate) params: Vec<SqlType>,
-}
-
-/// The clause that contains an expression, with its name for error messages.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
-    /// A clause that allows aggregates: the select list, HAVING or ORDER BY.
-    Grouped(&'static str),
-    /// A clause that does not allow aggregates.
-    Plain(&'static str),
-}
-
-/// The relation that a name in FROM resolves to.
-enum Named {
-    Table(Arc<TableDesc>, String),
-    Virtual(VirtualDesc),
-    Cte(Relation),
 }
 
 /// The state of one statement's analysis.
@@ -357,188 +272,5 @@ impl Analyzer<'_> {
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {
         self.coerce(typed, TypeSpec::plain(to), crdb_value::cast::CastContext::Implicit)
-    }
-}
-
-/// Splits a name into database, schema and object.
-pub(crate) fn qualify<'n>(
-    info: &SessionInfo,
-    snapshot: &CatalogData,
-    name: &'n ast::ObjectName,
-) -> Result<(String, Option<&'n str>, &'n str)> {
-    let current = info.env.database.clone();
-    match name.parts.as_slice() {
-        [object] => Ok((current, None, &object.value)),
-        [first, object] => {
-            let known = [PUBLIC, PG_CATALOG, INFORMATION_SCHEMA, CRDB_INTERNAL, "pg_temp"];
-            if known.contains(&first.value.as_str()) || snapshot.database(&first.value).is_none() {
-                Ok((current, Some(&first.value), &object.value))
-            } else {
-                Ok((first.value.clone(), Some(PUBLIC), &object.value))
-            }
-        }
-        [database, schema, object] => {
-            Ok((database.value.clone(), Some(&schema.value), &object.value))
-        }
-        _ => Err(SqlError::syntax("improper qualified name (too many dotted names)")),
-    }
-}
-
-/// Formats a name for messages, without quotes.
-pub(crate) fn display_name(name: &ast::ObjectName) -> String {
-    name.parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
-}
-
-/// Resolves the database and schema of a table name. The table need not exist.
-pub(crate) fn table_name(
-    info: &SessionInfo,
-    snapshot: &CatalogData,
-    name: &ast::ObjectName,
-) -> Result<TableName> {
-    let (database, schema, object) = qualify(info, snapshot, name)?;
-    let Some(found) = snapshot.database(&database) else {
-        return Err(SqlError::new(
-            SqlState::INVALID_CATALOG_NAME,
-            format!("database \"{database}\" does not exist"),
-        ));
-    };
-    match schema {
-        None | Some(PUBLIC) => {}
-        Some(PG_CATALOG | INFORMATION_SCHEMA | CRDB_INTERNAL) => {
-            return Err(SqlError::new(
-                SqlState::INSUFFICIENT_PRIVILEGE,
-                format!("schema \"{}\" cannot be changed", schema.unwrap_or_default()),
-            ));
-        }
-        Some(other) => {
-            return Err(SqlError::new(
-                SqlState::INVALID_SCHEMA_NAME,
-                format!("unknown schema \"{other}\""),
-            ));
-        }
-    }
-    Ok(TableName { database: found.id, name: object.to_owned(), shown: display_name(name) })
-}
-
-fn lookup_table(
-    info: &SessionInfo,
-    snapshot: &CatalogData,
-    name: &ast::ObjectName,
-) -> Result<Named> {
-    let (database, schema, object) = qualify(info, snapshot, name)?;
-    let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
-    // Unqualified names resolve to system tables first, as in PostgreSQL.
-    if let Some(table) = (info.tables.find)(&database, schema, object) {
-        let exists = database.is_empty()
-            || database == info.env.database
-            || snapshot.database(&database).is_some();
-        return if exists { Ok(Named::Virtual(table)) } else { Err(missing()) };
-    }
-    if schema.is_some_and(|s| s != PUBLIC) {
-        return Err(missing());
-    }
-
-    let found = snapshot.database(&database).ok_or_else(missing)?;
-    if schema.is_none() && !info.env.search_path().any(|s| s == PUBLIC) {
-        return Err(missing());
-    }
-    let table = snapshot.table(found.id, object).ok_or_else(missing)?;
-    match table.state {
-        DescState::Public => Ok(Named::Table(Arc::clone(table), database)),
-        DescState::Dropping => Err(missing()),
-        DescState::Offline => Err(SqlError::retry(Retry::Offline, "the table is being truncated")),
-    }
-}
-
-/// Resolves the name of a user table.
-pub(crate) fn user_table(
-    info: &SessionInfo,
-    snapshot: &CatalogData,
-    name: &ast::ObjectName,
-) -> Result<Arc<TableDesc>> {
-    match lookup_table(info, snapshot, name)? {
-        Named::Table(table, _) => Ok(table),
-        _ => Err(SqlError::new(
-            SqlState::WRONG_OBJECT_TYPE,
-            format!("\"{}\" is not a table", display_name(name)),
-        )),
-    }
-}
-
-fn find_column(scope: &Scope, reference: &ast::ColumnRef) -> Result<Option<usize>> {
-    let name = reference.column();
-    let mut found = None;
-    for (at, column) in scope.columns.iter().enumerate() {
-        if column.name != name.value || !qualifier_matches(column, reference.qualifier()) {
-            continue;
-        }
-        if column.merged && reference.qualifier().is_empty() {
-            continue;
-        }
-        if found.is_some() {
-            return Err(SqlError::new(
-                SqlState::AMBIGUOUS_COLUMN,
-                format!("column reference \"{}\" is ambiguous", name.value),
-            )
-            .with_position(reference.pos().0));
-        }
-        found = Some(at);
-    }
-    Ok(found)
-}
-
-fn qualifier_matches(column: &ScopeColumn, qualifier: &[ast::Ident]) -> bool {
-    let table = |ident: &ast::Ident| column.table.as_ref() == Some(&ident.value);
-    match qualifier {
-        [] => true,
-        [t] => table(t),
-        [s, t] => {
-            table(t)
-                && column.schema.as_ref().is_some_and(|(db, sch)| *sch == s.value || *db == s.value)
-        }
-        [d, s, t] => {
-            table(t)
-                && column.schema.as_ref().is_some_and(|(db, sch)| *sch == s.value && *db == d.value)
-        }
-        _ => false,
-    }
-}
-
-/// Returns the SHOW RANGES option that adds `column`. Older CockroachDB versions always had these
-/// columns.
-fn missing_ranges_option(scope: &Scope, column: &str) -> Option<&'static str> {
-    let option = match column {
-        "lease_holder" | "lease_holder_locality" | "range_size" | "range_size_mb" => "DETAILS",
-        "schema_name" | "table_name" | "table_id" => "TABLES",
-        "index_name" | "index_id" => "INDEXES",
-        _ => return None,
-    };
-    scope.columns.iter().any(|it| it.name == "split_enforced_until").then_some(option)
-}
-
-fn undefined_column(scope: &Scope, reference: &ast::ColumnRef) -> SqlError {
-    let name = &reference.column().value;
-    let pos = reference.pos().0;
-    let Some(table) = reference.qualifier().last() else {
-        let message = format!("column \"{name}\" does not exist");
-        let error = SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(pos);
-        return match missing_ranges_option(scope, name) {
-            Some(option) => error.with_hint(format!("SHOW RANGES has it WITH {option}.")),
-            None => error,
-        };
-    };
-    let known = scope.columns.iter().any(|c| c.table.as_ref() == Some(&table.value));
-    if known {
-        SqlError::new(
-            SqlState::UNDEFINED_COLUMN,
-            format!("column {}.{name} does not exist", table.value),
-        )
-        .with_position(pos)
-    } else {
-        SqlError::new(
-            SqlState::UNDEFINED_TABLE,
-            format!("missing FROM-clause entry for table \"{}\"", table.value),
-        )
-        .with_position(pos)
     }
 }

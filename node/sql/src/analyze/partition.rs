@@ -12,9 +12,10 @@ use crdb_value::names::quote_literal;
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
+use super::Analyzer;
 use super::raw::{Raw, lower};
+use super::scope::{Place, Scope};
 use super::table::{key_column, make_key};
-use super::{Analyzer, Place, Scope};
 use crate::catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crate::catalog::{CatalogData, KeyColumn, TableDesc};
 use crate::context::SessionInfo;

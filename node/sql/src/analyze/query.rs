@@ -4,9 +4,10 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
+use super::scope::{Place, Relation, Scope};
 use super::types::common_type;
-use super::{Analyzer, Place, Relation, Scope};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, SetKind};
 

@@ -12,10 +12,9 @@ use std::sync::Arc;
 
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use super::window::Ranked;
 use crate::expr::{AggCall, Expr, SortKey, SrfKind, srf_not_allowed};
 use crate::func::agg::AggKind;
-use crate::plan::{BlockingFn, Plan, SubqueryKind};
+use crate::plan::{BlockingFn, Plan, Ranking, SubqueryKind};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -54,6 +53,15 @@ impl Aggregate {
         let order_by = keys.into_iter().zip(order).map(key).collect();
         AggCall { kind, args, arg_type, result, distinct, filter, order_by }
     }
+}
+
+/// A call of a ranking function. Its operands are the PARTITION BY and ORDER BY keys.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Ranked {
+    pub(super) function: Ranking,
+    pub(super) partitioning: usize,
+    /// `(descending, nulls_first)` for each key.
+    pub(super) order: Vec<(bool, bool)>,
 }
 
 /// A subquery. Its operands are the left side of an ANY or ALL comparison.

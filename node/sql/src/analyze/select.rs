@@ -3,11 +3,12 @@
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
+use super::Analyzer;
 use super::call::function_name;
 use super::query::{output_position, sort_key};
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
+use super::scope::{Place, Relation, Scope, ScopeColumn};
 use super::window::plan_windows;
-use super::{Analyzer, Place, Relation, Scope};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
 
@@ -439,7 +440,7 @@ fn make_item(scope: &Scope, typed: Typed, name: String) -> Item {
     Item { typed, column }
 }
 
-fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&super::ScopeColumn) -> bool) {
+fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&ScopeColumn) -> bool) {
     let mut found = Vec::new();
     for (at, column) in scope.columns.iter_mut().enumerate() {
         if wanted(column) {

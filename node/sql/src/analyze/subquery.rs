@@ -8,9 +8,10 @@ use std::sync::Arc;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
+use super::Analyzer;
 use super::expr::{boolean, comparison};
 use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
-use super::{Analyzer, Frame, Place, Relation, Scope};
+use super::scope::{Frame, Place, Relation, Scope};
 use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
 use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};

@@ -4,9 +4,11 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::names::table_name;
 use super::raw::Raw;
+use super::scope::{Place, Scope};
 use super::types::type_spec;
-use super::{Analyzer, Place, Scope, partitioned, table_name};
+use super::{Analyzer, partitioned};
 use crate::catalog::{
     CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning, TableDesc,
 };

@@ -9,7 +9,9 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use crdb_zoneconfig::{Field, FieldKind};
 
-use super::{Analyzer, Place, Scope, user_table};
+use super::Analyzer;
+use super::names::user_table;
+use super::scope::{Place, Scope};
 
 /// Returns the SQL type of a zone configuration field.
 pub(crate) fn zone_field_type(field: Field) -> SqlType {

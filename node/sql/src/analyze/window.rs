@@ -3,20 +3,12 @@
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
-use super::raw::{Raw, Typed, Unplanned, lower_all};
+use super::Analyzer;
+use super::raw::{Ranked, Raw, Typed, Unplanned, lower_all};
+use super::scope::{Place, Scope};
 use super::select::Stage;
-use super::{Analyzer, Place, Scope};
 use crate::expr::SortKey;
 use crate::plan::{Plan, Ranking, Window};
-
-/// A call of a ranking function. Its operands are the PARTITION BY and ORDER BY keys.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ranked {
-    function: Ranking,
-    partitioning: usize,
-    /// `(descending, nulls_first)` for each key.
-    order: Vec<(bool, bool)>,
-}
 
 impl Analyzer<'_> {
     pub(super) fn window_call(

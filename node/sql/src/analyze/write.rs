@@ -6,9 +6,10 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::Analyzer;
 use super::from::table_scan;
 use super::raw::{Raw, Typed, lower};
-use super::{Analyzer, Place, Relation, Scope};
+use super::scope::{Place, Relation, Scope};
 use crate::catalog::{ColumnDesc, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{

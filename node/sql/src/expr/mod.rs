@@ -4,6 +4,7 @@
 //! type resolution. An expression can read columns of its input row, rows of outer queries,
 //! parameters, and the results of uncorrelated subqueries (*slots*).
 
+mod context;
 mod env;
 mod eval;
 pub(crate) mod like;
@@ -13,13 +14,14 @@ mod walk;
 
 use std::convert::Infallible;
 
-use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
+pub(crate) use context::{EvalCtx, SlotRows, SlotValue};
+use crdb_value::{Datum, Fields, SqlType, TypeSpec};
 pub(crate) use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid};
-pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, any_all, quantified, srf_not_allowed};
+pub(crate) use eval::{any_all, quantified, srf_not_allowed};
 pub(crate) use vars::Vars;
 
-use crate::func::Builtin;
 use crate::func::agg::AggKind;
+use crate::func::{BinaryFn, Builtin};
 
 /// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,30 +67,6 @@ impl CmpOp {
             Self::Gt => ">",
             Self::GtEq => ">=",
         }
-    }
-}
-
-/// A resolved binary operator. It is strict: a NULL operand gives NULL.
-#[derive(Clone, Copy)]
-pub(crate) struct BinaryFn {
-    /// The operator's SQL spelling.
-    pub(crate) name: &'static str,
-    pub(crate) left: SqlType,
-    pub(crate) right: SqlType,
-    pub(crate) result: SqlType,
-    /// The implementation.
-    pub(crate) f: fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>,
-}
-
-impl PartialEq for BinaryFn {
-    fn eq(&self, other: &Self) -> bool {
-        (self.name, self.left, self.right) == (other.name, other.left, other.right)
-    }
-}
-
-impl std::fmt::Debug for BinaryFn {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(self.name)
     }
 }
 

@@ -4,7 +4,6 @@ use crdb_value::cast::int_to_float;
 use crdb_value::{Datum, Decimal, Interval, Json, Result, RowSet, SqlType as S};
 
 use super::json;
-use super::op::int_as_float;
 use crate::expr::EvalCtx;
 
 /// An aggregate function.
@@ -350,5 +349,14 @@ impl Accumulator {
                 Ok(Datum::Float(if root { spread.sqrt() } else { spread }))
             }
         }
+    }
+}
+
+/// Converts an integer or float datum to `f64`.
+fn int_as_float(value: &Datum) -> f64 {
+    match value {
+        Datum::Int(v) => int_to_float(*v),
+        Datum::Float(v) => *v,
+        _ => 0.0,
     }
 }

@@ -6,8 +6,9 @@ use bigdecimal::RoundingMode;
 use crdb_value::cast::int_overflow;
 use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType as S};
 
-use super::t::{FLOAT, INT, NUM};
-use super::{Arg, Builtin, Ret, decimal_at, float_at, int_at, transcendental};
+use super::builtin::t::{FLOAT, INT, NUM};
+use super::builtin::{Arg, Builtin, Ret, decimal_at, float_at, int_at};
+use super::transcendental;
 
 fn float(value: f64) -> Result<Datum> {
     Ok(Datum::Float(value))

@@ -2,16 +2,15 @@
 
 use std::sync::Arc;
 
-use crdb_value::cast::{check_int, int_overflow, int_to_float, round_float4};
+use crdb_value::cast::{check_int, int_overflow, round_float4};
 use crdb_value::civil::DAY;
 use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
 use crdb_value::{Category, Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
 
-use super::{Builtin, json, math, time, transcendental};
+use super::builtin::{BinaryFn, Builtin, Op};
+use super::{json, math, time, transcendental};
 use crate::expr::posix::Flags;
-use crate::expr::{BinaryFn, EvalCtx, any_all, like};
-
-pub(crate) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
+use crate::expr::{EvalCtx, any_all, like};
 
 fn mismatch() -> SqlError {
     SqlError::internal("an operator got operands of other types than it was resolved for")
@@ -509,13 +508,4 @@ pub(crate) fn negate(ty: S, value: &Datum) -> Result<Datum> {
         Datum::Interval(v) => Datum::Interval(v.checked_neg()?),
         _ => return Err(mismatch()),
     })
-}
-
-/// Converts an integer or float datum to `f64`.
-pub(crate) fn int_as_float(value: &Datum) -> f64 {
-    match value {
-        Datum::Int(v) => int_to_float(*v),
-        Datum::Float(v) => *v,
-        _ => 0.0,
-    }
 }

@@ -1,11 +1,15 @@
-//! The functions listed in `pg_proc` and named by `regproc`.
+//! The registry of functions: their overloads by name, and their rows in `pg_proc`.
 //!
-//! These are the types' I/O functions, which drivers look up by name, and the built-in functions.
-//! The names are PostgreSQL's, but the OIDs are not.
+//! `pg_proc` and `regproc` know the built-in functions and the types' I/O functions, which drivers
+//! look up by name. The names are PostgreSQL's, but the OIDs are not.
+
+use std::collections::HashMap;
+use std::sync::LazyLock;
 
 use crdb_value::SqlType;
 
-use super::{Arg, Builtin, Ret, library};
+use super::builtin::{Arg, Builtin, Ret};
+use super::{json, math, string, system, time, to_char};
 
 /// The OID of the first I/O function.
 const FIRST_OF_TYPES: u32 = 15_000;
@@ -33,6 +37,27 @@ const IO_FUNCTIONS: [(IoFunction, &str); 4] = [
     (IoFunction::Receive, "recv"),
     (IoFunction::Send, "send"),
 ];
+
+/// Returns all overloads of all functions.
+fn library() -> impl Iterator<Item = &'static Builtin> {
+    [string::TABLE, math::TABLE, time::TABLE, to_char::TABLE, system::TABLE, json::TABLE]
+        .into_iter()
+        .flatten()
+}
+
+pub(super) static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>> =
+    LazyLock::new(|| {
+        let mut map: HashMap<&'static str, Vec<&'static Builtin>> = HashMap::new();
+        for entry in library() {
+            map.entry(entry.name).or_default().push(entry);
+        }
+        map
+    });
+
+/// Returns the overloads of a function.
+pub(super) fn candidates(name: &str) -> &'static [&'static Builtin] {
+    BY_NAME.get(name).map_or(&[], Vec::as_slice)
+}
 
 /// One row of `pg_proc`.
 pub(crate) struct Proc {

@@ -3,7 +3,9 @@
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 
-use super::{Arg, Builtin, Ret, candidates, missing};
+use super::builtin::{Arg, Builtin, Ret};
+use super::missing;
+use super::procs::candidates;
 
 /// A resolved call: the overload, its concrete argument types and its result type.
 pub(crate) struct Resolved {

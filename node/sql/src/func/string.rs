@@ -4,10 +4,11 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType as S};
+use md5::{Digest as _, Md5};
 use sha2::{Digest, Sha256};
 
-use super::t::{BYTES, INT, TEXT};
-use super::{Arg, Builtin, Ret, array_at, bytes_at, int_at, length, str_at};
+use super::builtin::t::{BYTES, INT, TEXT};
+use super::builtin::{Arg, Builtin, Ret, array_at, bytes_at, int_at, length, str_at};
 use crate::expr::posix::Flags;
 use crate::expr::{EvalCtx, like};
 
@@ -481,9 +482,7 @@ pub(super) const TABLE: &[Builtin] = &[
         .returns(Ret::T(S::Array(&S::Text))),
     Builtin::new("regexp_match", &[TEXT, TEXT, TEXT], S::Text, regexp_match)
         .returns(Ret::T(S::Array(&S::Text))),
-    Builtin::new("md5", &[TEXT], S::Text, |_, a| {
-        text(super::system::md5_hex(str_at(a, 0).as_bytes()))
-    }),
+    Builtin::new("md5", &[TEXT], S::Text, |_, a| text(hex(&Md5::digest(str_at(a, 0))))),
     Builtin::new("sha256", &[BYTES], S::Bytea, |_, a| {
         Ok(Datum::Bytes(Arc::from(Sha256::digest(bytes_at(a, 0)).as_slice())))
     }),

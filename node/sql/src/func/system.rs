@@ -2,33 +2,11 @@
 
 use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC, ROOT_OID};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
-use md5::{Digest, Md5};
 
-use super::t::{BOOL, INT, OID, TEXT};
-use super::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
+use super::builtin::t::{BOOL, INT, OID, TEXT};
+use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
+use super::version::version_text;
 use crate::expr::{EvalCtx, VarChange};
-
-/// Returns the MD5 digest as lower-case hex.
-pub(super) fn md5_hex(bytes: &[u8]) -> String {
-    let mut out = String::new();
-    crdb_value::push_hex(&mut out, &Md5::digest(bytes));
-    out
-}
-
-/// The PostgreSQL version reported to clients: the oldest that all common frameworks accept.
-pub(crate) const POSTGRES_VERSION: &str = "14.0";
-
-/// The CockroachDB version reported to clients, by which they choose a dialect.
-pub(crate) const CRDB_VERSION: &str = "v25.2.0";
-
-/// Returns the result of `version()`, which drivers parse. CockroachDB drivers expect its name,
-/// edition and a three-part version at the start. Others search for `PostgreSQL` and a version.
-pub(crate) fn version_text(build_tag: &str) -> String {
-    format!(
-        "CockroachDB CCL {CRDB_VERSION} (crdb {build_tag}, compatible with PostgreSQL \
-         {POSTGRES_VERSION})"
-    )
-}
 
 fn text(value: impl Into<std::sync::Arc<str>>) -> Result<Datum> {
     Ok(Datum::text(value))

@@ -8,7 +8,9 @@ use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_value::cast::{apply_typmod, cast, cast_context};
 use crdb_value::{Datum, Decimal, FormatSettings, Interval, Record, SqlType as S, TypeSpec, json};
 
-use super::{Arg, BY_NAME, Builtin, agg, missing, op};
+use super::builtin::{Arg, Builtin, Ret};
+use super::procs::BY_NAME;
+use super::{agg, missing, op};
 use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Vars};
 use crate::limits::Limits;
 
@@ -197,7 +199,7 @@ fn call(entry: &Builtin, env: &Env) {
     }
     for args in argument_lists(&choices, 600) {
         if let Ok(value) = (entry.f)(&ctx, &args)
-            && let super::Ret::T(ty) = entry.ret
+            && let Ret::T(ty) = entry.ret
         {
             show(&value, ty, &env.format);
         }

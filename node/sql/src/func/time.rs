@@ -14,8 +14,8 @@ use crdb_value::{
     datetime,
 };
 
-use super::t::{DATE, FLOAT, INT, INTERVAL, TEXT, TIME, TS, TSTZ};
-use super::{Builtin, float_at, int_at, str_at};
+use super::builtin::t::{DATE, FLOAT, INT, INTERVAL, TEXT, TIME, TS, TSTZ};
+use super::builtin::{Builtin, float_at, int_at, str_at};
 use crate::expr::EvalCtx;
 
 fn micros_at(args: &[Datum], i: usize) -> i64 {

@@ -8,7 +8,7 @@ use crdb_value::civil::{Civil, HOUR, MINUTE, SECOND};
 use crdb_value::{Datum, Decimal, Result, SqlError, SqlType, datetime};
 use jiff::tz::TimeZone;
 
-use super::{Builtin, t};
+use super::builtin::{Builtin, decimal_at, t};
 use crate::expr::EvalCtx;
 
 const MONTHS: [&str; 12] = [
@@ -164,7 +164,7 @@ fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         Datum::Decimal(_) => value.clone(),
         _ => cast(value, SqlType::Float8, SqlType::Numeric, &ctx.env.format)?,
     };
-    let value = super::decimal_at(&[value], 0);
+    let value = decimal_at(&[value], 0);
     let Decimal::Finite(value) = value.as_ref() else {
         return Err(SqlError::unsupported("to_char of NaN and infinity"));
     };

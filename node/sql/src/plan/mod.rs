@@ -4,16 +4,19 @@ pub(crate) mod cache;
 mod constraint;
 mod explain;
 mod extreme;
+mod lookup;
 mod order;
 mod prepared;
 mod push;
 
 use std::sync::Arc;
 
-pub(crate) use constraint::{Constraint, KeyLookup, Point};
-use crdb_value::{DateOrder, Result, SqlType};
+pub(crate) use constraint::{Constraint, Point};
+use crdb_value::{Result, SqlType};
 pub(crate) use extreme::read_ends;
+pub(crate) use lookup::KeyLookup;
 pub(crate) use order::MergeKey;
+pub(crate) use prepared::{CachedPlan, PlanSettings};
 pub use prepared::{Column, Prepared};
 pub(crate) use push::{push_filter, use_columns, volatile, with_condition};
 
@@ -368,28 +371,6 @@ pub(crate) enum StatementPlan {
     Explain(Vec<String>),
     /// A statement that the session executes directly from its syntax tree.
     Utility,
-}
-
-/// The session settings on which analysis depends.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct PlanSettings {
-    pub(crate) database: String,
-    pub(crate) search_path: String,
-    /// Constants are folded during analysis, and some text forms depend on this and the next
-    /// fields.
-    pub(crate) zone: String,
-    pub(crate) extra_float_digits: i32,
-    pub(crate) date_order: DateOrder,
-    pub(crate) iso_intervals: bool,
-}
-
-/// A plan, with the catalog version and settings for which it is valid.
-#[derive(Clone, Debug)]
-pub(crate) struct CachedPlan {
-    /// The catalog version.
-    pub(crate) version: u64,
-    pub(crate) settings: Arc<PlanSettings>,
-    pub(crate) statement: StatementPlan,
 }
 
 impl Scan {

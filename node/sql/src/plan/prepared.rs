@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::Parsed;
-use crdb_value::SqlType;
+use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
 
-use super::CachedPlan;
+use super::StatementPlan;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +28,28 @@ impl Column {
     pub fn new(name: impl Into<String>, ty: SqlType) -> Self {
         Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0 }
     }
+}
+
+/// The session settings on which analysis depends.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct PlanSettings {
+    pub(crate) database: String,
+    pub(crate) search_path: String,
+    /// Constants are folded during analysis, and some text forms depend on this and the next
+    /// fields.
+    pub(crate) zone: String,
+    pub(crate) extra_float_digits: i32,
+    pub(crate) date_order: DateOrder,
+    pub(crate) iso_intervals: bool,
+}
+
+/// A plan, with the catalog version and settings for which it is valid.
+#[derive(Clone, Debug)]
+pub(crate) struct CachedPlan {
+    /// The catalog version.
+    pub(crate) version: u64,
+    pub(crate) settings: Arc<PlanSettings>,
+    pub(crate) statement: StatementPlan,
 }
 
 /// An analyzed statement, whose parameter types and result columns are known.

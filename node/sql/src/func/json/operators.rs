@@ -4,10 +4,9 @@ use std::slice;
 
 use crdb_value::{Datum, Json, Result, SqlType as S};
 
-use super::path::Edit;
-use super::{as_text, invalid, path, value_of};
-use crate::expr::BinaryFn;
-use crate::func::op::Op;
+use super::convert::{as_text, value_of};
+use super::path::{self, Edit, invalid};
+use crate::func::builtin::{BinaryFn, Op};
 
 /// Resolves the JSONB operator `name` for the operand types, if there is one.
 pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> {

@@ -2,7 +2,10 @@
 
 use crdb_value::{Datum, Json, Result, SqlError, SqlState};
 
-use super::invalid;
+/// Returns the error for an invalid argument (22023).
+pub(super) fn invalid(message: &str) -> SqlError {
+    SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+}
 
 /// Resolves an index into an array of `len` items. A negative index counts from the end.
 pub(super) fn position(len: usize, index: i64) -> Option<usize> {

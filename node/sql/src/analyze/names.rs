@@ -1,0 +1,123 @@
+//! Resolution of table names against the catalog and the search path.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast;
+use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crdb_value::{Result, Retry, SqlError, SqlState};
+
+use super::scope::Relation;
+use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
+use crate::context::SessionInfo;
+
+/// The relation that a name in FROM resolves to.
+pub(super) enum Named {
+    Table(Arc<TableDesc>, String),
+    Virtual(VirtualDesc),
+    Cte(Relation),
+}
+
+/// Splits a name into database, schema and object.
+pub(crate) fn qualify<'n>(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    name: &'n ast::ObjectName,
+) -> Result<(String, Option<&'n str>, &'n str)> {
+    let current = info.env.database.clone();
+    match name.parts.as_slice() {
+        [object] => Ok((current, None, &object.value)),
+        [first, object] => {
+            let known = [PUBLIC, PG_CATALOG, INFORMATION_SCHEMA, CRDB_INTERNAL, "pg_temp"];
+            if known.contains(&first.value.as_str()) || snapshot.database(&first.value).is_none() {
+                Ok((current, Some(&first.value), &object.value))
+            } else {
+                Ok((first.value.clone(), Some(PUBLIC), &object.value))
+            }
+        }
+        [database, schema, object] => {
+            Ok((database.value.clone(), Some(&schema.value), &object.value))
+        }
+        _ => Err(SqlError::syntax("improper qualified name (too many dotted names)")),
+    }
+}
+
+/// Formats a name for messages, without quotes.
+pub(crate) fn display_name(name: &ast::ObjectName) -> String {
+    name.parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
+}
+
+/// Resolves the database and schema of a table name. The table need not exist.
+pub(crate) fn table_name(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<TableName> {
+    let (database, schema, object) = qualify(info, snapshot, name)?;
+    let Some(found) = snapshot.database(&database) else {
+        return Err(SqlError::new(
+            SqlState::INVALID_CATALOG_NAME,
+            format!("database \"{database}\" does not exist"),
+        ));
+    };
+    match schema {
+        None | Some(PUBLIC) => {}
+        Some(PG_CATALOG | INFORMATION_SCHEMA | CRDB_INTERNAL) => {
+            return Err(SqlError::new(
+                SqlState::INSUFFICIENT_PRIVILEGE,
+                format!("schema \"{}\" cannot be changed", schema.unwrap_or_default()),
+            ));
+        }
+        Some(other) => {
+            return Err(SqlError::new(
+                SqlState::INVALID_SCHEMA_NAME,
+                format!("unknown schema \"{other}\""),
+            ));
+        }
+    }
+    Ok(TableName { database: found.id, name: object.to_owned(), shown: display_name(name) })
+}
+
+pub(super) fn lookup_table(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<Named> {
+    let (database, schema, object) = qualify(info, snapshot, name)?;
+    let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
+    // Unqualified names resolve to system tables first, as in PostgreSQL.
+    if let Some(table) = (info.tables.find)(&database, schema, object) {
+        let exists = database.is_empty()
+            || database == info.env.database
+            || snapshot.database(&database).is_some();
+        return if exists { Ok(Named::Virtual(table)) } else { Err(missing()) };
+    }
+    if schema.is_some_and(|s| s != PUBLIC) {
+        return Err(missing());
+    }
+
+    let found = snapshot.database(&database).ok_or_else(missing)?;
+    if schema.is_none() && !info.env.search_path().any(|s| s == PUBLIC) {
+        return Err(missing());
+    }
+    let table = snapshot.table(found.id, object).ok_or_else(missing)?;
+    match table.state {
+        DescState::Public => Ok(Named::Table(Arc::clone(table), database)),
+        DescState::Dropping => Err(missing()),
+        DescState::Offline => Err(SqlError::retry(Retry::Offline, "the table is being truncated")),
+    }
+}
+
+/// Resolves the name of a user table.
+pub(crate) fn user_table(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<Arc<TableDesc>> {
+    match lookup_table(info, snapshot, name)? {
+        Named::Table(table, _) => Ok(table),
+        _ => Err(SqlError::new(
+            SqlState::WRONG_OBJECT_TYPE,
+            format!("\"{}\" is not a table", display_name(name)),
+        )),
+    }
+}

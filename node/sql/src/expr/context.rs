@@ -1,0 +1,69 @@
+//! The inputs of an expression other than its row: parameters, outer rows and subquery results.
+
+use std::sync::Arc;
+
+use crdb_value::{Datum, Result, Row, RowSet, SqlError};
+
+use super::Env;
+
+/// The result of an uncorrelated subquery, which ran before the main query.
+#[derive(Clone, Debug)]
+pub(crate) enum SlotValue {
+    /// A single value.
+    Value(Datum),
+    /// The rows for IN, ANY or ALL.
+    Rows(Arc<SlotRows>),
+    /// An evaluation error, which is raised only if the result is read.
+    Failed(SqlError),
+}
+
+/// The rows of a subquery for membership tests.
+#[derive(Debug, Default)]
+pub(crate) struct SlotRows {
+    pub(crate) rows: Vec<Row>,
+    /// The rows that contain no NULL, hashed.
+    pub(crate) set: RowSet,
+    /// Whether any row contains a NULL.
+    pub(crate) has_null: bool,
+}
+
+impl SlotRows {
+    pub(crate) fn with_capacity(rows: usize) -> Self {
+        Self {
+            rows: Vec::with_capacity(rows),
+            set: RowSet::with_capacity_and_hasher(rows, Default::default()),
+            has_null: false,
+        }
+    }
+
+    pub(crate) fn push(&mut self, row: Row) {
+        if row.iter().any(Datum::is_null) {
+            self.has_null = true;
+        } else {
+            self.set.insert(row.clone());
+        }
+        self.rows.push(row);
+    }
+}
+
+/// The inputs of an expression other than its row.
+pub(crate) struct EvalCtx<'a> {
+    pub(crate) env: &'a Env,
+    /// The values of `$1`, `$2`, ...
+    pub(crate) params: &'a [Datum],
+    /// The current rows of the outer queries, the nearest last.
+    pub(crate) outer: &'a [Row],
+    /// The results of uncorrelated subqueries.
+    pub(crate) slots: &'a [SlotValue],
+}
+
+impl EvalCtx<'_> {
+    /// Returns the rows of an uncorrelated subquery.
+    pub(crate) fn slot_rows(&self, slot: usize) -> Result<&Arc<SlotRows>> {
+        match self.slots.get(slot) {
+            Some(SlotValue::Rows(rows)) => Ok(rows),
+            Some(SlotValue::Failed(error)) => Err(error.clone()),
+            _ => Err(SqlError::internal("a subquery has no rows where they are read")),
+        }
+    }
+}
