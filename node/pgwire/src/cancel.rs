@@ -22,7 +22,7 @@ pub(crate) fn node_of(pid: i32) -> u32 {
 }
 
 /// The cancellable sessions of a node, by process id.
-pub(crate) struct Registry {
+pub(crate) struct CancelRegistry {
     node: u32,
     next: AtomicU32,
     state: Mutex<State>,
@@ -34,16 +34,16 @@ struct State {
 }
 
 /// A session's entry in the registry, removed on drop.
-pub(crate) struct Registered<'a> {
-    registry: &'a Registry,
+pub(crate) struct Registration<'a> {
+    registry: &'a CancelRegistry,
     pub(crate) pid: i32,
     pub(crate) key: SecretKey,
 }
 
-impl Registry {
-    pub(crate) fn new(node: u32, seed: u64) -> Registry {
+impl CancelRegistry {
+    pub(crate) fn new(node: u32, seed: u64) -> CancelRegistry {
         let state = State { sessions: HashMap::new(), rng: StdRng::seed_from_u64(seed) };
-        Registry { node, next: AtomicU32::new(1), state: Mutex::new(state) }
+        CancelRegistry { node, next: AtomicU32::new(1), state: Mutex::new(state) }
     }
 
     /// Returns the node id, truncated to the bits that a process id holds.
@@ -52,7 +52,7 @@ impl Registry {
     }
 
     /// Registers a session. `long_key` selects the 32-byte secret that protocol 3.2 allows.
-    pub(crate) fn register(&self, flag: CancelFlag, long_key: bool) -> Registered<'_> {
+    pub(crate) fn register(&self, flag: CancelFlag, long_key: bool) -> Registration<'_> {
         let mut state = self.state.lock();
         let mut bytes = vec![0_u8; if long_key { 32 } else { 4 }];
         state.rng.fill_bytes(&mut bytes);
@@ -68,14 +68,14 @@ impl Registry {
             Err(_) => SecretKey::Bytes(Bytes::copy_from_slice(&bytes)),
         };
         state.sessions.insert(pid, (Bytes::from(bytes), flag));
-        Registered { registry: self, pid, key }
+        Registration { registry: self, pid, key }
     }
 
     /// Cancels a session's statement and returns true if the secret matches. The request is
     /// unauthenticated, so its sender gets no response either way.
     pub(crate) fn cancel(&self, pid: i32, key: &[u8]) -> bool {
         match self.state.lock().sessions.get(&pid) {
-            Some((known, flag)) if equal(known, key) => flag.cancel(),
+            Some((known, flag)) if constant_time_eq(known, key) => flag.cancel(),
             _ => return false,
         }
         true
@@ -83,12 +83,12 @@ impl Registry {
 }
 
 /// Compares secrets in constant time.
-fn equal(left: &[u8], right: &[u8]) -> bool {
+fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
     left.len() == right.len()
         && left.iter().zip(right).fold(0, |differs, (left, right)| differs | (left ^ right)) == 0
 }
 
-impl Drop for Registered<'_> {
+impl Drop for Registration<'_> {
     fn drop(&mut self) {
         self.registry.state.lock().sessions.remove(&self.pid);
     }

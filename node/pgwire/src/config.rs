@@ -9,7 +9,7 @@ crdb_settings::limits! {
     /// The limits of a connection.
     pub struct Config {
         /// The timeout for a client's startup packets, after which it gets 08006.
-        pub startup_deadline: Duration = Duration::from_secs(5), min Duration::from_secs(5);
+        pub startup_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(5);
         /// The maximum size of a startup packet. A larger one ends the connection with 08P01.
         pub startup_bytes_max: usize = 10_000, min 10_000;
         /// The maximum size of any later message, such as a statement or its parameters. A larger
@@ -23,7 +23,7 @@ crdb_settings::limits! {
         /// The maximum number of open portals in a session. One more fails with 54000.
         pub portals_max: usize = 1000, min 1000;
         /// The timeout for sending the last response on a connection that is closing.
-        pub farewell: Duration = Duration::from_secs(2), min Duration::from_secs(1);
+        pub close_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// The maximum number of reads that discard a client's input before the socket is closed.
         pub linger_reads: usize = 4096, min 256;
         /// The size at which the output buffer is flushed.

@@ -12,14 +12,14 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::inbox::{Reading, read};
-use crate::interrupt::{End, Guard, Step};
+use crate::inbox::{ReadEnd, read};
+use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
 use crate::output::Output;
 use crate::report::{Fatal, error_fields, shutting_down};
 use crate::retirement::Retirement;
 use crate::server::PgServer;
-use crate::startup::{Opening, Startup, StartupError, open};
+use crate::startup::{Startup, StartupError, StartupRequest, read_request};
 use crate::worker::Worker;
 use crate::writer::Writer;
 
@@ -49,26 +49,27 @@ where
 {
     let config = server.config;
     let mut buffer = BytesMut::with_capacity(config.read_bytes);
-    let opening = open(&mut stream, &mut buffer, config.startup_bytes_max);
-    let opening = tokio::select! {
-        opening = timeout(config.startup_deadline, opening) => opening,
+    let request = read_request(&mut stream, &mut buffer, config.startup_bytes_max);
+    let request = tokio::select! {
+        request = timeout(config.startup_timeout, request) => request,
         () = server.stopping.cancelled() => Ok(Err(shutting_down().into())),
     };
-    let fatal = match opening {
-        Ok(Ok(Opening::Session(_))) if server.is_draining() => shutting_down(),
-        Ok(Ok(Opening::Session(startup))) => {
+    let fatal = match request {
+        Ok(Ok(StartupRequest::Session(_))) if server.is_draining() => shutting_down(),
+        Ok(Ok(StartupRequest::Session(startup))) => {
             match session(server, stream, buffer, startup, peer, retirement).await {
-                Ok(()) | Err(End::Gone | End::Sql(_) | End::Fatal(_)) => {}
-                Err(End::Io(error)) => debug!(%peer, %error, "SQL connection broke"),
+                Ok(())
+                | Err(WorkerError::Disconnected | WorkerError::Sql(_) | WorkerError::Fatal(_)) => {}
+                Err(WorkerError::Io(error)) => debug!(%peer, %error, "SQL connection broke"),
             }
             return;
         }
-        Ok(Ok(Opening::Cancel { pid, key })) => {
+        Ok(Ok(StartupRequest::Cancel { pid, key })) => {
             let found = server.cancel(pid, key).await;
             debug!(%peer, pid, found, "cancel request");
             return;
         }
-        Ok(Ok(Opening::Gone)) => return,
+        Ok(Ok(StartupRequest::Disconnected)) => return,
         Ok(Err(StartupError::Refused(fatal))) => fatal,
         Ok(Err(StartupError::Io(error))) => {
             debug!(%peer, %error, "SQL connection broke before its startup packet");
@@ -79,11 +80,11 @@ where
     debug!(%peer, reason = %fatal.0, "SQL client refused");
     let mut output = Output::default();
     output.error(error_fields(&fatal.0, "FATAL"));
-    let farewell = async {
+    let send_error = async {
         stream.write_all(&output.buffer).await?;
         stream.shutdown().await
     };
-    match timeout(config.farewell, farewell).await {
+    match timeout(config.close_timeout, send_error).await {
         Ok(Ok(())) => linger(server, &mut stream).await,
         Ok(Err(error)) => debug!(%peer, %error, "SQL client left before it was told"),
         Err(_) => debug!(%peer, "SQL client does not read why it was refused"),
@@ -103,7 +104,7 @@ async fn linger<R: AsyncRead + Unpin>(server: &PgServer, reader: &mut R) {
     };
     tokio::select! {
         () = drained => {}
-        () = tokio::time::sleep(server.config.farewell) => {}
+        () = tokio::time::sleep(server.config.close_timeout) => {}
         () = server.draining.cancelled() => {}
     }
 }
@@ -116,7 +117,7 @@ async fn session<S>(
     startup: Startup,
     peer: &str,
     retirement: &Retirement,
-) -> Step
+) -> WorkerResult
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
@@ -149,7 +150,7 @@ where
         Err(error) => {
             output.error(error_fields(&error, "FATAL"));
             writer.closed.cancel();
-            return writer.last(&mut output).await;
+            return writer.close(&mut output).await;
         }
     };
     writer.flag = session.cancel_flag();
@@ -160,7 +161,7 @@ where
     }
     output.key(registered.pid, registered.key.clone());
     output.ready(session.status());
-    let guard = Guard {
+    let interrupts = Interrupts {
         flag: session.cancel_flag(),
         write: session.write_flag(),
         closed: closed.clone(),
@@ -172,13 +173,13 @@ where
         session,
         output,
         writer,
-        guard,
+        interrupts,
         statements: HashMap::new(),
         portals: HashMap::new(),
         latencies: Latencies::default(),
         skipping: false,
         in_batch: false,
-        answer: None,
+        result_offset: None,
     };
     let (send, receive) = mpsc::channel(server.config.queue_messages);
     let outcome = {
@@ -187,7 +188,7 @@ where
         tokio::select! {
             outcome = &mut working => outcome,
             ended = &mut reading => {
-                if ended == Reading::HungUp {
+                if ended == ReadEnd::HungUp {
                     closed.cancel();
                 }
                 working.await

@@ -6,15 +6,20 @@ use tokio::io::AsyncWrite;
 
 use crate::frame::Message;
 use crate::inbox::Inbox;
-use crate::interrupt::{End, Step};
-use crate::report::{Fatal, shutting_down, unreadable, violation};
-use crate::rows::{Rows, Shape};
+use crate::interrupt::{WorkerError, WorkerResult};
+use crate::report::{Fatal, frame_error, shutting_down, violation};
+use crate::rows::{PendingRows, RowEncoding};
 use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Runs a COPY. `last` is set if a Sync follows it or it ends a simple query.
-    pub(crate) async fn copy(&mut self, copy: &ast::Copy, last: bool, inbox: &mut Inbox) -> Step {
-        self.guard.flag.reset();
+    pub(crate) async fn copy(
+        &mut self,
+        copy: &ast::Copy,
+        last: bool,
+        inbox: &mut Inbox,
+    ) -> WorkerResult {
+        self.interrupts.flag.reset();
         let tag = if copy.from {
             self.copy_from(copy, inbox).await?
         } else {
@@ -24,37 +29,37 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    async fn copy_to(&mut self, copy: &ast::Copy, last: bool) -> Step<String> {
-        let flag = self.guard.flag.clone();
-        let out = self.guard.run(self.session.copy_out(copy, &flag, last)).await?;
+    async fn copy_to(&mut self, copy: &ast::Copy, last: bool) -> WorkerResult<String> {
+        let flag = self.interrupts.flag.clone();
+        let out = self.interrupts.run(self.session.copy_out(copy, &flag, last)).await?;
         let CopyOut { header, lines, answer, listed } = out;
-        let (_, mut rows) = Rows::of(answer);
-        self.answer = Some(self.output.buffer.len());
+        let (_, mut rows) = PendingRows::of(answer);
+        self.result_offset = Some(self.output.buffer.len());
         self.output.copy_out(lines.width());
         if let Some(header) = header {
             self.output.copy_data(&header);
         }
-        let sent = self.send(&mut rows, &Shape::Lines(&lines), usize::MAX).await?;
+        let sent = self.send(&mut rows, &RowEncoding::Lines(&lines), usize::MAX).await?;
         drop(listed);
         self.output.copy_done();
         Ok(format!("COPY {sent}"))
     }
 
-    async fn copy_from(&mut self, copy: &ast::Copy, inbox: &mut Inbox) -> Step<String> {
-        let mut rows = self.guard.run(self.session.copy_in(copy)).await?;
+    async fn copy_from(&mut self, copy: &ast::Copy, inbox: &mut Inbox) -> WorkerResult<String> {
+        let mut rows = self.interrupts.run(self.session.copy_in(copy)).await?;
         self.output.copy_in(rows.width());
         self.flush().await?;
-        let flag = self.guard.flag.clone();
+        let flag = self.interrupts.flag.clone();
         loop {
             let queued = tokio::select! {
                 biased;
-                () = self.server.stopping.cancelled() => return Err(End::Fatal(shutting_down())),
-                () = flag.cancelled() => return Err(self.guard.cancelled()),
-                queued = inbox.next() => queued.ok_or(End::Gone)?,
+                () = self.server.stopping.cancelled() => return Err(WorkerError::Fatal(shutting_down())),
+                () = flag.cancelled() => return Err(self.interrupts.cancelled()),
+                queued = inbox.next() => queued.ok_or(WorkerError::Disconnected)?,
             };
             match queued.message {
                 Ok(Message::CopyData(piece)) => {
-                    self.guard.run(self.session.copy_data(&mut rows, &piece, &flag)).await?;
+                    self.interrupts.run(self.session.copy_data(&mut rows, &piece, &flag)).await?;
                 }
                 Ok(Message::CopyDone) => break,
                 Ok(Message::CopyFail(why)) => {
@@ -63,20 +68,22 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 }
                 // The client sent these before it knew that a COPY had begun.
                 Ok(Message::Flush | Message::Sync) => {}
-                Ok(Message::Terminate) => return Err(End::Gone),
+                Ok(Message::Terminate) => return Err(WorkerError::Disconnected),
                 Ok(_) => {
                     let kind = char::from(queued.kind);
                     let message =
                         format!("unexpected message type \"{kind}\" during COPY from stdin");
-                    return Err(End::Fatal(Fatal(violation(message))));
+                    return Err(WorkerError::Fatal(Fatal(violation(message))));
                 }
-                Err(error) if error.in_step() => return Err(End::Sql(unreadable(&error))),
-                Err(error) => return Err(End::Fatal(Fatal(unreadable(&error)))),
+                Err(error) if error.is_recoverable() => {
+                    return Err(WorkerError::Sql(frame_error(&error)));
+                }
+                Err(error) => return Err(WorkerError::Fatal(Fatal(frame_error(&error)))),
             }
         }
-        let result = self.guard.run(self.session.copy_done(rows, &flag)).await?;
-        self.answer = Some(self.output.buffer.len());
-        self.aside(&result.notices, &[]);
+        let result = self.interrupts.run(self.session.copy_done(rows, &flag)).await?;
+        self.result_offset = Some(self.output.buffer.len());
+        self.send_notices(&result.notices, &[]);
         Ok(result.tag)
     }
 }

@@ -9,11 +9,11 @@ use tokio::io::AsyncWrite;
 
 use crate::frame::{Bind, Target};
 use crate::inbox::Inbox;
-use crate::interrupt::Step;
+use crate::interrupt::WorkerResult;
 use crate::output::Formats;
-use crate::portal::{Portal, State, Statement};
+use crate::portal::{Portal, PortalState, Statement};
 use crate::report::{from_parse, violation};
-use crate::rows::{Rows, Shape, tag};
+use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
 fn no_statement(name: &str) -> SqlError {
@@ -30,7 +30,7 @@ fn no_portal(name: &str) -> SqlError {
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    pub(crate) async fn parse(&mut self, name: String, query: &str, types: &[u32]) -> Step {
+    pub(crate) async fn parse(&mut self, name: String, query: &str, types: &[u32]) -> WorkerResult {
         if name.is_empty() {
             self.statements.remove("");
         } else if self.statements.contains_key(&name) {
@@ -53,20 +53,20 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     /// Prepares a query string with at most one statement. Returns `None` if it is empty.
-    async fn prepare(&mut self, query: &str, types: &[u32]) -> Step<Option<Arc<Prepared>>> {
+    async fn prepare(&mut self, query: &str, types: &[u32]) -> WorkerResult<Option<Arc<Prepared>>> {
         let mut parsed = crdb_sqlfront::parse(query).map_err(from_parse)?;
         if parsed.len() > 1 {
             let message = "cannot insert multiple commands into a prepared statement";
             return Err(SqlError::syntax(message).into());
         }
         let Some(parsed) = parsed.pop().map(Arc::new) else { return Ok(None) };
-        self.guard.flag.reset();
-        let prepared = Arc::new(self.guard.run(self.session.prepare(&parsed, types)).await?);
+        self.interrupts.flag.reset();
+        let prepared = Arc::new(self.interrupts.run(self.session.prepare(&parsed, types)).await?);
         self.session.cache(query, types, &prepared);
         Ok(Some(prepared))
     }
 
-    pub(crate) async fn bind(&mut self, bind: Bind) -> Step {
+    pub(crate) async fn bind(&mut self, bind: Bind) -> WorkerResult {
         if bind.portal.is_empty() {
             self.portals.remove("");
         } else if self.portals.contains_key(&bind.portal) {
@@ -86,30 +86,30 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let prepared = statement.prepared.clone();
         let types = prepared.as_ref().map_or(&[][..], |prepared| &prepared.param_types);
         if types.contains(&SqlType::Regclass) {
-            self.guard.flag.reset();
-            self.guard.run(self.session.refresh_names()).await?;
+            self.interrupts.flag.reset();
+            self.interrupts.run(self.session.refresh_names()).await?;
         }
         let params = parameters(&bind, types, self.session.format_settings())?;
         self.revalidate(prepared.as_ref()).await?;
         let columns = prepared.as_ref().and_then(|prepared| prepared.columns.as_deref());
         let formats = result_formats(&bind.result_formats, columns.map_or(0, <[_]>::len))?;
-        let portal = Portal { prepared, params, formats, state: State::Bound };
+        let portal = Portal { prepared, params, formats, state: PortalState::Bound };
         self.portals.insert(bind.portal, portal);
         self.output.bind_complete();
         Ok(())
     }
 
     /// Fails if a statement's result columns have changed since they were described to the client.
-    async fn revalidate(&mut self, prepared: Option<&Arc<Prepared>>) -> Step {
+    async fn revalidate(&mut self, prepared: Option<&Arc<Prepared>>) -> WorkerResult {
         let Some(prepared) = prepared.filter(|one| !self.session.is_valid(one)) else {
             return Ok(());
         };
-        self.guard.flag.reset();
-        let flag = self.guard.flag.clone();
-        Box::pin(self.guard.run(self.session.revalidate(prepared, &flag))).await
+        self.interrupts.flag.reset();
+        let flag = self.interrupts.flag.clone();
+        Box::pin(self.interrupts.run(self.session.revalidate(prepared, &flag))).await
     }
 
-    pub(crate) async fn describe(&mut self, target: Target, name: &str) -> Step {
+    pub(crate) async fn describe(&mut self, target: Target, name: &str) -> WorkerResult {
         let (prepared, formats) = match target {
             Target::Statement => {
                 let statement = self.statements.get(name).ok_or_else(|| no_statement(name))?;
@@ -152,35 +152,35 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         max_rows: usize,
         last: bool,
         inbox: &mut Inbox,
-    ) -> Step {
+    ) -> WorkerResult {
         let mut portal = self.portals.remove(name).ok_or_else(|| no_portal(name))?;
         let Some(prepared) = portal.prepared.clone() else {
             self.output.empty_query();
             self.portals.insert(name.to_owned(), portal);
             return Ok(());
         };
-        let (result, rows) = match std::mem::replace(&mut portal.state, State::Done) {
-            State::Suspended(part) => {
-                self.guard.flag.reset();
+        let (result, rows) = match std::mem::replace(&mut portal.state, PortalState::Done) {
+            PortalState::Suspended(part) => {
+                self.interrupts.flag.reset();
                 *part
             }
-            State::Done if prepared.columns.is_none() => {
+            PortalState::Done if prepared.columns.is_none() => {
                 let message = format!("portal \"{name}\" cannot be run again");
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).into());
             }
-            State::Done => {
+            PortalState::Done => {
                 self.output.complete("SELECT 0");
                 self.portals.insert(name.to_owned(), portal);
                 return Ok(());
             }
-            State::Bound if matches!(prepared.parsed.statement, ast::Statement::Copy(_)) => {
+            PortalState::Bound if matches!(prepared.parsed.statement, ast::Statement::Copy(_)) => {
                 if let ast::Statement::Copy(copy) = &prepared.parsed.statement {
                     self.copy(copy, last, inbox).await?;
                 }
                 self.portals.insert(name.to_owned(), portal);
                 return Ok(());
             }
-            State::Bound => self.run_prepared(&prepared, &portal.params, last).await?,
+            PortalState::Bound => self.run_prepared(&prepared, &portal.params, last).await?,
         };
         portal.state = self.send_part(result, rows, max_rows, &portal.formats).await?;
         self.portals.insert(name.to_owned(), portal);
@@ -191,25 +191,25 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     async fn send_part(
         &mut self,
         result: ExecResult,
-        mut rows: Rows,
+        mut rows: PendingRows,
         max_rows: usize,
         formats: &Formats,
-    ) -> Step<State> {
+    ) -> WorkerResult<PortalState> {
         let Some(columns) = &result.columns else {
             self.output.complete(&result.tag);
-            return Ok(State::Done);
+            return Ok(PortalState::Done);
         };
         let most = if max_rows == 0 { usize::MAX } else { max_rows };
-        let sent = self.send(&mut rows, &Shape::Data(columns, formats), most).await?;
+        let sent = self.send(&mut rows, &RowEncoding::Data(columns, formats), most).await?;
         // A portal that returned exactly `max_rows` rows is suspended, even if none are left.
-        if !rows.is_over() || sent == max_rows && max_rows > 0 {
+        if !rows.is_exhausted() || sent == max_rows && max_rows > 0 {
             rows.pause();
             self.output.portal_suspended();
-            return Ok(State::Suspended(Box::new((result, rows))));
+            return Ok(PortalState::Suspended(Box::new((result, rows))));
         }
         // As in PostgreSQL, the tag of a SELECT fetched in parts counts only the last part.
         self.output.complete(&tag(&result, sent));
-        Ok(State::Done)
+        Ok(PortalState::Done)
     }
 }
 

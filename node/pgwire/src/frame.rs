@@ -78,7 +78,7 @@ pub(crate) enum FrameError {
 
 impl FrameError {
     /// Whether the start of the next frame is known, so that the session can continue.
-    pub(crate) fn in_step(&self) -> bool {
+    pub(crate) fn is_recoverable(&self) -> bool {
         matches!(self, FrameError::Malformed(_) | FrameError::Skipped(..))
     }
 }
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn a_frame_is_complete_or_waited_for() {
+    fn an_incomplete_frame_is_not_returned() {
         let whole = frame(b'Q', b"SELECT 1\0");
         for cut in 0..whole.len() {
             let mut part = BytesMut::from(&whole[..cut]);
@@ -271,7 +271,7 @@ mod tests {
     proptest::proptest! {
         #![proptest_config(ProptestConfig::with_cases(2000))]
         #[test]
-        fn no_bytes_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), kind in 0..14usize) {
+        fn arbitrary_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..200), kind in 0..14usize) {
             let mut buffer = frame(b"QPBDECSHXpdcfF"[kind], &bytes);
             buffer.extend_from_slice(&bytes);
             while let Ok(Some(frame)) = next_frame(&mut buffer, 150) {

@@ -16,7 +16,7 @@ const QUEUE_UNIT: usize = 1024;
 const SYNC: [u8; 5] = [b'S', 0, 0, 0, 4];
 
 /// A message in the worker's queue.
-pub(crate) struct Queued {
+pub(crate) struct QueuedMessage {
     pub(crate) kind: u8,
     pub(crate) message: Result<Message, FrameError>,
     /// Whether a Sync directly follows, even if it is not queued yet.
@@ -27,22 +27,22 @@ pub(crate) struct Queued {
 
 /// The worker's end of the queue, with one message of lookahead.
 pub(crate) struct Inbox {
-    queue: mpsc::Receiver<Queued>,
-    first: Option<Queued>,
+    queue: mpsc::Receiver<QueuedMessage>,
+    first: Option<QueuedMessage>,
 }
 
 impl Inbox {
-    pub(crate) fn new(queue: mpsc::Receiver<Queued>) -> Inbox {
+    pub(crate) fn new(queue: mpsc::Receiver<QueuedMessage>) -> Inbox {
         Inbox { queue, first: None }
     }
 
     /// Returns the next message if one is queued.
-    pub(crate) fn try_next(&mut self) -> Option<Queued> {
+    pub(crate) fn try_next(&mut self) -> Option<QueuedMessage> {
         self.first.take().or_else(|| self.queue.try_recv().ok())
     }
 
     /// Waits for the next message. Returns `None` once the reader has ended.
-    pub(crate) async fn next(&mut self) -> Option<Queued> {
+    pub(crate) async fn next(&mut self) -> Option<QueuedMessage> {
         match self.first.take() {
             Some(first) => Some(first),
             None => self.queue.recv().await,
@@ -58,13 +58,13 @@ impl Inbox {
 
 /// The reason that the reader ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reading {
+pub(crate) enum ReadEnd {
     /// The client closed its side.
     HungUp,
     /// The next frame boundary is unknown. The error is queued for the worker.
-    OutOfStep,
+    Desynchronized,
     /// The worker has ended.
-    Unwanted,
+    WorkerExited,
 }
 
 /// Discards the next `bytes` bytes without buffering them. Returns false if the stream ends first.
@@ -92,9 +92,9 @@ async fn skip<R: AsyncRead + Unpin>(
 pub(crate) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     mut buffer: BytesMut,
-    queue: mpsc::Sender<Queued>,
+    queue: mpsc::Sender<QueuedMessage>,
     config: Config,
-) -> Reading {
+) -> ReadEnd {
     let message_bytes_max = config.message_bytes_max;
     let units_max = message_bytes_max / QUEUE_UNIT + config.queue_messages;
     let shares = Arc::new(Semaphore::new(units_max));
@@ -108,39 +108,40 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
                 } else {
                     match Arc::clone(&shares).acquire_many_owned(units).await {
                         Ok(share) => Some(share),
-                        Err(_) => return Reading::Unwanted,
+                        Err(_) => return ReadEnd::WorkerExited,
                     }
                 };
                 let message = Frame::decode(frame);
                 let before_sync = buffer.starts_with(&SYNC);
-                let queued = Queued { kind, message, before_sync, _share: share };
+                let queued = QueuedMessage { kind, message, before_sync, _share: share };
                 if queue.send(queued).await.is_err() {
-                    return Reading::Unwanted;
+                    return ReadEnd::WorkerExited;
                 }
             }
             Ok(None) => {
                 buffer.reserve(config.read_bytes);
                 match reader.read_buf(&mut buffer).await {
-                    Ok(0) | Err(_) => return Reading::HungUp,
+                    Ok(0) | Err(_) => return ReadEnd::HungUp,
                     Ok(_) => {}
                 }
             }
             // Skip to the next frame, so that the session survives the error.
             Err(FrameError::TooLong(bytes, most)) if bytes <= config.skipped_bytes_max => {
                 if !skip(reader, &mut buffer, bytes + 1, config.read_bytes).await {
-                    return Reading::HungUp;
+                    return ReadEnd::HungUp;
                 }
                 let message = Err(FrameError::Skipped(bytes, most));
-                let queued = Queued { kind, message, before_sync: false, _share: None };
+                let queued = QueuedMessage { kind, message, before_sync: false, _share: None };
                 if queue.send(queued).await.is_err() {
-                    return Reading::Unwanted;
+                    return ReadEnd::WorkerExited;
                 }
             }
             Err(error) => {
-                let queued = Queued { kind, message: Err(error), before_sync: false, _share: None };
+                let queued =
+                    QueuedMessage { kind, message: Err(error), before_sync: false, _share: None };
                 return match queue.send(queued).await {
-                    Ok(()) => Reading::OutOfStep,
-                    Err(_) => Reading::Unwanted,
+                    Ok(()) => ReadEnd::Desynchronized,
+                    Err(_) => ReadEnd::WorkerExited,
                 };
             }
         }

@@ -11,34 +11,34 @@ use crate::report::{Fatal, shutting_down};
 
 /// An error that interrupts the worker.
 #[derive(Debug)]
-pub(crate) enum End {
+pub(crate) enum WorkerError {
     /// The statement failed, and the session continues.
     Sql(SqlError),
     /// The session ends with this error to the client.
     Fatal(Fatal),
     /// The client disconnected or sent Terminate.
-    Gone,
+    Disconnected,
     /// Reading or writing the stream failed.
     Io(io::Error),
 }
 
-impl From<SqlError> for End {
-    fn from(error: SqlError) -> End {
-        End::Sql(error)
+impl From<SqlError> for WorkerError {
+    fn from(error: SqlError) -> WorkerError {
+        WorkerError::Sql(error)
     }
 }
 
-impl From<io::Error> for End {
-    fn from(error: io::Error) -> End {
-        End::Io(error)
+impl From<io::Error> for WorkerError {
+    fn from(error: io::Error) -> WorkerError {
+        WorkerError::Io(error)
     }
 }
 
-pub(crate) type Step<T = ()> = Result<T, End>;
+pub(crate) type WorkerResult<T = ()> = Result<T, WorkerError>;
 
 /// The signals that can interrupt a statement.
 #[derive(Clone)]
-pub(crate) struct Guard {
+pub(crate) struct Interrupts {
     /// Set when the statement or the session is cancelled.
     pub(crate) flag: CancelFlag,
     pub(crate) write: WriteFlag,
@@ -46,20 +46,20 @@ pub(crate) struct Guard {
     pub(crate) stopping: CancellationToken,
 }
 
-impl Guard {
+impl Interrupts {
     /// Runs a statement until it ends or is interrupted. Waits for a write in flight, because its
     /// result decides the statement's outcome.
     pub(crate) async fn run<T>(
         &self,
         statement: impl Future<Output = Result<T, SqlError>>,
-    ) -> Step<T> {
+    ) -> WorkerResult<T> {
         let mut statement = pin!(statement);
         let end = tokio::select! {
             biased;
             result = &mut statement => return self.ended(result),
             () = self.flag.cancelled() => self.cancelled(),
-            () = self.closed.cancelled() => End::Gone,
-            () = self.stopping.cancelled() => End::Fatal(shutting_down()),
+            () = self.closed.cancelled() => WorkerError::Disconnected,
+            () = self.stopping.cancelled() => WorkerError::Fatal(shutting_down()),
         };
         self.flag.cancel();
         if !self.write.in_flight() {
@@ -73,23 +73,27 @@ impl Guard {
     }
 
     /// Converts a statement's result. The error of a cancelled session becomes fatal.
-    fn ended<T>(&self, result: Result<T, SqlError>) -> Step<T> {
+    fn ended<T>(&self, result: Result<T, SqlError>) -> WorkerResult<T> {
         result.map_err(|error| {
             let closed = self.flag.is_closed() && error.code == SqlState::ADMIN_SHUTDOWN;
-            if closed { End::Fatal(Fatal(error)) } else { End::Sql(error) }
+            if closed { WorkerError::Fatal(Fatal(error)) } else { WorkerError::Sql(error) }
         })
     }
 
     /// Fails if sending a result must stop. Cancelling a query does not cut off a committed result,
     /// because the client would believe that the statement had no effect.
-    pub(crate) fn check(&self, committed: bool) -> Step {
+    pub(crate) fn check(&self, committed: bool) -> WorkerResult {
         let stop = self.flag.is_closed() || (self.flag.is_cancelled() && !committed);
         if stop { Err(self.cancelled()) } else { Ok(()) }
     }
 
     /// Returns the error for a set cancel flag, which is fatal if the whole session was cancelled.
-    pub(crate) fn cancelled(&self) -> End {
+    pub(crate) fn cancelled(&self) -> WorkerError {
         let error = self.flag.error();
-        if self.flag.is_closed() { End::Fatal(Fatal(error)) } else { End::Sql(error) }
+        if self.flag.is_closed() {
+            WorkerError::Fatal(Fatal(error))
+        } else {
+            WorkerError::Sql(error)
+        }
     }
 }

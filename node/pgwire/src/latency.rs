@@ -63,7 +63,7 @@ impl Latencies {
 }
 
 /// Returns the requested columns, or `None` if `text` is another statement.
-pub(crate) fn asked(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
+pub(crate) fn parse_request(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
     let mut words = text.trim_end().trim_end_matches(';').split_whitespace();
     let next_is = |word: Option<&str>, expected: &str| {
         word.is_some_and(|word| word.eq_ignore_ascii_case(expected))
@@ -106,19 +106,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_statement_is_known_by_its_words() {
-        assert_eq!(asked("show last  query statistics ; ").unwrap().unwrap(), ALL);
-        let some = asked("SHOW LAST QUERY STATISTICS RETURNING exec_latency,Service_Latency");
+    fn the_statement_is_recognised_in_any_case() {
+        assert_eq!(parse_request("show last  query statistics ; ").unwrap().unwrap(), ALL);
+        let some =
+            parse_request("SHOW LAST QUERY STATISTICS RETURNING exec_latency,Service_Latency");
         assert_eq!(some.unwrap().unwrap(), [Latency::Exec, Latency::Service]);
-        let wrong = asked("SHOW LAST QUERY STATISTICS RETURNING a").unwrap().unwrap_err();
+        let wrong = parse_request("SHOW LAST QUERY STATISTICS RETURNING a").unwrap().unwrap_err();
         assert_eq!(wrong.message, "column \"a\" does not exist");
         for other in ["", "SHOW LAST", "SELECT 1", "SHOW LAST QUERY STATISTICS FOR x"] {
-            assert!(asked(other).is_none(), "{other}");
+            assert!(parse_request(other).is_none(), "{other}");
         }
     }
 
     #[test]
-    fn times_read_as_a_clock() {
+    fn durations_are_formatted_as_clock_times() {
         assert_eq!(clock_text(Duration::from_micros(3_723_000_042)), "01:02:03.000042");
     }
 }

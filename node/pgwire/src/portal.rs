@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdb_sql::{Datum, ExecResult, Prepared};
 
 use crate::output::Formats;
-use crate::rows::Rows;
+use crate::rows::PendingRows;
 
 /// A prepared statement. `prepared` is `None` for an empty query string.
 #[derive(Debug)]
@@ -19,14 +19,14 @@ pub(crate) struct Portal {
     pub(crate) prepared: Option<Arc<Prepared>>,
     pub(crate) params: Vec<Datum>,
     pub(crate) formats: Formats,
-    pub(crate) state: State,
+    pub(crate) state: PortalState,
 }
 
 /// The execution state of a portal.
 #[derive(Debug)]
-pub(crate) enum State {
+pub(crate) enum PortalState {
     Bound,
     /// The statement's result, and the rows that are still to be sent.
-    Suspended(Box<(ExecResult, Rows)>),
+    Suspended(Box<(ExecResult, PendingRows)>),
     Done,
 }

@@ -34,7 +34,7 @@ pub(crate) fn from_parse(error: ParseError) -> SqlError {
 }
 
 /// Replaces NUL bytes, which terminate strings on the wire.
-fn clean(text: &str) -> String {
+fn replace_nul(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn error_fields(error: &SqlError, severity: &str) -> Vec<(u8, String)
         (b'S', severity.to_owned()),
         (b'V', severity.to_owned()),
         (b'C', error.code.as_str().to_owned()),
-        (b'M', clean(&error.message)),
+        (b'M', replace_nul(&error.message)),
     ];
     let optional = [
         (b'D', more.detail),
@@ -60,7 +60,7 @@ pub(crate) fn error_fields(error: &SqlError, severity: &str) -> Vec<(u8, String)
     ];
     for (code, value) in optional {
         if let Some(value) = value {
-            fields.push((code, clean(&value)));
+            fields.push((code, replace_nul(&value)));
         }
     }
     fields
@@ -76,16 +76,16 @@ pub(crate) fn notice_fields(notice: &Notice) -> Vec<(u8, String)> {
         (b'S', severity.to_owned()),
         (b'V', severity.to_owned()),
         (b'C', notice.code.as_str().to_owned()),
-        (b'M', clean(&notice.message)),
+        (b'M', replace_nul(&notice.message)),
     ];
     if let Some(hint) = &notice.hint {
-        fields.push((b'H', clean(hint)));
+        fields.push((b'H', replace_nul(hint)));
     }
     fields
 }
 
 /// Converts a framing error to the error that the client receives.
-pub(crate) fn unreadable(error: &FrameError) -> SqlError {
+pub(crate) fn frame_error(error: &FrameError) -> SqlError {
     match error {
         FrameError::TooLong(..) | FrameError::Skipped(..) => {
             SqlError::new(SqlState::PROGRAM_LIMIT, error.to_string()).with_hint(

@@ -6,8 +6,8 @@ use crate::output::Formats;
 
 /// The rows of a result that are not sent yet.
 #[derive(Debug)]
-pub(crate) struct Rows {
-    pub(crate) here: std::vec::IntoIter<Row>,
+pub(crate) struct PendingRows {
+    pub(crate) buffered: std::vec::IntoIter<Row>,
     /// The memory reservation for the buffered rows.
     pub(crate) memory: HeldMemory,
     pub(crate) rest: Option<RemainingRows>,
@@ -16,35 +16,35 @@ pub(crate) struct Rows {
 }
 
 /// The wire encoding of rows.
-pub(crate) enum Shape<'a> {
+pub(crate) enum RowEncoding<'a> {
     /// DataRow messages.
     Data(&'a [Column], &'a Formats),
     /// CopyData messages.
     Lines(&'a CopyLines),
 }
 
-impl Rows {
+impl PendingRows {
     /// Splits a statement's result into its metadata and its rows.
-    pub(crate) fn of(answer: Execution) -> (ExecResult, Rows) {
+    pub(crate) fn of(answer: Execution) -> (ExecResult, PendingRows) {
         let (mut result, rest) = match answer {
             Execution::Complete(result) => (result, None),
             Execution::Partial(result, rest) => (result, Some(rest)),
         };
-        let here = std::mem::take(&mut result.rows).into_iter();
+        let buffered = std::mem::take(&mut result.rows).into_iter();
         let memory = std::mem::take(&mut result.memory);
         let committed = result.committed;
-        (result, Rows { here, memory, rest, committed })
+        (result, PendingRows { buffered, memory, rest, committed })
     }
 
     /// Wraps rows that the connection produced itself.
-    pub(crate) fn made(rows: Vec<Row>) -> Rows {
-        let (here, memory) = (rows.into_iter(), HeldMemory::default());
-        Rows { here, memory, rest: None, committed: false }
+    pub(crate) fn from_rows(rows: Vec<Row>) -> PendingRows {
+        let (buffered, memory) = (rows.into_iter(), HeldMemory::default());
+        PendingRows { buffered, memory, rest: None, committed: false }
     }
 
     /// Whether all rows are sent.
-    pub(crate) fn is_over(&self) -> bool {
-        self.here.len() == 0 && self.rest.is_none()
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.buffered.len() == 0 && self.rest.is_none()
     }
 
     /// Marks the query as paused until the client fetches more rows.

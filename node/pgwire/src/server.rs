@@ -9,7 +9,7 @@ use crdb_sql::SqlNode;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::cancel::{self, Registry};
+use crate::cancel::{self, CancelRegistry};
 use crate::config::Config;
 
 /// The SQL server of a node. The node's listener passes it each connection, which runs entirely in
@@ -17,7 +17,7 @@ use crate::config::Config;
 pub struct PgServer {
     pub(crate) node: Arc<SqlNode>,
     pub(crate) config: Config,
-    pub(crate) registry: Registry,
+    pub(crate) registry: CancelRegistry,
     /// Ends each session as soon as it is idle outside a transaction.
     pub(crate) draining: CancellationToken,
     /// Ends all sessions immediately.
@@ -34,9 +34,9 @@ impl fmt::Debug for PgServer {
 }
 
 /// An open connection, which is counted until this is dropped.
-pub(crate) struct Counted<'a>(&'a PgServer);
+pub(crate) struct OpenConnection<'a>(&'a PgServer);
 
-impl Drop for Counted<'_> {
+impl Drop for OpenConnection<'_> {
     fn drop(&mut self) {
         self.0.connections.fetch_sub(1, Ordering::AcqRel);
         self.0.left.notify_waiters();
@@ -50,7 +50,7 @@ impl PgServer {
         Arc::new(PgServer {
             node,
             config,
-            registry: Registry::new(node_id, seed),
+            registry: CancelRegistry::new(node_id, seed),
             draining: CancellationToken::new(),
             stopping: CancellationToken::new(),
             connections: AtomicU64::new(0),
@@ -61,7 +61,7 @@ impl PgServer {
 
     /// Cancels the statement of a session on this node, if the secret matches.
     #[must_use]
-    pub fn cancel_here(&self, process_id: i32, secret: &[u8]) -> bool {
+    pub fn cancel_local(&self, process_id: i32, secret: &[u8]) -> bool {
         self.registry.cancel(process_id, secret)
     }
 
@@ -70,7 +70,7 @@ impl PgServer {
     pub async fn cancel(&self, process_id: i32, secret: Bytes) -> bool {
         let owner = cancel::node_of(process_id);
         if owner == self.registry.node() {
-            return self.cancel_here(process_id, &secret);
+            return self.cancel_local(process_id, &secret);
         }
         self.node.forward_cancel(owner, process_id, secret).await
     }
@@ -82,9 +82,9 @@ impl PgServer {
     }
 
     /// Counts a connection as open until the guard is dropped.
-    pub(crate) fn count_connection(&self) -> Counted<'_> {
+    pub(crate) fn count_connection(&self) -> OpenConnection<'_> {
         self.connections.fetch_add(1, Ordering::AcqRel);
-        Counted(self)
+        OpenConnection(self)
     }
 
     /// Allocates a session number.
@@ -96,7 +96,7 @@ impl PgServer {
     /// transaction. Returns when all have closed. To enforce a timeout, call [`PgServer::stop`].
     pub async fn drain(&self) {
         self.draining.cancel();
-        self.all_left().await;
+        self.all_closed().await;
     }
 
     /// Whether new clients are refused.
@@ -110,10 +110,10 @@ impl PgServer {
     pub async fn stop(&self) {
         self.draining.cancel();
         self.stopping.cancel();
-        self.all_left().await;
+        self.all_closed().await;
     }
 
-    async fn all_left(&self) {
+    async fn all_closed(&self) {
         loop {
             let left = self.left.notified();
             if self.connections() == 0 {

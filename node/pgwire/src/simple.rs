@@ -9,15 +9,15 @@ use tokio::io::AsyncWrite;
 use tokio::time::Instant;
 
 use crate::inbox::Inbox;
-use crate::interrupt::{End, Step};
+use crate::interrupt::{WorkerError, WorkerResult};
 use crate::latency::{self, Latencies, Latency};
 use crate::output::Formats;
 use crate::report::from_parse;
-use crate::rows::{Rows, Shape, tag};
+use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
 /// A statement of a simple query.
-enum Simple<'t> {
+enum SimpleStatement<'t> {
     /// A plan cache hit for the text or for its template, with the template's parameters.
     Prepared(Arc<Prepared>, Vec<Datum>),
     /// A freshly parsed statement, with the query string if it has no other statement.
@@ -27,13 +27,13 @@ enum Simple<'t> {
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Runs a simple query until its first error. Its statements form one implicit transaction
     /// unless they contain transaction control.
-    pub(crate) async fn simple_query(&mut self, text: &str, inbox: &mut Inbox) -> Step {
+    pub(crate) async fn simple_query(&mut self, text: &str, inbox: &mut Inbox) -> WorkerResult {
         // A simple query replaces the unnamed statement and portal.
         self.statements.remove("");
         self.portals.remove("");
-        let outcome = match latency::asked(text) {
-            Some(Ok(wanted)) => self.tell_latencies(&wanted).await,
-            Some(Err(error)) => Err(End::Sql(error)),
+        let outcome = match latency::parse_request(text) {
+            Some(Ok(wanted)) => self.send_latencies(&wanted).await,
+            Some(Err(error)) => Err(WorkerError::Sql(error)),
             None => self.simple_text(text, inbox).await,
         };
         let outcome = match outcome {
@@ -41,28 +41,28 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             outcome => outcome,
         };
         match outcome {
-            Err(End::Sql(error)) => self.failed(&error).await,
+            Err(WorkerError::Sql(error)) => self.send_error(&error).await,
             outcome => outcome?,
         }
         self.ready().await
     }
 
     /// Sends the latencies of the last statement.
-    async fn tell_latencies(&mut self, wanted: &[Latency]) -> Step {
+    async fn send_latencies(&mut self, wanted: &[Latency]) -> WorkerResult {
         let (columns, row) = self.latencies.result(wanted);
         self.output.row_description(&columns, &Formats::Text);
-        let mut rows = Rows::made(vec![row]);
-        self.send(&mut rows, &Shape::Data(&columns, &Formats::Text), usize::MAX).await?;
+        let mut rows = PendingRows::from_rows(vec![row]);
+        self.send(&mut rows, &RowEncoding::Data(&columns, &Formats::Text), usize::MAX).await?;
         self.output.complete("SHOW LAST QUERY STATISTICS");
         Ok(())
     }
 
-    async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> Step {
+    async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> WorkerResult {
         let recalled = self.session.cached(text, &[]);
         let recalled = recalled.filter(|one| one.param_types.is_empty());
         let recalled = recalled.map(|prepared| (prepared, Vec::new()));
         if let Some((prepared, params)) = recalled.or_else(|| self.session.cached_template(text)) {
-            let statement = Simple::Prepared(prepared, params);
+            let statement = SimpleStatement::Prepared(prepared, params);
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
         let began = Instant::now();
@@ -83,7 +83,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 Box::pin(self.copy(copy, at + 1 == count, inbox)).await?;
                 continue;
             }
-            let statement = Simple::Parsed(Arc::new(parsed), whole);
+            let statement = SimpleStatement::Parsed(Arc::new(parsed), whole);
             self.simple_statement(statement, parse, at + 1 == count).await?;
         }
         Ok(())
@@ -92,20 +92,20 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Runs one statement of a simple query. `last` is set for the final one.
     async fn simple_statement(
         &mut self,
-        statement: Simple<'_>,
+        statement: SimpleStatement<'_>,
         parse: Duration,
         last: bool,
-    ) -> Step {
-        self.guard.flag.reset();
-        let flag = self.guard.flag.clone();
+    ) -> WorkerResult {
+        self.interrupts.flag.reset();
+        let flag = self.interrupts.flag.clone();
         let session = &mut self.session;
         let began = Instant::now();
         let (answer, planned) = self
-            .guard
+            .interrupts
             .run(async move {
                 let (prepared, params) = match statement {
-                    Simple::Prepared(prepared, params) => (prepared, params),
-                    Simple::Parsed(parsed, whole) => {
+                    SimpleStatement::Prepared(prepared, params) => (prepared, params),
+                    SimpleStatement::Parsed(parsed, whole) => {
                         let prepared = Arc::new(Box::pin(session.prepare(&parsed, &[])).await?);
                         if let Some(text) = whole {
                             session.cache(text, &[], &prepared);
@@ -119,15 +119,15 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             })
             .await?;
         self.latencies = Latencies { parse, plan: planned - began, exec: planned.elapsed() };
-        let (mut result, mut rows) = Rows::of(answer);
-        self.answer = Some(self.output.buffer.len());
-        self.aside(&result.notices, &result.parameters);
+        let (mut result, mut rows) = PendingRows::of(answer);
+        self.result_offset = Some(self.output.buffer.len());
+        self.send_notices(&result.notices, &result.parameters);
         self.effect(std::mem::take(&mut result.effect))?;
         let mut sent = 0;
         if let Some(columns) = &result.columns {
             self.output.row_description(columns, &Formats::Text);
-            let shape = Shape::Data(columns, &Formats::Text);
-            sent = self.send(&mut rows, &shape, usize::MAX).await?;
+            let encoding = RowEncoding::Data(columns, &Formats::Text);
+            sent = self.send(&mut rows, &encoding, usize::MAX).await?;
         }
         self.output.complete(&tag(&result, sent));
         Ok(())

@@ -15,13 +15,13 @@ const ENCRYPTION_REQUESTS_MAX: u32 = 2;
 
 /// The request that opens a connection.
 #[derive(Debug)]
-pub(crate) enum Opening {
+pub(crate) enum StartupRequest {
     /// A request for a session.
     Session(Startup),
     /// A request to cancel another session's statement.
     Cancel { pid: i32, key: Bytes },
     /// The client disconnected without a request.
-    Gone,
+    Disconnected,
 }
 
 /// The contents of a StartupMessage.
@@ -61,18 +61,18 @@ fn refused<T>(code: &'static str, message: impl Into<String>) -> Result<T, Start
 }
 
 /// Reads packets up to a startup or cancel request. Any further bytes stay in `buffer`.
-pub(crate) async fn open<S>(
+pub(crate) async fn read_request<S>(
     stream: &mut S,
     buffer: &mut BytesMut,
     packet_bytes_max: usize,
-) -> Result<Opening, StartupError>
+) -> Result<StartupRequest, StartupError>
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let mut encryption_requests = 0;
     loop {
         let Some((code, body)) = packet(stream, buffer, packet_bytes_max).await? else {
-            return Ok(Opening::Gone);
+            return Ok(StartupRequest::Disconnected);
         };
         match code {
             SSL_REQUEST | GSS_REQUEST => {
@@ -97,7 +97,7 @@ where
                     );
                 }
                 let minor = u16::try_from(version & 0xffff).unwrap_or(u16::MAX);
-                return Ok(Opening::Session(startup(minor, &body)?));
+                return Ok(StartupRequest::Session(startup(minor, &body)?));
             }
         }
     }
@@ -138,12 +138,12 @@ async fn packet<S: AsyncRead + Unpin>(
     }
 }
 
-fn cancel(mut body: Bytes) -> Result<Opening, StartupError> {
+fn cancel(mut body: Bytes) -> Result<StartupRequest, StartupError> {
     if !(8..=260).contains(&body.len()) {
         return refused("08P01", "invalid length of cancel request packet");
     }
     let pid = body.get_i32();
-    Ok(Opening::Cancel { pid, key: body })
+    Ok(StartupRequest::Cancel { pid, key: body })
 }
 
 fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
@@ -154,7 +154,7 @@ fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
     let Ok(text) = std::str::from_utf8(pairs) else {
         return refused("22021", "the startup packet is not valid UTF-8");
     };
-    let mut startup = Startup { minor: spoken(minor), ..Startup::default() };
+    let mut startup = Startup { minor: negotiated_minor(minor), ..Startup::default() };
     let mut unknown = Vec::new();
     let Some(text) = (if text.is_empty() { Some("") } else { text.strip_suffix('\0') }) else {
         return refused("08P01", LAYOUT);
@@ -185,7 +185,7 @@ fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
 }
 
 /// Returns the minor version to use with a client that requests 3.`minor`. There is no version 3.1.
-fn spoken(minor: u16) -> u16 {
+fn negotiated_minor(minor: u16) -> u16 {
     match minor {
         0 | 1 => 0,
         newer => newer.min(MINOR_MAX),

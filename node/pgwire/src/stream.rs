@@ -6,32 +6,32 @@
 use crdb_sql::{HeldMemory, RemainingRows};
 use tokio::io::AsyncWrite;
 
-use crate::interrupt::{End, Step};
+use crate::interrupt::{WorkerError, WorkerResult};
 use crate::report::shutting_down;
-use crate::rows::{Rows, Shape};
+use crate::rows::{PendingRows, RowEncoding};
 use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Sends at most `most` rows, flushing as the buffer fills, and returns their number.
-    /// Afterwards [`Rows::is_over`] is accurate.
+    /// Afterwards [`PendingRows::is_exhausted`] is accurate.
     pub(crate) async fn send(
         &mut self,
-        rows: &mut Rows,
-        shape: &Shape<'_>,
+        rows: &mut PendingRows,
+        encoding: &RowEncoding<'_>,
         most: usize,
-    ) -> Step<usize> {
+    ) -> WorkerResult<usize> {
         let mut sent = 0;
         let mut line = Vec::new();
         loop {
             while sent < most
-                && let Some(row) = rows.here.next()
+                && let Some(row) = rows.buffered.next()
             {
                 let settings = self.session.format_settings();
-                match shape {
-                    Shape::Data(columns, formats) => {
+                match encoding {
+                    RowEncoding::Data(columns, formats) => {
                         self.output.row(columns, &row, formats, settings);
                     }
-                    Shape::Lines(lines) => {
+                    RowEncoding::Lines(lines) => {
                         line.clear();
                         lines.write(&mut line, &row, settings);
                         self.output.copy_data(&line);
@@ -39,18 +39,18 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 }
                 sent += 1;
                 match &rows.rest {
-                    None => self.flush_full(rows.committed).await?,
-                    Some(rest) => self.flush_between(rest).await?,
+                    None => self.flush_if_full(rows.committed).await?,
+                    Some(rest) => self.flush_streaming(rest).await?,
                 }
             }
-            if rows.here.len() > 0 {
+            if rows.buffered.len() > 0 {
                 return Ok(sent);
             }
             rows.memory = HeldMemory::default();
             let Some(rest) = &mut rows.rest else { return Ok(sent) };
-            let flag = self.guard.flag.clone();
-            match self.guard.run(self.session.fetch(rest, &flag)).await? {
-                Some(more) => rows.here = more.into_iter(),
+            let flag = self.interrupts.flag.clone();
+            match self.interrupts.run(self.session.fetch(rest, &flag)).await? {
+                Some(more) => rows.buffered = more.into_iter(),
                 None => rows.rest = None,
             }
         }
@@ -58,11 +58,11 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     /// Flushes a full buffer while the query is still running. The statement's timeout also limits
     /// the wait for a client that does not read.
-    async fn flush_between(&mut self, rest: &RemainingRows) -> Step {
+    async fn flush_streaming(&mut self, rest: &RemainingRows) -> WorkerResult {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());
         }
-        self.answer = None;
+        self.result_offset = None;
         let end = tokio::select! {
             // The write usually completes at once.
             biased;
@@ -70,16 +70,16 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 written?;
                 None
             }
-            () = self.guard.flag.cancelled() => Some(self.guard.cancelled()),
-            () = self.server.stopping.cancelled() => Some(End::Fatal(shutting_down())),
-            error = rest.overdue() => Some(End::Sql(error)),
+            () = self.interrupts.flag.cancelled() => Some(self.interrupts.cancelled()),
+            () = self.server.stopping.cancelled() => Some(WorkerError::Fatal(shutting_down())),
+            error = rest.overdue() => Some(WorkerError::Sql(error)),
         };
         match end {
             Some(end) => Err(end),
             None => {
                 // Writes to a fast client never block, so yield explicitly.
                 tokio::task::yield_now().await;
-                self.guard.check(false)
+                self.interrupts.check(false)
             }
         }
     }

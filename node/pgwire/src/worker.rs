@@ -10,14 +10,14 @@ use tokio::io::AsyncWrite;
 use tokio::sync::mpsc;
 
 use crate::frame::{FrameError, Message};
-use crate::inbox::{Inbox, Queued};
-use crate::interrupt::{End, Guard, Step};
+use crate::inbox::{Inbox, QueuedMessage};
+use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
 use crate::output::Output;
 use crate::portal::{Portal, Statement};
-use crate::report::{Fatal, error_fields, notice_fields, shutting_down, unreadable};
+use crate::report::{Fatal, error_fields, frame_error, notice_fields, shutting_down};
 use crate::retirement::Retirement;
-use crate::rows::Rows;
+use crate::rows::PendingRows;
 use crate::server::PgServer;
 use crate::writer::Writer;
 
@@ -28,7 +28,7 @@ pub(crate) struct Worker<'a, W> {
     pub(crate) session: Session,
     pub(crate) output: Output,
     pub(crate) writer: Writer<W>,
-    pub(crate) guard: Guard,
+    pub(crate) interrupts: Interrupts,
     pub(crate) statements: HashMap<String, Arc<Statement>>,
     pub(crate) portals: HashMap<String, Portal>,
     /// The latencies of the last statement of the simple protocol.
@@ -38,24 +38,24 @@ pub(crate) struct Worker<'a, W> {
     /// Whether extended-protocol messages have arrived since the last Sync.
     pub(crate) in_batch: bool,
     /// The offset of the last statement's result in the output buffer, until it is flushed.
-    pub(crate) answer: Option<usize>,
+    pub(crate) result_offset: Option<usize>,
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    pub(crate) async fn run(&mut self, queue: mpsc::Receiver<Queued>) -> Step {
+    pub(crate) async fn run(&mut self, queue: mpsc::Receiver<QueuedMessage>) -> WorkerResult {
         let mut inbox = Inbox::new(queue);
         let end = Box::pin(self.serve(&mut inbox)).await;
         let end = match end {
-            Err(End::Fatal(fatal)) => {
+            Err(WorkerError::Fatal(fatal)) => {
                 self.output.error(error_fields(&fatal.0, "FATAL"));
                 // Unblock a client that is still sending. Its input is no longer needed.
                 drop(inbox);
                 self.writer.closed.cancel();
-                self.writer.last(&mut self.output).await
+                self.writer.close(&mut self.output).await
             }
-            Err(End::Gone) => {
+            Err(WorkerError::Disconnected) => {
                 self.writer.closed.cancel();
-                self.writer.last(&mut self.output).await
+                self.writer.close(&mut self.output).await
             }
             end => end,
         };
@@ -64,7 +64,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         end
     }
 
-    async fn serve(&mut self, inbox: &mut Inbox) -> Step {
+    async fn serve(&mut self, inbox: &mut Inbox) -> WorkerResult {
         self.flush().await?;
         loop {
             let queued = self.next(inbox).await?;
@@ -72,8 +72,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             tokio::task::consume_budget().await;
             let last = queued.kind == b'E' && (queued.before_sync || inbox.sync_is_next());
             match self.message(queued.kind, queued.message, last, inbox).await {
-                Err(End::Sql(error)) => {
-                    self.failed(&error).await;
+                Err(WorkerError::Sql(error)) => {
+                    self.send_error(&error).await;
                     self.skipping = true;
                     // The client may be waiting for the error after a Flush, which is skipped too.
                     self.flush().await?;
@@ -84,30 +84,30 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     /// Sends an error, and fails the open transaction if there is one.
-    pub(crate) async fn failed(&mut self, error: &SqlError) {
+    pub(crate) async fn send_error(&mut self, error: &SqlError) {
         self.session.fail().await;
         let notices = self.session.take_notices();
-        self.aside(&notices, &[]);
+        self.send_notices(&notices, &[]);
         self.output.error(error_fields(error, "ERROR"));
     }
 
     /// Commits the implicit transaction at the end of a simple query or at a Sync. If the commit
     /// fails, its error replaces the last result, provided that is still buffered.
-    pub(crate) async fn finish(&mut self) -> Step {
+    pub(crate) async fn finish(&mut self) -> WorkerResult {
         if !self.session.is_unfinished() {
             return Ok(());
         }
-        self.guard.flag.reset();
-        let flag = self.guard.flag.clone();
-        let finished = self.guard.run(self.session.finish(&flag)).await;
-        if let (Err(End::Sql(_)), Some(at)) = (&finished, self.answer.take()) {
+        self.interrupts.flag.reset();
+        let flag = self.interrupts.flag.clone();
+        let finished = self.interrupts.run(self.session.finish(&flag)).await;
+        if let (Err(WorkerError::Sql(_)), Some(at)) = (&finished, self.result_offset.take()) {
             self.output.buffer.truncate(at);
         }
         finished
     }
 
     /// Waits for the next message, or for a shutdown, cancellation or idle timeout.
-    async fn next(&mut self, inbox: &mut Inbox) -> Step<Queued> {
+    async fn next(&mut self, inbox: &mut Inbox) -> WorkerResult<QueuedMessage> {
         // Fast path. Nothing ends a session in the middle of a batch, and statements check for
         // shutdown themselves, so skip the waits on tokens that all sessions share.
         if self.in_batch
@@ -129,16 +129,16 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         };
         tokio::select! {
             biased;
-            () = self.server.stopping.cancelled() => Err(End::Fatal(shutting_down())),
-            () = self.guard.flag.closed() => Err(self.guard.cancelled()),
+            () = self.server.stopping.cancelled() => Err(WorkerError::Fatal(shutting_down())),
+            () = self.interrupts.flag.closed() => Err(self.interrupts.cancelled()),
             () = self.server.draining.cancelled(), if !self.in_batch && !in_transaction => {
-                Err(End::Fatal(shutting_down()))
+                Err(WorkerError::Fatal(shutting_down()))
             }
             fatal = self.retirement.requested(), if !self.in_batch && !in_transaction => {
-                Err(End::Fatal(fatal))
+                Err(WorkerError::Fatal(fatal))
             }
-            queued = inbox.next() => queued.ok_or(End::Gone),
-            () = idle_over => Err(End::Fatal(if in_transaction {
+            queued = inbox.next() => queued.ok_or(WorkerError::Disconnected),
+            () = idle_over => Err(WorkerError::Fatal(if in_transaction {
                 Fatal::new("25P03", "terminating connection due to idle-in-transaction timeout")
             } else {
                 Fatal::new("57P05", "terminating connection due to idle-session timeout")
@@ -146,21 +146,21 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    pub(crate) async fn flush(&mut self) -> Step {
-        self.answer = None;
+    pub(crate) async fn flush(&mut self) -> WorkerResult {
+        self.result_offset = None;
         self.writer.flush(&mut self.output).await
     }
 
     /// Flushes in the middle of a result if the buffer is full. `committed` is set if the statement
     /// has already committed.
-    pub(crate) async fn flush_full(&mut self, committed: bool) -> Step {
+    pub(crate) async fn flush_if_full(&mut self, committed: bool) -> WorkerResult {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());
         }
         self.flush().await?;
         // Writes to a fast client never block, so yield explicitly.
         tokio::task::yield_now().await;
-        self.guard.check(committed)
+        self.interrupts.check(committed)
     }
 
     /// Handles one message. `last` is set if a Sync follows it.
@@ -170,27 +170,27 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         message: Result<Message, FrameError>,
         last: bool,
         inbox: &mut Inbox,
-    ) -> Step {
+    ) -> WorkerResult {
         let message = match message {
-            Err(error) if !error.in_step() => {
-                return Err(End::Fatal(Fatal(unreadable(&error))));
+            Err(error) if !error.is_recoverable() => {
+                return Err(WorkerError::Fatal(Fatal(frame_error(&error))));
             }
             Err(_) if self.skipping => return Ok(()),
             Err(error) => {
-                let error = unreadable(&error);
+                let error = frame_error(&error);
                 if kind == b'Q' {
-                    self.failed(&error).await;
+                    self.send_error(&error).await;
                     return self.ready().await;
                 }
-                return Err(End::Sql(error));
+                return Err(WorkerError::Sql(error));
             }
             Ok(message) => message,
         };
         match message {
-            Message::Terminate => return Err(End::Gone),
+            Message::Terminate => return Err(WorkerError::Disconnected),
             Message::Sync => {
                 match self.finish().await {
-                    Err(End::Sql(error)) => self.failed(&error).await,
+                    Err(WorkerError::Sql(error)) => self.send_error(&error).await,
                     finished => finished?,
                 }
                 return self.ready().await;
@@ -198,11 +198,11 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             _ if self.skipping => return Ok(()),
             Message::Query(text) => return Box::pin(self.simple_query(&text, inbox)).await,
             Message::Password => {
-                return Err(End::Fatal(Fatal::new("08P01", "no password was asked for")));
+                return Err(WorkerError::Fatal(Fatal::new("08P01", "no password was asked for")));
             }
             Message::FunctionCall => {
                 let error = SqlError::unsupported("the function call protocol");
-                self.failed(&error).await;
+                self.send_error(&error).await;
                 return self.ready().await;
             }
             // A client keeps sending after its COPY has failed. The protocol says to drop that
@@ -228,7 +228,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    pub(crate) async fn ready(&mut self) -> Step {
+    pub(crate) async fn ready(&mut self) -> WorkerResult {
         self.skipping = false;
         self.in_batch = false;
         let status = self.session.status();
@@ -246,20 +246,24 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         prepared: &Arc<Prepared>,
         params: &[crdb_sql::Datum],
         last: bool,
-    ) -> Step<(ExecResult, Rows)> {
-        self.guard.flag.reset();
-        let flag = self.guard.flag.clone();
+    ) -> WorkerResult<(ExecResult, PendingRows)> {
+        self.interrupts.flag.reset();
+        let flag = self.interrupts.flag.clone();
         let answer =
-            self.guard.run(self.session.execute_streaming(prepared, params, &flag, last)).await?;
-        let (result, rows) = Rows::of(answer);
-        self.answer = Some(self.output.buffer.len());
-        self.aside(&result.notices, &result.parameters);
+            self.interrupts.run(self.session.execute_streaming(prepared, params, &flag, last)).await?;
+        let (result, rows) = PendingRows::of(answer);
+        self.result_offset = Some(self.output.buffer.len());
+        self.send_notices(&result.notices, &result.parameters);
         self.effect(result.effect.clone())?;
         Ok((result, rows))
     }
 
     /// Sends notices and ParameterStatus messages.
-    pub(crate) fn aside(&mut self, notices: &[crdb_sql::Notice], parameters: &[(String, String)]) {
+    pub(crate) fn send_notices(
+        &mut self,
+        notices: &[crdb_sql::Notice],
+        parameters: &[(String, String)],
+    ) {
         for notice in notices {
             self.output.notice(notice_fields(notice));
         }
@@ -269,7 +273,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     /// Applies a statement's effect on prepared statements and portals.
-    pub(crate) fn effect(&mut self, effect: Effect) -> Step {
+    pub(crate) fn effect(&mut self, effect: Effect) -> WorkerResult {
         match effect {
             Effect::None => {}
             Effect::Deallocate(name) => {

@@ -10,7 +10,7 @@ use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
-use crate::interrupt::{End, Step};
+use crate::interrupt::{WorkerError, WorkerResult};
 use crate::output::Output;
 use crate::report::Fatal;
 use crate::server::PgServer;
@@ -22,7 +22,7 @@ pub(crate) struct Writer<W> {
     stopping: CancellationToken,
     /// The session's cancel flag, or a placeholder during startup.
     pub(crate) flag: CancelFlag,
-    farewell: Duration,
+    close_timeout: Duration,
     /// The maximum capacity that the output buffer keeps after a flush.
     keep_bytes: usize,
     /// The number of buffered bytes that are already written.
@@ -37,7 +37,7 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
             closed,
             stopping: server.stopping.clone(),
             flag: CancelFlag::new(),
-            farewell: config.farewell,
+            close_timeout: config.close_timeout,
             keep_bytes: config.output_keep_bytes,
             written: 0,
         }
@@ -46,9 +46,9 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
     /// Writes all buffered output. If the client has hung up or the session is ending, waits no
     /// longer than the close timeout. Cancellation-safe: the next call resumes where a dropped one
     /// stopped.
-    pub(crate) async fn flush(&mut self, output: &mut Output) -> Step {
+    pub(crate) async fn flush(&mut self, output: &mut Output) -> WorkerResult {
         if let Err(error) = output.check() {
-            return Err(End::Fatal(Fatal(SqlError::internal(error.to_string()))));
+            return Err(WorkerError::Fatal(Fatal(SqlError::internal(error.to_string()))));
         }
         if output.buffer.is_empty() {
             return Ok(());
@@ -75,9 +75,9 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
             () = self.stopping.cancelled() => true,
         };
         if ends {
-            match timeout(self.farewell, write).await {
+            match timeout(self.close_timeout, write).await {
                 Ok(written) => written?,
-                Err(_) => return Err(End::Gone),
+                Err(_) => return Err(WorkerError::Disconnected),
             }
         }
         self.written = 0;
@@ -89,9 +89,9 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
     }
 
     /// Flushes the last responses and shuts the stream down.
-    pub(crate) async fn last(&mut self, output: &mut Output) -> Step {
+    pub(crate) async fn close(&mut self, output: &mut Output) -> WorkerResult {
         self.flush(output).await?;
-        if let Ok(closed) = timeout(self.farewell, self.half.shutdown()).await {
+        if let Ok(closed) = timeout(self.close_timeout, self.half.shutdown()).await {
             closed?;
         }
         Ok(())

@@ -25,7 +25,7 @@ async fn client(port: u16) -> Client {
 }
 
 async fn started() -> (Node, u16) {
-    let node = node(Config { startup_deadline: Duration::from_secs(60), ..support::drawn() }).await;
+    let node = node(Config { startup_timeout: Duration::from_secs(60), ..support::drawn() }).await;
     let port = node.listen().await;
     (node, port)
 }
@@ -557,7 +557,7 @@ async fn rude_strangers_are_told_and_the_node_stays_up() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_silent_stranger_is_let_go() {
-    let config = Config { startup_deadline: Duration::from_millis(50), ..Config::default() };
+    let config = Config { startup_timeout: Duration::from_millis(50), ..Config::default() };
     let node = node(config).await;
     let mut stream = connect(node.listen().await).await;
     assert!(contains(&until_closed(&mut stream).await, "no startup packet arrived in time"));

@@ -34,7 +34,7 @@ async fn client(port: u16) -> Client {
 
 /// Starts a node and fills the table `t`.
 async fn started() -> (Node, u16, Client) {
-    let node = node(Config { startup_deadline: Duration::from_secs(60), ..support::drawn() }).await;
+    let node = node(Config { startup_timeout: Duration::from_secs(60), ..support::drawn() }).await;
     let port = node.listen().await;
     let client = client(port).await;
     client.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT, s STRING)").await.unwrap();
