@@ -22,7 +22,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
 
 use crate::ast::{ALL_FIELDS, Pos};
 use crate::error::{ParseError, ParseErrorKind};
-use crate::parser::scanner::pieces;
+use crate::parser::scanner::token_ranges;
 use crate::source::{DIALECT, is_word};
 
 /// Words that the library reserves, but that PostgreSQL accepts as aliases even without AS.
@@ -47,7 +47,7 @@ pub(crate) fn take_escaped(text: &str) -> Result<(Cow<'_, str>, Escaped), ParseE
         return Ok((text.into(), strings));
     }
     let (mut masked, mut copied, mut chars) = (String::new(), 0, 0);
-    for piece in pieces(text) {
+    for piece in token_ranges(text) {
         let body = text
             .get(piece.clone())
             .and_then(|it| it.strip_prefix(['E', 'e'])?.strip_prefix('\'')?.strip_suffix('\''));
@@ -116,9 +116,9 @@ fn number(
 ) -> Option<u32> {
     let text = rest.strip_prefix(prefix)?;
     let count = text.chars().take(*digits.end()).take_while(|c| c.is_digit(radix)).count();
-    let (number, behind) = text.split_at(count);
+    let (number, after) = text.split_at(count);
     let value = u32::from_str_radix(number, radix).ok().filter(|_| digits.contains(&count))?;
-    *rest = behind;
+    *rest = after;
     Some(value)
 }
 
@@ -149,7 +149,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
                 return;
             }
             // The library drops a precision that comes before the value.
-            if let [name, Token::LParen, Token::Number(..), Token::RParen] = ending(tokens)
+            if let [name, Token::LParen, Token::Number(..), Token::RParen] = last_tokens(tokens)
                 && is_word(name, "INTERVAL")
             {
                 let precision = tokens.split_off(tokens.len() - 3);
@@ -162,7 +162,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
                 return tokens.extend(parts.into_iter().map(made));
             }
         }
-        Token::Mul if matches!(ending(tokens), [Token::RParen, Token::Period]) => {
+        Token::Mul if matches!(last_tokens(tokens), [Token::RParen, Token::Period]) => {
             next.token = Token::make_word(ALL_FIELDS, Some('"'))
         }
         Token::LParen
@@ -183,7 +183,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
             bare_label(tokens);
         }
         word if is_word(word, "ISNULL") => {
-            let [last] = ending(tokens);
+            let [last] = last_tokens(tokens);
             // After AS or a dot, any word is a name.
             if !is_word(last, "AS") && *last != Token::Period {
                 return tokens.extend(["IS", "NULL"].map(Token::make_keyword).map(made));
@@ -195,7 +195,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
 }
 
 /// Returns the last `N` tokens, padded at the front with `EOF`.
-fn ending<const N: usize>(tokens: &[TokenWithSpan]) -> [&Token; N] {
+fn last_tokens<const N: usize>(tokens: &[TokenWithSpan]) -> [&Token; N] {
     std::array::from_fn(|i| {
         (tokens.len() + i)
             .checked_sub(N)
@@ -217,7 +217,7 @@ fn split_signs(spelling: &str) -> Option<Vec<Token>> {
 
 /// Rewrites the operator before a trailing ANY or ALL as one token, which the library requires.
 fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
-    let (token, spelled_in) = match ending::<7>(tokens) {
+    let (token, spelled_in) = match last_tokens::<7>(tokens) {
         [operator, Token::LParen, schema, Token::Period, token, Token::RParen, _]
             if is_word(operator, "OPERATOR") && is_word(schema, "pg_catalog") =>
         {
@@ -242,7 +242,7 @@ fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
 /// dropped.
 fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
     let sides = [("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")];
-    let function = match ending(tokens) {
+    let function = match last_tokens(tokens) {
         [_, trim, Token::LParen] if is_word(trim, "TRIM") => "btrim",
         [trim, Token::LParen, side] if is_word(trim, "TRIM") => {
             let Some((_, function)) = sides.iter().find(|(it, _)| is_word(side, it)) else {
@@ -261,7 +261,7 @@ fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
 
 /// Inserts AS before a trailing SELECT, TABLE or LATERAL that can only be a column alias.
 pub(crate) fn bare_label(tokens: &mut Vec<TokenWithSpan>) {
-    let [before, Token::Word(label)] = ending(tokens) else { return };
+    let [before, Token::Word(label)] = last_tokens(tokens) else { return };
     let is_operand = match before {
         Token::Word(word) => word.keyword == Keyword::NoKeyword,
         other => matches!(other, Token::Number(..) | Token::SingleQuotedString(_)),

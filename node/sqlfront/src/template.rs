@@ -8,7 +8,7 @@
 
 use std::fmt::Write as _;
 
-use crate::parser::scanner::pieces;
+use crate::parser::scanner::token_ranges;
 
 /// A statement whose integer literals were replaced by parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,10 +27,10 @@ fn is_among(piece: &str, words: &[&str]) -> bool {
 /// replaced. Elsewhere it may be a column number or a precision, and a constant `1 = 0` saves a
 /// scan.
 #[derive(Clone, Copy)]
-enum Behind {
+enum ScanState {
     Name,
     /// `k =`, `k <=`, `k BETWEEN 1 AND`.
-    Sign,
+    Comparison,
     /// `k BETWEEN`
     Between,
     /// `k BETWEEN 1`
@@ -38,13 +38,13 @@ enum Behind {
     Other,
 }
 
-impl Behind {
+impl ScanState {
     fn next(self, piece: &str) -> Self {
         match self {
-            Self::Name | Self::Sign if is_among(piece, &["=", "<", ">"]) => Self::Sign,
+            Self::Name | Self::Comparison if is_among(piece, &["=", "<", ">"]) => Self::Comparison,
             Self::Name if is_among(piece, &["BETWEEN"]) => Self::Between,
             Self::Between => Self::LowerBound,
-            Self::LowerBound if is_among(piece, &["AND"]) => Self::Sign,
+            Self::LowerBound if is_among(piece, &["AND"]) => Self::Comparison,
             _ if piece.starts_with(|it: char| it.is_alphabetic() || matches!(it, '_' | '"')) => {
                 Self::Name
             }
@@ -58,23 +58,24 @@ impl Template {
     /// WHERE.
     #[must_use]
     pub fn of(text: &str) -> Option<Self> {
-        // Only escapes and dollar quotes can make `pieces` take a part of a string for a number.
+        // Only escapes and dollar quotes can make `token_ranges` take a part of a string for a number.
         if text.contains(['\\', '$']) {
             return None;
         }
-        let mut pieces = pieces(text).peekable();
-        if !is_among(text.get(pieces.next()?)?, &["SELECT", "UPDATE", "DELETE"]) {
+        let mut token_ranges = token_ranges(text).peekable();
+        if !is_among(text.get(token_ranges.next()?)?, &["SELECT", "UPDATE", "DELETE"]) {
             return None;
         }
         let mut template = Self { text: String::new(), numbers: Vec::new() };
-        let (mut copied, mut is_condition, mut state) = (0, false, Behind::Other);
-        while let Some(at) = pieces.next() {
+        let (mut copied, mut is_condition, mut state) = (0, false, ScanState::Other);
+        while let Some(at) = token_ranges.next() {
             let piece = text.get(at.clone())?;
             is_condition |= is_among(piece, &["WHERE"]);
-            let is_operand = is_condition && matches!(state, Behind::Sign | Behind::Between);
+            let is_operand =
+                is_condition && matches!(state, ScanState::Comparison | ScanState::Between);
             state = state.next(piece);
             let Some(number) = piece.parse().ok().filter(|_| is_operand) else { continue };
-            let next = pieces.peek().and_then(|next| text.as_bytes().get(next.start));
+            let next = token_ranges.peek().and_then(|next| text.as_bytes().get(next.start));
             if next.is_none_or(|next| next.is_ascii_alphabetic() || b";),".contains(next)) {
                 template.numbers.push(number);
                 let kept = text.get(copied..at.start)?;

@@ -11,13 +11,13 @@ use test_each_file::test_each_path;
 test_each_path! { in "node/sqlfront/testscripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut Front, path).expect("script failed");
+    goldenscript::run(&mut ScriptRunner, path).expect("script failed");
 }
 
 /// The script runner, which parses each literal line (`> text`).
-struct Front;
+struct ScriptRunner;
 
-impl goldenscript::Runner for Front {
+impl goldenscript::Runner for ScriptRunner {
     type Command = goldenscript::Command;
 
     fn run(
@@ -197,7 +197,7 @@ fn stored_expressions_parse_alone() {
 proptest::proptest! {
     /// Any mixture of SQL-like pieces is parsed or refused, never a panic.
     #[test]
-    fn soup_never_panics(pieces in proptest::collection::vec(0..PIECES.len(), 0..40)) {
+    fn random_tokens_never_panic(pieces in proptest::collection::vec(0..PIECES.len(), 0..40)) {
         let sql: Vec<&str> = pieces.into_iter().map(|at| PIECES[at]).collect();
         drop(parse(&sql.join(" ")));
         drop(parse(&sql.concat()));

@@ -185,13 +185,13 @@ impl Display for Expr {
                     Some(escape) => write!(f, " ESCAPE {}", Operand(escape)),
                 }
             }
-            other => other.fmt_rarer(f),
+            other => other.fmt_other(f),
         }
     }
 }
 
 impl Expr {
-    fn fmt_rarer(&self, f: &mut Formatter<'_>) -> fmt::Result {
+    fn fmt_other(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Expr::Quantified(quantified) => {
                 let word = if quantified.all { "ALL" } else { "ANY" };

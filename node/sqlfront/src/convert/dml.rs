@@ -68,24 +68,24 @@ impl Converter<'_> {
             multi_table_else_clause,
         } = insert;
         self.last_pos = self.source.span_pos(insert_token.0.span);
-        self.absent(or.is_some(), "OR")?;
-        self.absent(ignore, "IGNORE")?;
+        self.reject_if(or.is_some(), "OR")?;
+        self.reject_if(ignore, "IGNORE")?;
         if !into {
             return self.malformed("INSERT needs INTO");
         }
-        self.absent(overwrite, "OVERWRITE")?;
-        self.absent(!assignments.is_empty(), "SET")?;
-        self.absent(partitioned.is_some() || !after_columns.is_empty(), "PARTITION")?;
-        self.absent(has_table_keyword, "TABLE")?;
-        self.absent(output.is_some(), "OUTPUT")?;
-        self.absent(replace_into || priority.is_some(), "INSERT")?;
-        self.absent(insert_alias.is_some(), "AS")?;
-        self.absent(settings.is_some() || format_clause.is_some(), "FORMAT")?;
+        self.reject_if(overwrite, "OVERWRITE")?;
+        self.reject_if(!assignments.is_empty(), "SET")?;
+        self.reject_if(partitioned.is_some() || !after_columns.is_empty(), "PARTITION")?;
+        self.reject_if(has_table_keyword, "TABLE")?;
+        self.reject_if(output.is_some(), "OUTPUT")?;
+        self.reject_if(replace_into || priority.is_some(), "INSERT")?;
+        self.reject_if(insert_alias.is_some(), "AS")?;
+        self.reject_if(settings.is_some() || format_clause.is_some(), "FORMAT")?;
         let multi_table = multi_table_insert_type.is_some()
             || !multi_table_into_clauses.is_empty()
             || !multi_table_when_clauses.is_empty()
             || multi_table_else_clause.is_some();
-        self.absent(multi_table, "INSERT")?;
+        self.reject_if(multi_table, "INSERT")?;
         let sp::TableObject::TableName(table) = table else {
             return self.syntax("(", Pos::UNKNOWN);
         };
@@ -189,8 +189,8 @@ impl Converter<'_> {
             limit,
         } = update;
         self.last_pos = self.source.span_pos(update_token.0.span);
-        self.absent(output.is_some(), "OUTPUT")?;
-        self.absent(or.is_some(), "OR")?;
+        self.reject_if(output.is_some(), "OUTPUT")?;
+        self.reject_if(or.is_some(), "OR")?;
         let table = self.target_table(table)?;
         let assignments = self.assignments(assignments)?;
         let from = match from {
@@ -226,8 +226,8 @@ impl Converter<'_> {
             limit,
         } = delete;
         self.last_pos = self.source.span_pos(delete_token.0.span);
-        self.absent(!tables.is_empty(), "DELETE")?;
-        self.absent(output.is_some(), "OUTPUT")?;
+        self.reject_if(!tables.is_empty(), "DELETE")?;
+        self.reject_if(output.is_some(), "OUTPUT")?;
         let sp::FromTable::WithFromKeyword(mut from) = from else {
             return self.malformed("DELETE needs FROM");
         };

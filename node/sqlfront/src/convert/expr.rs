@@ -12,7 +12,7 @@ use crate::ast::{
 impl Converter<'_> {
     /// Converts an expression.
     pub(crate) fn expr(&mut self, expr: sp::Expr) -> Result<Expr> {
-        self.deeper(|this| this.expr_inner(expr))
+        self.nested(|this| this.expr_inner(expr))
     }
 
     fn boxed(&mut self, expr: sp::Expr) -> Result<Box<Expr>> {
@@ -52,7 +52,7 @@ impl Converter<'_> {
                 let expr = self.boxed(*expr)?;
                 let pos = expr.pos();
                 let list = self.exprs(list)?;
-                self.absent(list.is_empty(), ")")?;
+                self.reject_if(list.is_empty(), ")")?;
                 Ok(Expr::InList { expr, list, negated, pos })
             }
             E::InSubquery { expr, subquery, negated } => {
@@ -82,7 +82,7 @@ impl Converter<'_> {
                 self.quantified(*left, compare_op, *right, true)
             }
             E::Cast { kind, expr, data_type, format } => {
-                self.absent(format.is_some(), "FORMAT")?;
+                self.reject_if(format.is_some(), "FORMAT")?;
                 match kind {
                     sp::CastKind::Cast | sp::CastKind::DoubleColon => {}
                     sp::CastKind::TryCast | sp::CastKind::SafeCast => {
@@ -103,7 +103,7 @@ impl Converter<'_> {
             }
             E::Tuple(items) => self.row(items),
             E::Array(sp::Array { elem, named }) => {
-                self.absent(!named && self.depth <= 1, "[")?;
+                self.reject_if(!named && self.depth <= 1, "[")?;
                 let items = self.exprs(elem)?;
                 let pos = items.first().map_or(self.last_pos, Expr::pos);
                 Ok(Expr::Array(items, pos))
@@ -129,7 +129,7 @@ impl Converter<'_> {
                 Ok(Expr::Case { operand, branches, otherwise, pos })
             }
             E::TypedString(sp::TypedString { data_type, value, uses_odbc_syntax }) => {
-                self.absent(uses_odbc_syntax, "{")?;
+                self.reject_if(uses_odbc_syntax, "{")?;
                 let expr = Box::new(self.value(value)?);
                 let pos = expr.pos();
                 Ok(Expr::Cast { expr, ty: self.type_name(data_type)?, pos })
@@ -326,7 +326,7 @@ impl Converter<'_> {
                     upper_bound,
                     stride,
                 }) => {
-                    self.absent(stride.is_some(), ":")?;
+                    self.reject_if(stride.is_some(), ":")?;
                     let from = self.opt_expr(lower_bound)?;
                     let subscript = Box::new(Subscript::Slice(from, self.opt_expr(upper_bound)?));
                     Expr::Subscript { expr: Box::new(expr), subscript }

@@ -97,8 +97,8 @@ impl Converter<'_> {
             null_treatment,
             over,
         } = function;
-        self.absent(uses_odbc_syntax, "{")?;
-        self.absent(!matches!(parameters, sp::FunctionArguments::None), "(")?;
+        self.reject_if(uses_odbc_syntax, "{")?;
+        self.reject_if(!matches!(parameters, sp::FunctionArguments::None), "(")?;
         let name = self.object_name(name)?;
         let pos = name.pos();
         let (args, distinct, order_by, bare) = match args {

@@ -63,7 +63,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Runs `body` one level deeper.
-    fn deeper<T>(&mut self, body: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
+    fn nested<T>(&mut self, body: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         if self.depth >= MAX_DEPTH {
             return Err(too_deep(self.last_pos));
         }
@@ -94,7 +94,7 @@ impl<'a> Converter<'a> {
     }
 
     /// Fails with a syntax error if a clause of another dialect is `present`.
-    fn absent(&self, present: bool, clause: &str) -> Result<()> {
+    fn reject_if(&self, present: bool, clause: &str) -> Result<()> {
         if present { self.syntax(clause, Pos::UNKNOWN) } else { Ok(()) }
     }
 

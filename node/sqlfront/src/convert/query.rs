@@ -12,7 +12,7 @@ use crate::ast::{
 impl Converter<'_> {
     /// Converts a query.
     pub(crate) fn query(&mut self, query: sp::Query) -> Result<Query> {
-        self.deeper(|this| this.query_inner(query))
+        self.nested(|this| this.query_inner(query))
     }
 
     pub(super) fn boxed_query(&mut self, query: sp::Query) -> Result<Box<Query>> {
@@ -32,10 +32,10 @@ impl Converter<'_> {
             format_clause,
             pipe_operators,
         } = query;
-        self.absent(for_clause.is_some(), "FOR")?;
-        self.absent(settings.is_some(), "SETTINGS")?;
-        self.absent(format_clause.is_some(), "FORMAT")?;
-        self.absent(!pipe_operators.is_empty(), "|>")?;
+        self.reject_if(for_clause.is_some(), "FOR")?;
+        self.reject_if(settings.is_some(), "SETTINGS")?;
+        self.reject_if(format_clause.is_some(), "FORMAT")?;
+        self.reject_if(!pipe_operators.is_empty(), "|>")?;
         let with = with.map(|with| self.with(with)).transpose()?;
         let body = self.query_body(*body)?;
         let pos = with.as_ref().map_or_else(|| body_pos(&body), |with| with.pos);
@@ -45,7 +45,7 @@ impl Converter<'_> {
             if fetch.with_ties || fetch.percent {
                 return self.unsupported("FETCH FIRST WITH TIES");
             }
-            self.absent(limit.is_some(), "FETCH")?;
+            self.reject_if(limit.is_some(), "FETCH")?;
             limit = Some(match fetch.quantity {
                 Some(quantity) => self.expr(quantity)?,
                 None => Expr::Literal(crate::ast::Literal::Number("1".to_owned()), self.last_pos),
@@ -62,11 +62,11 @@ impl Converter<'_> {
         let mut ctes = Vec::with_capacity(with.cte_tables.len());
         for cte in with.cte_tables {
             let sp::Cte { alias, query, from, materialized, closing_paren_token: _ } = cte;
-            self.absent(from.is_some(), "FROM")?;
+            self.reject_if(from.is_some(), "FROM")?;
             let materialized =
                 materialized.map(|choice| matches!(choice, sp::CteAsMaterialized::Materialized));
             let (alias, _) = self.table_alias(alias)?;
-            let statement = self.deeper(|this| this.query_statement(*query))?;
+            let statement = self.nested(|this| this.query_statement(*query))?;
             ctes.push(Cte { alias, materialized, statement });
         }
         Ok(With { recursive: with.recursive, ctes, pos })
@@ -91,12 +91,12 @@ impl Converter<'_> {
     fn query_body(&mut self, body: sp::SetExpr) -> Result<QueryBody> {
         match body {
             sp::SetExpr::Select(select) => {
-                Ok(QueryBody::Select(Box::new(self.deeper(|this| this.select(*select))?)))
+                Ok(QueryBody::Select(Box::new(self.nested(|this| this.select(*select))?)))
             }
             sp::SetExpr::Query(query) => Ok(QueryBody::Query(self.boxed_query(*query)?)),
             sp::SetExpr::Values(values) => {
-                self.absent(values.explicit_row, "ROW")?;
-                self.absent(values.value_keyword, "VALUE")?;
+                self.reject_if(values.explicit_row, "ROW")?;
+                self.reject_if(values.value_keyword, "VALUE")?;
                 let mut rows = Vec::with_capacity(values.rows.len());
                 for row in values.rows {
                     rows.push(self.exprs(row.content)?);
@@ -144,7 +144,7 @@ impl Converter<'_> {
                 sp::SetQuantifier::Distinct | sp::SetQuantifier::None => false,
                 _ => return self.syntax("BY", Pos::UNKNOWN),
             };
-            let right = Box::new(self.deeper(|this| this.query_body(right))?);
+            let right = Box::new(self.nested(|this| this.query_body(right))?);
             let pos = body_pos(&right);
             body = QueryBody::SetOp { op, all, left: Box::new(body), right, pos };
         }
@@ -181,18 +181,18 @@ impl Converter<'_> {
         let pos = self.source.span_pos(select_token.0.span);
         self.last_pos = pos;
         // The library accepts the clauses of many dialects. Reject those that PostgreSQL lacks.
-        self.absent(select_modifiers.is_some(), "SELECT")?;
-        self.absent(top.is_some(), "TOP")?;
-        self.absent(exclude.is_some(), "EXCLUDE")?;
-        self.absent(!lateral_views.is_empty(), "LATERAL")?;
-        self.absent(prewhere.is_some(), "PREWHERE")?;
-        self.absent(!connect_by.is_empty(), "CONNECT")?;
-        self.absent(!cluster_by.is_empty(), "CLUSTER")?;
-        self.absent(!distribute_by.is_empty(), "DISTRIBUTE")?;
-        self.absent(!sort_by.is_empty(), "SORT")?;
-        self.absent(qualify.is_some(), "QUALIFY")?;
-        self.absent(value_table_mode.is_some(), "AS")?;
-        self.absent(!matches!(flavor, sp::SelectFlavor::Standard), "FROM")?;
+        self.reject_if(select_modifiers.is_some(), "SELECT")?;
+        self.reject_if(top.is_some(), "TOP")?;
+        self.reject_if(exclude.is_some(), "EXCLUDE")?;
+        self.reject_if(!lateral_views.is_empty(), "LATERAL")?;
+        self.reject_if(prewhere.is_some(), "PREWHERE")?;
+        self.reject_if(!connect_by.is_empty(), "CONNECT")?;
+        self.reject_if(!cluster_by.is_empty(), "CLUSTER")?;
+        self.reject_if(!distribute_by.is_empty(), "DISTRIBUTE")?;
+        self.reject_if(!sort_by.is_empty(), "SORT")?;
+        self.reject_if(qualify.is_some(), "QUALIFY")?;
+        self.reject_if(value_table_mode.is_some(), "AS")?;
+        self.reject_if(!matches!(flavor, sp::SelectFlavor::Standard), "FROM")?;
         if into.is_some() {
             return self.unsupported("SELECT INTO");
         }
@@ -208,7 +208,7 @@ impl Converter<'_> {
         let filter = self.opt_expr(selection.filter(|e| !is_marker(e)))?;
         let group_by = match group_by {
             sp::GroupByExpr::Expressions(keys, modifiers) => {
-                self.absent(!modifiers.is_empty(), "WITH")?;
+                self.reject_if(!modifiers.is_empty(), "WITH")?;
                 self.exprs(keys)?
             }
             sp::GroupByExpr::All(_) => return self.syntax("ALL", Pos::UNKNOWN),
@@ -280,12 +280,12 @@ impl Converter<'_> {
         } = options;
         let pos = self.source.span_pos(wildcard_token.0.span);
         self.last_pos = pos;
-        self.absent(opt_ilike.is_some(), "ILIKE")?;
-        self.absent(opt_exclude.is_some(), "EXCLUDE")?;
-        self.absent(opt_except.is_some(), "EXCEPT")?;
-        self.absent(opt_replace.is_some(), "REPLACE")?;
-        self.absent(opt_rename.is_some(), "RENAME")?;
-        self.absent(opt_alias.is_some(), "AS")?;
+        self.reject_if(opt_ilike.is_some(), "ILIKE")?;
+        self.reject_if(opt_exclude.is_some(), "EXCLUDE")?;
+        self.reject_if(opt_except.is_some(), "EXCEPT")?;
+        self.reject_if(opt_replace.is_some(), "REPLACE")?;
+        self.reject_if(opt_rename.is_some(), "RENAME")?;
+        self.reject_if(opt_alias.is_some(), "AS")?;
         Ok(pos)
     }
 
@@ -303,7 +303,7 @@ impl Converter<'_> {
     pub(super) fn order_by_exprs(&mut self, keys: Vec<sp::OrderByExpr>) -> Result<Vec<OrderBy>> {
         let mut converted = Vec::with_capacity(keys.len());
         for sp::OrderByExpr { expr, options, with_fill } in keys {
-            self.absent(with_fill.is_some(), "WITH")?;
+            self.reject_if(with_fill.is_some(), "WITH")?;
             let expr = self.expr(expr)?;
             let descending = match options.sort {
                 None | Some(sp::OrderBySort::Asc) => false,
@@ -319,7 +319,7 @@ impl Converter<'_> {
         match clause {
             None => Ok((None, None)),
             Some(sp::LimitClause::LimitOffset { limit, offset, limit_by }) => {
-                self.absent(!limit_by.is_empty(), "BY")?;
+                self.reject_if(!limit_by.is_empty(), "BY")?;
                 let limit = self.opt_expr(limit)?;
                 let offset = offset.map(|offset| self.expr(offset.value)).transpose()?;
                 Ok((limit, offset))
@@ -350,7 +350,7 @@ impl Converter<'_> {
         }
         let mut left = self.table_factor(relation)?;
         for sp::Join { relation, global, join_operator } in joins {
-            self.absent(global, "GLOBAL")?;
+            self.reject_if(global, "GLOBAL")?;
             let right = self.table_factor(relation)?;
             let pos = self.last_pos;
             let (kind, constraint) = self.join_operator(join_operator)?;
@@ -390,7 +390,7 @@ impl Converter<'_> {
     }
 
     fn table_factor(&mut self, factor: sp::TableFactor) -> Result<TableExpr> {
-        self.deeper(|this| this.table_factor_inner(factor))
+        self.nested(|this| this.table_factor_inner(factor))
     }
 
     fn table_factor_inner(&mut self, factor: sp::TableFactor) -> Result<TableExpr> {
@@ -412,7 +412,7 @@ impl Converter<'_> {
                 self.table_function(name, args, alias, lateral, with_ordinality)
             }
             F::UNNEST { alias, array_exprs, with_offset, with_offset_alias, with_ordinality } => {
-                self.absent(with_offset || with_offset_alias.is_some(), "OFFSET")?;
+                self.reject_if(with_offset || with_offset_alias.is_some(), "OFFSET")?;
                 let args = crate::ast::FunctionArgs::List(self.exprs(array_exprs)?);
                 let name = ObjectName::unqualified(crate::ast::Ident {
                     value: "unnest".to_owned(),
@@ -478,11 +478,11 @@ impl Converter<'_> {
         else {
             return self.malformed("this is no member of FROM");
         };
-        self.absent(!with_hints.is_empty(), "WITH")?;
-        self.absent(version.is_some(), "FOR")?;
-        self.absent(!partitions.is_empty(), "PARTITION")?;
-        self.absent(json_path.is_some(), ":")?;
-        self.absent(!index_hints.is_empty(), "INDEX")?;
+        self.reject_if(!with_hints.is_empty(), "WITH")?;
+        self.reject_if(version.is_some(), "FOR")?;
+        self.reject_if(!partitions.is_empty(), "PARTITION")?;
+        self.reject_if(json_path.is_some(), ":")?;
+        self.reject_if(!index_hints.is_empty(), "INDEX")?;
         if sample.is_some() {
             return self.unsupported("TABLESAMPLE");
         }
@@ -495,14 +495,14 @@ impl Converter<'_> {
             && let Some(show) = self.shows.remove(&ident.span.start)
         {
             let pos = self.source.span_pos(ident.span);
-            self.absent(name.0.len() > 1 || args.is_some() || hint.is_some(), "]")?;
+            self.reject_if(name.0.len() > 1 || args.is_some() || hint.is_some(), "]")?;
             let alias = self.opt_table_alias(alias)?;
             let source = ShowSource { show, alias, ordinality: with_ordinality, pos };
             return Ok(TableExpr::Show(Box::new(source)));
         }
         let name = if args.is_some() { self.object_name(name)? } else { self.table_name(name)? };
         if let Some(args) = args {
-            self.absent(args.settings.is_some(), "SETTINGS")?;
+            self.reject_if(args.settings.is_some(), "SETTINGS")?;
             let args = self.function_args(args.args)?;
             return self.table_function(name, args, alias, false, with_ordinality);
         }
@@ -520,7 +520,7 @@ impl Converter<'_> {
             None => Ok(None),
             Some(alias) => {
                 let (alias, types) = self.table_alias(alias)?;
-                self.absent(!types.is_empty(), &alias.name.value)?;
+                self.reject_if(!types.is_empty(), &alias.name.value)?;
                 Ok(Some(alias))
             }
         }
@@ -532,7 +532,7 @@ impl Converter<'_> {
         alias: sp::TableAlias,
     ) -> Result<(TableAlias, Vec<(crate::ast::Ident, crate::ast::TypeName)>)> {
         let sp::TableAlias { explicit: _, name, columns, at } = alias;
-        self.absent(at.is_some(), "AT")?;
+        self.reject_if(at.is_some(), "AT")?;
         let name = self.name(name)?;
         let mut names = Vec::with_capacity(columns.len());
         let mut types = Vec::new();

@@ -18,7 +18,7 @@ impl Converter<'_> {
             sp::DataType::Array(element) => match element {
                 sp::ArrayElemTypeDef::SquareBracket(element, _)
                 | sp::ArrayElemTypeDef::Qualified(element, _) => {
-                    let mut element = self.deeper(|this| this.type_name(*element))?;
+                    let mut element = self.nested(|this| this.type_name(*element))?;
                     element.array_depth = element.array_depth.saturating_add(1);
                     Ok(element)
                 }

@@ -100,7 +100,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         return add_primary_key(cursor, of, if_exists);
     }
     cursor.skip_rest();
-    Ok(unsupported::altered(if is_table { "TABLE" } else { "INDEX" }, start))
+    Ok(unsupported::alter_statement(if is_table { "TABLE" } else { "INDEX" }, start))
 }
 
 /// Whether `ADD [CONSTRAINT name] PRIMARY KEY` follows.
@@ -141,7 +141,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         Some("RELOCATE") => None,
         Some(_) => {
             cursor.skip_rest();
-            return Ok(unsupported::altered("RANGE", start));
+            return Ok(unsupported::alter_statement("RANGE", start));
         }
         None => Some(cursor.expr()?),
     };
@@ -153,7 +153,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         Some(cursor.expr()?)
     } else {
         cursor.skip_rest();
-        return Ok(unsupported::altered("RANGE", start));
+        return Ok(unsupported::alter_statement("RANGE", start));
     };
     cursor.expect_word("TO")?;
     let to = cursor.expr()?;

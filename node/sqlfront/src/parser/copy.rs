@@ -46,7 +46,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
         parenthesised(cursor, &mut options)?;
     } else {
         let before = cursor.at_end();
-        plain(cursor, &mut options)?;
+        legacy_options(cursor, &mut options)?;
         if with && before {
             return cursor.syntax_here();
         }
@@ -127,9 +127,9 @@ fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<(
             "NULL" => options.null = Some(cursor.setting_text()?),
             "QUOTE" => options.quote = Some(cursor.setting_text()?),
             "ESCAPE" => options.escape = Some(cursor.setting_text()?),
-            "HEADER" => options.header = switch(cursor)?,
+            "HEADER" => options.header = bool_option(cursor)?,
             // FREEZE is ignored: rows always become visible when their transaction commits.
-            "FREEZE" => drop(switch(cursor)?),
+            "FREEZE" => drop(bool_option(cursor)?),
             "ENCODING" => encoding(cursor)?,
             _ => return Err(ParseError::unsupported(format!("COPY option {name}"), pos)),
         }
@@ -141,7 +141,7 @@ fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<(
 }
 
 /// Parses the value of a boolean option, which defaults to true.
-fn switch(cursor: &mut Cursor<'_>) -> Result<bool> {
+fn bool_option(cursor: &mut Cursor<'_>) -> Result<bool> {
     if matches!(cursor.ahead(0), Token::Comma | Token::RParen) {
         return Ok(true);
     }
@@ -164,7 +164,7 @@ fn encoding(cursor: &mut Cursor<'_>) -> Result<()> {
 }
 
 /// Parses the legacy option syntax, such as `CSV HEADER DELIMITER AS ';'`.
-fn plain(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
+fn legacy_options(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
     loop {
         let pos = cursor.pos();
         let Some(name) = cursor.peek_word() else { return Ok(()) };

@@ -277,7 +277,7 @@ impl<'a> Cursor<'a> {
         parse: impl FnOnce(&mut Parser<'static>) -> std::result::Result<T, ParserError>,
     ) -> Result<T> {
         parse(&mut self.parser)
-            .map_err(|error| library_error::reworded(self.source, &error, &self.parser))
+            .map_err(|error| library_error::translate(self.source, &error, &self.parser))
     }
 
     /// Parses a dotted variable or setting name, lower case.

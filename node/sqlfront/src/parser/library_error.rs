@@ -24,7 +24,7 @@ fn at_end(source: &Source<'_>) -> ParseError {
 
 /// Converts a library error. Its message usually has the offending token's location. Otherwise the
 /// next token is the best guess, and the library's message becomes the detail.
-pub(crate) fn reworded(
+pub(crate) fn translate(
     source: &Source<'_>,
     error: &ParserError,
     parser: &Parser<'_>,

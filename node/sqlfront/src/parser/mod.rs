@@ -67,7 +67,7 @@ pub fn parse_expression(sql: &str) -> Result<Expr> {
     match (statements.pop(), statements.is_empty()) {
         (Some(statement), true) => {
             let depth = prepass::check_depth(&source, &statement.tokens)?;
-            on_stack(depth, || {
+            with_stack_for(depth, || {
                 let mut cursor = Cursor::new(&source, statement.tokens);
                 let expr = cursor.expr()?;
                 cursor.expect_end()?;
@@ -90,9 +90,9 @@ pub fn parse_expression(sql: &str) -> Result<Expr> {
 fn parse_one(source: &Source<'_>, statement: StatementTokens) -> Result<Parsed> {
     let text = source.statement_text(&statement).to_owned();
     let depth = prepass::check_depth(source, &statement.tokens)?;
-    on_stack(depth, || {
+    with_stack_for(depth, || {
         let mut cursor = Cursor::new(source, statement.tokens);
-        let statement = match head(&mut cursor) {
+        let statement = match parse_statement(&mut cursor) {
             Err(error) if error.kind == ParseErrorKind::FeatureNotSupported => {
                 Statement::Unsupported(Unsupported {
                     feature: error.message,
@@ -107,13 +107,13 @@ fn parse_one(source: &Source<'_>, statement: StatementTokens) -> Result<Parsed> 
 }
 
 /// Runs `body` on a stack that is large enough for a tree of this depth.
-fn on_stack<T>(depth: usize, body: impl FnOnce() -> T) -> T {
+fn with_stack_for<T>(depth: usize, body: impl FnOnce() -> T) -> T {
     const SHALLOW: usize = 100;
     if depth <= SHALLOW { body() } else { stacker::grow(DEEP_STACK_BYTES, body) }
 }
 
 /// Parses the remaining tokens as one statement.
-fn head(cursor: &mut Cursor<'_>) -> Result<Statement> {
+fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let statement = match cursor.peek_word().as_deref() {
         Some(
             "SELECT" | "VALUES" | "WITH" | "TABLE" | "INSERT" | "UPSERT" | "UPDATE" | "DELETE",
@@ -226,7 +226,7 @@ fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     let statement = Box::new(match cursor.peek_word().as_deref() {
         Some("EXPLAIN") | None if !cursor.at_open_paren() => return cursor.syntax_here(),
-        _ => head(cursor)?,
+        _ => parse_statement(cursor)?,
     });
     Ok(Statement::Explain(Explain { analyze, options, statement }))
 }

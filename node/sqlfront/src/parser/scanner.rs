@@ -9,11 +9,11 @@ use std::ops::Range;
 
 /// Counts the tokens of a text, up to `most`.
 pub(super) fn tokens(text: &str, most: usize) -> usize {
-    pieces(text).take(most).count()
+    token_ranges(text).take(most).count()
 }
 
 /// Returns the byte range of each token.
-pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
+pub(crate) fn token_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     std::iter::from_fn(move || {
         let rest = text.as_bytes().get(end..)?.trim_ascii_start();

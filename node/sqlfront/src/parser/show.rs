@@ -8,10 +8,10 @@ use crate::error::ParseError;
 /// Parses a SHOW statement.
 pub(super) fn show(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("SHOW")?;
-    Ok(Statement::Show(shown(cursor)?))
+    Ok(Statement::Show(show_body(cursor)?))
 }
 
-fn shown(cursor: &mut Cursor<'_>) -> Result<Show> {
+fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
     let pos = cursor.pos();
     let Some(head) = cursor.peek_word() else { return cursor.syntax_here() };
     match head.as_str() {
@@ -155,7 +155,7 @@ fn cluster(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
         let options = range_options(cursor)?;
         return Ok(Show::Ranges { of: RangesTarget::Cluster, options, pos });
     }
-    listed(cursor, false, false)
+    activity_kind(cursor, false, false)
 }
 
 /// Parses `[CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
@@ -164,10 +164,10 @@ fn activity(cursor: &mut Cursor<'_>, all: bool) -> Result<Show> {
     if !local {
         cursor.eat_word("CLUSTER");
     }
-    listed(cursor, local, all)
+    activity_kind(cursor, local, all)
 }
 
-fn listed(cursor: &mut Cursor<'_>, local: bool, all: bool) -> Result<Show> {
+fn activity_kind(cursor: &mut Cursor<'_>, local: bool, all: bool) -> Result<Show> {
     let kind = match cursor.peek_word().as_deref() {
         Some("SESSIONS") => Activity::Sessions,
         Some("QUERIES" | "STATEMENTS") => Activity::Queries,

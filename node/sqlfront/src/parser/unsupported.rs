@@ -123,7 +123,7 @@ const QUALIFIERS: [&str; 10] = [
 ];
 
 /// Returns the placeholder statement for an unimplemented ALTER.
-pub(super) fn altered(object: &str, pos: Pos) -> Statement {
+pub(super) fn alter_statement(object: &str, pos: Pos) -> Statement {
     let hint = match object {
         "TABLE" => Some("Create a table of the new shape and copy the rows.".to_owned()),
         _ => None,
@@ -146,7 +146,7 @@ pub(super) fn object_command(cursor: &mut Cursor<'_>, verb: &str, pos: Pos) -> R
         if cursor.eat_words(&words) {
             cursor.skip_rest();
             if verb == "ALTER" {
-                return Ok(altered(object, pos));
+                return Ok(alter_statement(object, pos));
             }
             let feature = format!("{verb} {object}");
             let hint = match (verb, object) {
