@@ -6,7 +6,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
-use super::scope::{Place, Scope};
+use super::scope::{Clause, Scope};
 use super::types::common_type;
 use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
@@ -42,18 +42,18 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         call: &ast::FunctionCall,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         let name = function_name(&call.name);
         let pos = call.name.pos();
         if call.over.is_some() || WINDOW_ONLY.contains(&name.as_str()) {
-            return self.window_call(scope, call, &name, place).map_err(|e| at(e, pos));
+            return self.window_call(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
         if !call.within_group.is_empty() {
             return Err(SqlError::unsupported("WITHIN GROUP").with_position(pos.0));
         }
         if agg::is_aggregate(&name) {
-            return self.aggregate(scope, call, &name, place).map_err(|e| at(e, pos));
+            return self.aggregate(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
         if call.distinct || !call.order_by.is_empty() || call.filter.is_some() {
             return Err(SqlError::new(
@@ -69,20 +69,20 @@ impl Analyzer<'_> {
             )
             .with_position(pos.0));
         };
-        let args = self.exprs(scope, args, place)?;
+        let args = self.exprs(scope, args, clause)?;
         let result = self.call_any(&name, args).map_err(|e| at(e, pos))?;
-        if result.expr.yields_rows() {
-            self.check_sets(place).map_err(|e| at(e, pos))?;
+        if result.expr.has_srf() {
+            self.check_srf_allowed(clause).map_err(|e| at(e, pos))?;
         }
         Ok(result)
     }
 
     /// Fails if the clause does not allow set-returning functions.
-    fn check_sets(&self, place: Place) -> Result<()> {
-        match place {
+    fn check_srf_allowed(&self, clause: Clause) -> Result<()> {
+        match clause {
             _ if self.in_aggregate => Err(srf_not_allowed("aggregate functions")),
-            Place::Grouped("SELECT" | "ORDER BY") | Place::Plain("GROUP BY") => Ok(()),
-            Place::Grouped(clause) | Place::Plain(clause) => Err(srf_not_allowed(clause)),
+            Clause::WithAggregates("SELECT" | "ORDER BY") | Clause::Plain("GROUP BY") => Ok(()),
+            Clause::WithAggregates(clause) | Clause::Plain(clause) => Err(srf_not_allowed(clause)),
         }
     }
 
@@ -144,7 +144,7 @@ impl Analyzer<'_> {
         if args.is_empty() {
             return Err(SqlError::syntax(format!("{name} needs an argument")));
         }
-        if args.iter().any(|arg| arg.expr.yields_rows()) {
+        if args.iter().any(|arg| arg.expr.has_srf()) {
             return Err(srf_not_allowed("COALESCE"));
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
@@ -182,7 +182,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         call: &ast::FunctionCall,
         name: &str,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if self.in_aggregate {
             return Err(SqlError::new(
@@ -190,19 +190,21 @@ impl Analyzer<'_> {
                 "aggregate function calls cannot be nested",
             ));
         }
-        let read_before: Vec<usize> = self.frames.iter().map(|frame| frame.columns.len()).collect();
+        let read_before: Vec<usize> =
+            self.outer_queries.iter().map(|frame| frame.columns.len()).collect();
         self.in_aggregate = true;
-        let result = self.aggregate_inner(scope, call, name, place);
+        let result = self.aggregate_inner(scope, call, name, clause);
         self.in_aggregate = false;
         let mut result = result?;
         // An aggregate belongs to the innermost query whose columns it reads.
         let level = innermost_level(&result.expr);
-        let owner = self.frames.len().saturating_sub(level);
-        let Some((frame, read_before)) = self.frames.get_mut(owner).zip(read_before.get(owner))
+        let owner = self.outer_queries.len().saturating_sub(level);
+        let Some((frame, read_before)) =
+            self.outer_queries.get_mut(owner).zip(read_before.get(owner))
         else {
-            return check_aggregates(place).map(|()| result);
+            return check_aggregates(clause).map(|()| result);
         };
-        check_aggregates(frame.place)?;
+        check_aggregates(frame.clause)?;
         if result.expr.needs_apply() {
             return Err(SqlError::unsupported(
                 "a correlated subquery in an aggregate of an enclosing query",
@@ -212,7 +214,7 @@ impl Analyzer<'_> {
         frame.columns.truncate(*read_before);
         frame.columns.push(column);
         let call = std::mem::replace(&mut result.expr, Raw::Outer { level, column });
-        frame.scope.aggregates.push(moved_out(call, level)?);
+        frame.scope.aggregates.push(rebase_to_outer(call, level)?);
         Ok(result)
     }
 
@@ -221,10 +223,10 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         call: &ast::FunctionCall,
         name: &str,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         let filter = match &call.filter {
-            Some(filter) => Some(self.condition(scope, filter, place, "FILTER")?),
+            Some(filter) => Some(self.condition(scope, filter, clause, "FILTER")?),
             None => None,
         };
         let ast::FunctionArgs::List(args) = &call.args else {
@@ -234,7 +236,7 @@ impl Analyzer<'_> {
             let count = Aggregate::new(AggKind::CountRows, SqlType::Int8, SqlType::Int8);
             return Ok(aggregate_call(count, Vec::new(), filter));
         };
-        let args = self.exprs(scope, args, place)?;
+        let args = self.exprs(scope, args, clause)?;
 
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let (kind, takes, result) =
@@ -249,7 +251,7 @@ impl Analyzer<'_> {
         let mut aggregate =
             Aggregate { distinct: call.distinct, ..Aggregate::new(kind, arg_type, result) };
         for key in &call.order_by {
-            let typed = self.expr(scope, &key.expr, place)?;
+            let typed = self.expr(scope, &key.expr, clause)?;
             if call.distinct && !given.contains(&typed.expr) && !args.contains(&typed.expr) {
                 return Err(SqlError::new(
                     SqlState::INVALID_COLUMN_REFERENCE,
@@ -266,7 +268,7 @@ impl Analyzer<'_> {
 
 /// Whether an expression has neither an aggregate nor a set-returning function.
 fn is_plain(e: &Raw) -> bool {
-    !e.yields_rows() && !e.has_aggregate()
+    !e.has_srf() && !e.has_aggregate()
 }
 
 fn at(error: SqlError, pos: ast::Pos) -> SqlError {
@@ -292,8 +294,8 @@ fn aggregate_call(aggregate: Aggregate, mut operands: Vec<Raw>, filter: Option<R
     Typed::new(Raw::Unplanned(Unplanned::Aggregate(aggregate), operands), result)
 }
 
-fn check_aggregates(place: Place) -> Result<()> {
-    let Place::Plain(clause) = place else { return Ok(()) };
+fn check_aggregates(clause: Clause) -> Result<()> {
+    let Clause::Plain(clause) = clause else { return Ok(()) };
     Err(SqlError::new(
         SqlState::GROUPING_ERROR,
         format!("aggregate functions are not allowed in {clause}"),
@@ -316,7 +318,7 @@ fn innermost_level(e: &Raw) -> usize {
 }
 
 /// Rewrites an expression's column references for the query `levels` further out.
-fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
+fn rebase_to_outer(mut e: Raw, levels: usize) -> Result<Raw> {
     e.rewrite(&mut |part| {
         match part {
             Raw::Outer { level, column } if *level == levels => *part = Raw::Column(*column),

@@ -10,7 +10,7 @@ use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed};
-use super::scope::{Place, Scope, qualifier_matches};
+use super::scope::{Clause, Scope, qualifier_matches};
 use super::types::common_type;
 use crate::expr::FuncRef;
 use crate::func::{Builtin, array_at, int_at};
@@ -44,9 +44,9 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         e: &ast::Expr,
         subscript: &ast::Subscript,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
-        let array = self.expr(scope, e, place)?;
+        let array = self.expr(scope, e, clause)?;
         let given = array.ty();
         let ty @ SqlType::Array(elem) = given.vector_as_array() else {
             let message = format!("cannot subscript type {given} because it is not an array");
@@ -56,7 +56,7 @@ impl Analyzer<'_> {
         };
         let mut index = |e: Option<&ast::Expr>, default| {
             let Some(e) = e else { return Ok(integer(default).expr) };
-            let index = self.expr(scope, e, place)?;
+            let index = self.expr(scope, e, clause)?;
             let index = self.rebased(given, index, 1)?;
             self.coerce_implicit(index, SqlType::Int8)
         };
@@ -86,11 +86,11 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         items: &[ast::Expr],
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         let mut values = Vec::new();
         for item in items {
-            let value = self.expr(scope, item, place)?;
+            let value = self.expr(scope, item, clause)?;
             if matches!(item, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS) {
                 values.extend(self.fields(value)?.into_iter().map(|(_, field)| field));
             } else {
@@ -151,14 +151,14 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         e: &ast::Expr,
         name: &ast::Ident,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if let (ast::Expr::Column(table), ALL_FIELDS) = (e, name.as_str())
             && let Some(row) = self.whole_row(scope, &table.parts)?
         {
             return Ok(row);
         }
-        let record = self.expr(scope, e, place)?;
+        let record = self.expr(scope, e, clause)?;
         if name.value == ALL_FIELDS {
             return Ok(record);
         }
@@ -177,7 +177,8 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         table: &[ast::Ident],
     ) -> Result<Option<Typed>> {
-        let scopes = std::iter::once(&*scope).chain(self.frames.iter().rev().map(|it| &it.scope));
+        let scopes =
+            std::iter::once(&*scope).chain(self.outer_queries.iter().rev().map(|it| &it.scope));
         let mut columns = scopes.map(|it| {
             it.columns.iter().filter(|it| qualifier_matches(it, table)).cloned().collect::<Vec<_>>()
         });

@@ -7,7 +7,7 @@ use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, 
 
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower};
-use super::scope::{Place, Scope};
+use super::scope::{Clause, Scope};
 use super::types::{common_type, type_spec};
 use crate::expr::{CmpOp, FuncRef, like, srf_not_allowed};
 use crate::func::{Arg, BinaryFn, Builtin, op, str_at};
@@ -87,8 +87,13 @@ fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlE
 
 impl Analyzer<'_> {
     /// Analyzes an expression.
-    pub(super) fn expr(&mut self, scope: &mut Scope, e: &ast::Expr, place: Place) -> Result<Typed> {
-        let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, place))?;
+    pub(super) fn expr(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        clause: Clause,
+    ) -> Result<Typed> {
+        let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, clause))?;
         Ok(self.fold(typed))
     }
 
@@ -113,7 +118,7 @@ impl Analyzer<'_> {
         }
     }
 
-    fn expr_inner(&mut self, scope: &mut Scope, e: &ast::Expr, place: Place) -> Result<Typed> {
+    fn expr_inner(&mut self, scope: &mut Scope, e: &ast::Expr, clause: Clause) -> Result<Typed> {
         match e {
             ast::Expr::Literal(literal, pos) => literal_value(literal, *pos),
             ast::Expr::Column(reference) => self.column_or_function(scope, reference),
@@ -121,16 +126,16 @@ impl Analyzer<'_> {
             ast::Expr::Default(pos) => {
                 Err(SqlError::syntax("DEFAULT is not allowed in this context").with_position(pos.0))
             }
-            ast::Expr::Unary { op, expr, pos } => self.unary(scope, *op, expr, *pos, place),
+            ast::Expr::Unary { op, expr, pos } => self.unary(scope, *op, expr, *pos, clause),
             ast::Expr::Binary { left, op, right, pos } => {
-                self.binary(scope, left, op, right, *pos, place)
+                self.binary(scope, left, op, right, *pos, clause)
             }
             ast::Expr::Is { expr, test, negated } => {
-                self.is_test(scope, expr, *test, *negated, place)
+                self.is_test(scope, expr, *test, *negated, clause)
             }
             ast::Expr::IsDistinctFrom { left, right, negated, pos } => {
-                let l = self.expr(scope, left, place)?;
-                let r = self.expr(scope, right, place)?;
+                let l = self.expr(scope, left, clause)?;
+                let r = self.expr(scope, right, clause)?;
                 let (left, right) = self.comparable(l, r, "IS DISTINCT FROM", *pos)?;
                 Ok(boolean(Raw::Distinct {
                     left: Box::new(left),
@@ -139,24 +144,24 @@ impl Analyzer<'_> {
                 }))
             }
             ast::Expr::InList { expr, list, negated, pos } => {
-                self.in_list(scope, expr, list, *negated, *pos, place)
+                self.in_list(scope, expr, list, *negated, *pos, clause)
             }
             ast::Expr::Between { expr, low, high, negated, pos } => {
-                let value = self.expr(scope, expr, place)?;
-                let low = self.expr(scope, low, place)?;
-                let high = self.expr(scope, high, place)?;
+                let value = self.expr(scope, expr, clause)?;
+                let low = self.expr(scope, low, clause)?;
+                let high = self.expr(scope, high, clause)?;
                 let from = self.compare(CmpOp::GtEq, value.clone(), low, *pos)?;
                 let to = self.compare(CmpOp::LtEq, value, high, *pos)?;
                 let both = Raw::And(Box::new(from), Box::new(to));
                 Ok(boolean(if *negated { Raw::Not(Box::new(both)) } else { both }))
             }
             ast::Expr::Like { expr, pattern, kind, escape, negated, .. } => {
-                self.like(scope, (expr, pattern, escape.as_deref()), *kind, *negated, place)
+                self.like(scope, (expr, pattern, escape.as_deref()), *kind, *negated, clause)
             }
             ast::Expr::Case { operand, branches, otherwise, pos } => {
-                self.case(scope, operand.as_deref(), branches, otherwise.as_deref(), *pos, place)
+                self.case(scope, operand.as_deref(), branches, otherwise.as_deref(), *pos, clause)
             }
-            ast::Expr::Cast { expr, ty, .. } => self.cast(scope, expr, ty, place),
+            ast::Expr::Cast { expr, ty, .. } => self.cast(scope, expr, ty, clause),
             ast::Expr::Collate { expr, collation, pos } => {
                 let name = collation.last().value.to_ascii_lowercase();
                 if !matches!(name.as_str(), "default" | "c" | "posix") {
@@ -164,24 +169,26 @@ impl Analyzer<'_> {
                         SqlError::unsupported(format!("collation \"{name}\"")).with_position(pos.0)
                     );
                 }
-                self.expr(scope, expr, place)
+                self.expr(scope, expr, clause)
             }
-            ast::Expr::AtTimeZone { expr, zone, .. } => self.at_time_zone(scope, expr, zone, place),
+            ast::Expr::AtTimeZone { expr, zone, .. } => {
+                self.at_time_zone(scope, expr, zone, clause)
+            }
             ast::Expr::Array(items, pos) => {
-                let items = self.exprs(scope, items, place)?;
+                let items = self.exprs(scope, items, clause)?;
                 self.array(items, *pos)
             }
             ast::Expr::Subscript { expr, subscript } => {
-                self.subscript(scope, expr, subscript, place)
+                self.subscript(scope, expr, subscript, clause)
             }
-            ast::Expr::Function(call) => self.function_call(scope, call, place),
-            ast::Expr::Row(items, _) => self.row(scope, items, place),
-            ast::Expr::Field { expr, field } => self.field(scope, expr, field, place),
+            ast::Expr::Function(call) => self.function_call(scope, call, clause),
+            ast::Expr::Row(items, _) => self.row(scope, items, clause),
+            ast::Expr::Field { expr, field } => self.field(scope, expr, field, clause),
             ast::Expr::InSubquery { .. }
             | ast::Expr::Quantified(_)
             | ast::Expr::Subquery(..)
             | ast::Expr::Exists { .. }
-            | ast::Expr::ArraySubquery(..) => self.subquery_expr(scope, e, place),
+            | ast::Expr::ArraySubquery(..) => self.subquery_expr(scope, e, clause),
         }
     }
 
@@ -190,10 +197,10 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         expr: &ast::Expr,
         zone: &ast::Expr,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
-        let zone = self.expr(scope, zone, place)?;
-        let time = self.expr(scope, expr, place)?;
+        let zone = self.expr(scope, zone, clause)?;
+        let time = self.expr(scope, expr, clause)?;
         let time = match time.ty() {
             SqlType::Unknown | SqlType::Date => {
                 Typed::new(self.coerce_implicit(time, SqlType::TimestampTz)?, SqlType::TimestampTz)
@@ -208,7 +215,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         e: &ast::Expr,
         ty: &ast::TypeName,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         // MINUTE TO SECOND is excluded: it makes `1:2` mean minutes and seconds, which the interval
         // parser does not support.
@@ -222,7 +229,7 @@ impl Analyzer<'_> {
             return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
         }
         let spec = type_spec(ty)?;
-        let typed = self.expr(scope, e, place)?;
+        let typed = self.expr(scope, e, clause)?;
         Ok(Typed { expr: self.coerce(typed, spec, CastContext::Explicit)?, spec })
     }
 
@@ -230,9 +237,9 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         items: &[ast::Expr],
-        place: Place,
+        clause: Clause,
     ) -> Result<Vec<Typed>> {
-        items.iter().map(|item| self.expr(scope, item, place)).collect()
+        items.iter().map(|item| self.expr(scope, item, clause)).collect()
     }
 
     /// Analyzes an expression that must be boolean.
@@ -240,15 +247,15 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         e: &ast::Expr,
-        place: Place,
-        clause: &str,
+        clause: Clause,
+        construct: &str,
     ) -> Result<Raw> {
-        let typed = self.expr(scope, e, place)?;
+        let typed = self.expr(scope, e, clause)?;
         let ty = typed.ty();
         if !matches!(ty, SqlType::Bool | SqlType::Unknown) {
             return Err(SqlError::new(
                 SqlState::DATATYPE_MISMATCH,
-                format!("argument of {clause} must be type boolean, not type {ty}"),
+                format!("argument of {construct} must be type boolean, not type {ty}"),
             )
             .with_position(e.pos().0));
         }
@@ -284,17 +291,17 @@ impl Analyzer<'_> {
         op: UnaryOp,
         e: &ast::Expr,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if op == UnaryOp::Not {
-            let condition = self.condition(scope, e, place, "NOT")?;
+            let condition = self.condition(scope, e, clause, "NOT")?;
             return Ok(boolean(Raw::Not(Box::new(condition))));
         }
         // The smallest int8 is in range only when parsed together with its sign.
         if let (UnaryOp::Minus, ast::Expr::Literal(Literal::Number(digits), _)) = (op, e) {
             return number_literal(&format!("-{digits}"), pos);
         }
-        let typed = self.expr(scope, e, place)?;
+        let typed = self.expr(scope, e, clause)?;
         let ty = typed.ty();
         let undefined = || {
             SqlError::new(
@@ -332,21 +339,21 @@ impl Analyzer<'_> {
         op: &BinaryOp,
         right: &ast::Expr,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if matches!(op, BinaryOp::And | BinaryOp::Or) {
             let name = op.as_str();
-            let l = Box::new(self.condition(scope, left, place, name)?);
-            let r = Box::new(self.condition(scope, right, place, name)?);
+            let l = Box::new(self.condition(scope, left, clause, name)?);
+            let r = Box::new(self.condition(scope, right, clause, name)?);
             return Ok(boolean(if *op == BinaryOp::And { Raw::And(l, r) } else { Raw::Or(l, r) }));
         }
         if let (ast::Expr::Row(l, _), ast::Expr::Row(r, _), Some(cmp)) =
             (left, right, comparison(op))
         {
-            return self.compare_rows(scope, l, r, cmp, pos, place).map(boolean);
+            return self.compare_rows(scope, l, r, cmp, pos, clause).map(boolean);
         }
-        let l = self.expr(scope, left, place)?;
-        let r = self.expr(scope, right, place)?;
+        let l = self.expr(scope, left, clause)?;
+        let r = self.expr(scope, right, clause)?;
         self.operator(op, l, r, pos)
     }
 
@@ -431,14 +438,14 @@ impl Analyzer<'_> {
         right: &[ast::Expr],
         op: CmpOp,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Raw> {
         if left.len() != right.len() || left.is_empty() {
             return Err(SqlError::syntax("unequal number of entries in row expressions")
                 .with_position(pos.0));
         }
-        let left = self.exprs(scope, left, place)?;
-        let right = self.exprs(scope, right, place)?;
+        let left = self.exprs(scope, left, clause)?;
+        let right = self.exprs(scope, right, clause)?;
         let pairs: Vec<(Typed, Typed)> = left.into_iter().zip(right).collect();
         if matches!(op, CmpOp::Eq | CmpOp::NotEq) {
             let mut all = Vec::new();
@@ -477,10 +484,10 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         test: ast::IsTest,
         negated: bool,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if test == ast::IsTest::Null {
-            let typed = self.expr(scope, e, place)?;
+            let typed = self.expr(scope, e, clause)?;
             let expr = if typed.ty() == SqlType::Unknown {
                 self.coerce_implicit(typed, SqlType::Text)?
             } else {
@@ -488,7 +495,7 @@ impl Analyzer<'_> {
             };
             return Ok(boolean(Raw::IsNull(Box::new(expr), negated)));
         }
-        let expr = Box::new(self.condition(scope, e, place, "IS")?);
+        let expr = Box::new(self.condition(scope, e, clause, "IS")?);
         Ok(boolean(match test {
             ast::IsTest::True => Raw::IsBool { expr, value: true, negated },
             ast::IsTest::False => Raw::IsBool { expr, value: false, negated },
@@ -503,7 +510,7 @@ impl Analyzer<'_> {
         list: &[ast::Expr],
         negated: bool,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         if let ast::Expr::Row(left, _) = e {
             let mut any: Option<Raw> = None;
@@ -512,7 +519,7 @@ impl Analyzer<'_> {
                     return Err(SqlError::syntax("a row can only be in a list of rows")
                         .with_position(pos.0));
                 };
-                let equal = self.compare_rows(scope, left, right, CmpOp::Eq, pos, place)?;
+                let equal = self.compare_rows(scope, left, right, CmpOp::Eq, pos, clause)?;
                 any = Some(match any {
                     None => equal,
                     Some(old) => Raw::Or(Box::new(old), Box::new(equal)),
@@ -521,8 +528,8 @@ impl Analyzer<'_> {
             let any = any.unwrap_or(Raw::Const(Datum::Bool(false)));
             return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
         }
-        let value = self.expr(scope, e, place)?;
-        let mut items = self.exprs(scope, list, place)?;
+        let value = self.expr(scope, e, clause)?;
+        let mut items = self.exprs(scope, list, clause)?;
         let mut ty = value.ty();
         // Untyped literals take the common type of the other operands.
         for item in items.iter().filter(|item| item.ty() != SqlType::Unknown) {
@@ -547,11 +554,11 @@ impl Analyzer<'_> {
         (e, pattern, escape): (&ast::Expr, &ast::Expr, Option<&ast::Expr>),
         kind: ast::LikeKind,
         negated: bool,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
-        let mut args = vec![self.expr(scope, e, place)?, self.expr(scope, pattern, place)?];
+        let mut args = vec![self.expr(scope, e, clause)?, self.expr(scope, pattern, clause)?];
         args.push(match escape {
-            Some(escape) => self.expr(scope, escape, place)?,
+            Some(escape) => self.expr(scope, escape, clause)?,
             None => Typed::new(Raw::Const(Datum::text("\\")), SqlType::Text),
         });
         for arg in &args {
@@ -579,26 +586,26 @@ impl Analyzer<'_> {
         branches: &[ast::CaseBranch],
         otherwise: Option<&ast::Expr>,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
-        let operand = operand.map(|o| self.expr(scope, o, place)).transpose()?;
+        let operand = operand.map(|o| self.expr(scope, o, clause)).transpose()?;
         let mut conditions = Vec::new();
         let mut results = Vec::new();
         for branch in branches {
             conditions.push(match &operand {
-                None => self.condition(scope, &branch.when, place, "CASE/WHEN")?,
+                None => self.condition(scope, &branch.when, clause, "CASE/WHEN")?,
                 Some(operand) => {
-                    let when = self.expr(scope, &branch.when, place)?;
+                    let when = self.expr(scope, &branch.when, clause)?;
                     self.compare(CmpOp::Eq, operand.clone(), when, pos)?
                 }
             });
-            results.push(self.expr(scope, &branch.then, place)?);
+            results.push(self.expr(scope, &branch.then, clause)?);
         }
         results.push(match otherwise {
-            Some(e) => self.expr(scope, e, place)?,
+            Some(e) => self.expr(scope, e, clause)?,
             None => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         });
-        if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(Raw::yields_rows) {
+        if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(Raw::has_srf) {
             return Err(srf_not_allowed("CASE").with_position(pos.0));
         }
         let types: Vec<SqlType> = results.iter().map(Typed::ty).collect();

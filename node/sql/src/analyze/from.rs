@@ -8,10 +8,10 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::function_name;
-use super::names::Named;
+use super::names::NamedRelation;
 use super::raw::{Raw, Typed, lower, lower_all};
-use super::scope::{Frame, Place, Relation, Scope, ScopeColumn};
-use super::select::expand_sets;
+use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
+use super::select::plan_srfs;
 use crate::catalog::TableDesc;
 use crate::expr::CmpOp;
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, ShowPlan, with_condition};
@@ -38,7 +38,7 @@ impl Analyzer<'_> {
     }
 
     /// Analyzes the right side of a join. It may read `left` if it is LATERAL or a function.
-    fn right_side(&mut self, left: &mut Scope, member: &ast::TableExpr) -> Result<Right> {
+    fn right_side(&mut self, left: &mut Scope, member: &ast::TableExpr) -> Result<JoinRight> {
         let lateral = match member {
             ast::TableExpr::Subquery { lateral, .. } => *lateral,
             ast::TableExpr::Function(_) => true,
@@ -46,20 +46,21 @@ impl Analyzer<'_> {
         };
         if !lateral {
             let (plan, scope) = self.table_expr(member)?;
-            return Ok(Right { plan, scope, correlated: false });
+            return Ok(JoinRight { plan, scope, correlated: false });
         }
         let scope = std::mem::take(left);
-        self.frames.push(Frame {
+        self.outer_queries.push(OuterQuery {
             scope,
             correlated: false,
             columns: Vec::new(),
-            place: Place::Plain("FROM"),
+            clause: Clause::Plain("FROM"),
         });
         let found = self.table_expr(member);
-        let frame = self.frames.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
+        let frame =
+            self.outer_queries.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
         *left = frame.scope;
         let (plan, scope) = found?;
-        Ok(Right { plan, scope, correlated: frame.correlated })
+        Ok(JoinRight { plan, scope, correlated: frame.correlated })
     }
 
     fn table_expr_inner(&mut self, e: &ast::TableExpr) -> Result<(Plan, Scope)> {
@@ -75,7 +76,7 @@ impl Analyzer<'_> {
             }
             ast::TableExpr::Subquery { query, alias, ordinality, .. } => {
                 let mut relation = self.query(query)?;
-                super::query::settle_unknown(&mut self.params, &mut relation)?;
+                super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
                 let (plan, mut scope) = relation_scope(relation, None);
                 let (plan, s) = with_ordinality(plan, scope, *ordinality, None);
                 scope = s;
@@ -96,10 +97,10 @@ impl Analyzer<'_> {
         alias: Option<&ast::TableAlias>,
     ) -> Result<(Plan, Scope)> {
         let (mut plan, mut scope) = match self.lookup(name)? {
-            Named::Table(table, database) => {
+            NamedRelation::Table(table, database) => {
                 table_scan(self.info.node.limits.points, &table, &database)
             }
-            Named::Virtual(table) => {
+            NamedRelation::Virtual(table) => {
                 let columns = table.columns.iter().map(|(column, ty)| {
                     let mut c = ScopeColumn::new(
                         Some(table.name.to_owned()),
@@ -111,7 +112,9 @@ impl Analyzer<'_> {
                 });
                 (Plan::Virtual(table.clone()), Scope::of(columns.collect()))
             }
-            Named::Cte(relation) => relation_scope(relation, Some(name.last().value.clone())),
+            NamedRelation::Cte(relation) => {
+                relation_scope(relation, Some(name.last().value.clone()))
+            }
         };
         if let Some(alias) = alias {
             apply_alias(&mut scope, alias)?;
@@ -155,7 +158,7 @@ impl Analyzer<'_> {
             );
         }
         let mut scope = Scope::default();
-        let args = self.exprs(&mut scope, args, Place::Plain("functions in FROM"))?;
+        let args = self.exprs(&mut scope, args, Clause::Plain("functions in FROM"))?;
         let call = self.call_any(&name, args).map_err(|e| e.with_position(pos.0))?;
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
@@ -173,8 +176,8 @@ impl Analyzer<'_> {
             exprs.push(value.expr);
         }
         let (plan, grown) =
-            self.attach(Plan::one_row(), 0, &mut exprs.iter_mut().collect::<Vec<_>>())?;
-        let input = Box::new(expand_sets(plan, grown, &mut exprs)?);
+            self.plan_subqueries(Plan::one_row(), 0, &mut exprs.iter_mut().collect::<Vec<_>>())?;
+        let input = Box::new(plan_srfs(plan, grown, &mut exprs)?);
         let plan = Plan::Project { input, exprs: lower_all(exprs)? };
         let (plan, mut scope) =
             with_ordinality(plan, scope, function.ordinality, function.alias.as_ref());
@@ -197,7 +200,7 @@ impl Analyzer<'_> {
         if right.correlated {
             return self.lateral_join(join, left, left_scope, right);
         }
-        let Right { plan: right, scope: right_scope, .. } = right;
+        let JoinRight { plan: right, scope: right_scope, .. } = right;
         let kind = match join.kind {
             ast::JoinKind::Inner | ast::JoinKind::Cross => JoinKind::Inner,
             ast::JoinKind::Left => JoinKind::Left,
@@ -240,15 +243,15 @@ impl Analyzer<'_> {
             return Ok((Plan::Join(Box::new(node)), scope));
         };
         let mut parts = Vec::new();
-        self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?
+        self.condition(&mut scope, condition, Clause::Plain("JOIN conditions"), "JOIN/ON")?
             .conjuncts(&mut parts);
         // Correlated subqueries are costly, so they run only for pairs that pass the other
         // conditions.
         let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
-        let mut node = with_condition(node, self.standalone_all(early, "ON")?);
+        let mut node = with_condition(node, self.lower_all_uncorrelated(early, "ON")?);
         if let Some(mut late) = Raw::all_of(late) {
             let mut items = Vec::new();
-            self.detach(&mut late, left_width + right_width, None, &mut items)?;
+            self.extract_subqueries(&mut late, left_width + right_width, None, &mut items)?;
             node.subquery_filter = Some((items, lower(late)?));
         }
         Ok((Plan::Join(Box::new(node)), scope))
@@ -260,7 +263,7 @@ impl Analyzer<'_> {
         join: &ast::Join,
         left: Plan,
         left_scope: Scope,
-        right: Right,
+        right: JoinRight,
     ) -> Result<(Plan, Scope)> {
         let keeps_left = match join.kind {
             ast::JoinKind::Inner | ast::JoinKind::Cross => false,
@@ -290,8 +293,8 @@ impl Analyzer<'_> {
             }
         };
         let condition =
-            self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?;
-        node.condition = Some(self.standalone(condition, "the condition of a LATERAL")?);
+            self.condition(&mut scope, condition, Clause::Plain("JOIN conditions"), "JOIN/ON")?;
+        node.condition = Some(self.lower_uncorrelated(condition, "the condition of a LATERAL")?);
         Ok((Plan::LateralJoin(node), scope))
     }
 
@@ -473,13 +476,13 @@ fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
 }
 
 /// The right side of a join. It is `correlated` if it reads the left side or an outer query.
-struct Right {
+struct JoinRight {
     plan: Plan,
     scope: Scope,
     correlated: bool,
 }
 
-fn cross(left: Plan, left_scope: Scope, right: Right) -> (Plan, Scope) {
+fn cross(left: Plan, left_scope: Scope, right: JoinRight) -> (Plan, Scope) {
     let left_width = left_scope.columns.len();
     let right_width = right.scope.columns.len();
     let plan = if right.correlated {

@@ -8,7 +8,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::raw::{Aggregate, Raw, Unplanned, lower_all};
 use super::scope::Scope;
-use super::select::{Stage, expand_sets};
+use super::select::{Stage, plan_srfs};
 use crate::expr::Expr;
 use crate::func::agg::AggKind;
 use crate::plan::Plan;
@@ -40,8 +40,8 @@ impl Analyzer<'_> {
 
         let operands = aggregates.iter_mut().flat_map(|(_, operands)| operands);
         let mut inputs: Vec<&mut Raw> = keys.iter_mut().chain(operands).collect();
-        let (plan, grown) = self.attach(stage.plan, stage.width, &mut inputs)?;
-        let input = Box::new(expand_sets(plan, stage.width + grown, &mut keys)?);
+        let (plan, grown) = self.plan_subqueries(stage.plan, stage.width, &mut inputs)?;
+        let input = Box::new(plan_srfs(plan, stage.width + grown, &mut keys)?);
         let aggs = aggregates.into_iter().map(|(it, operands)| Ok(it.call(lower_all(operands)?)));
         let plan =
             Plan::Aggregate { input, groups: lower_all(keys)?, aggs: aggs.collect::<Result<_>>()? };
@@ -63,7 +63,7 @@ impl Grouping<'_> {
     /// Replaces a subexpression with its column of the grouped row. Returns false if the caller
     /// must descend into its operands instead.
     fn replace(&mut self, part: &mut Raw) -> Result<bool> {
-        if let Some(at) = self.place(part)? {
+        if let Some(at) = self.column_for(part)? {
             *part = Raw::Column(at);
             return Ok(true);
         }
@@ -72,7 +72,7 @@ impl Grouping<'_> {
             let aggregate = column
                 .checked_sub(self.scope.columns.len())
                 .and_then(|at| self.scope.aggregates.get(at));
-            let at = self.place(aggregate.unwrap_or(&Raw::Column(column)))?;
+            let at = self.column_for(aggregate.unwrap_or(&Raw::Column(column)))?;
             self.front.resize(self.front.len().max(column + 1), Expr::Const(Datum::Null));
             if let Some((slot, at)) = self.front.get_mut(column).zip(at) {
                 *slot = Expr::Column(at);
@@ -81,7 +81,7 @@ impl Grouping<'_> {
         Ok(false)
     }
 
-    fn place(&mut self, part: &Raw) -> Result<Option<usize>> {
+    fn column_for(&mut self, part: &Raw) -> Result<Option<usize>> {
         if let Some(at) = self.keys.iter().position(|key| key == part) {
             return Ok(Some(at));
         }

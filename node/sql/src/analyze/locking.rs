@@ -83,14 +83,14 @@ fn check(query: &ast::Query, clause: &ast::Locking) -> Result<()> {
 
 /// The result of searching a plan for scans to lock.
 #[derive(Clone, Copy, Default)]
-struct Found {
+struct LockTargets {
     /// Whether a scan was marked as locking.
     scan: bool,
     /// The name of an operation that prevents locking, such as DISTINCT, for the error message.
     merged: Option<&'static str>,
 }
 
-impl Found {
+impl LockTargets {
     fn merged(what: &'static str) -> Self {
         Self { scan: false, merged: Some(what) }
     }
@@ -100,11 +100,11 @@ impl Found {
     }
 }
 
-fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
+fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> LockTargets {
     match plan {
         Plan::Scan(scan) if name.is_none_or(|name| scan.alias == name) => {
             scan.lock = Some(lock.and(scan.lock));
-            Found { scan: true, merged: None }
+            LockTargets { scan: true, merged: None }
         }
         Plan::Filter { input, .. }
         | Plan::Project { input, .. }
@@ -117,10 +117,10 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
         Plan::LateralJoin(join) => {
             mark(&mut join.left, name, lock).and(mark(&mut join.right, name, lock))
         }
-        Plan::Aggregate { .. } => Found::merged("aggregate functions"),
-        Plan::Rank { .. } => Found::merged("window functions"),
-        Plan::Distinct { .. } => Found::merged("DISTINCT clause"),
-        Plan::SetOp { .. } => Found::merged("UNION/INTERSECT/EXCEPT"),
+        Plan::Aggregate { .. } => LockTargets::merged("aggregate functions"),
+        Plan::Rank { .. } => LockTargets::merged("window functions"),
+        Plan::Distinct { .. } => LockTargets::merged("DISTINCT clause"),
+        Plan::SetOp { .. } => LockTargets::merged("UNION/INTERSECT/EXCEPT"),
         Plan::Scan(_)
         | Plan::Values(_)
         | Plan::Virtual(_)
@@ -128,6 +128,6 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
         | Plan::Enclosing { .. }
         | Plan::Recursive(_)
         | Plan::WorkTable(_)
-        | Plan::Shared { .. } => Found::default(),
+        | Plan::Shared { .. } => LockTargets::default(),
     }
 }

@@ -16,7 +16,7 @@ mod query;
 mod raw;
 mod scope;
 mod select;
-mod sets;
+mod srf;
 mod subquery;
 mod table;
 mod types;
@@ -35,9 +35,9 @@ pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 pub(crate) use utility::zone_field_type;
 
-use self::names::{Named, lookup_table};
+use self::names::{NamedRelation, lookup_table};
 use self::raw::{Raw, Typed, lower};
-use self::scope::{Cte, Frame, Place, Scope, find_column, undefined_column};
+use self::scope::{Clause, Cte, OuterQuery, Scope, find_column, undefined_column};
 use self::types::coerce;
 use crate::catalog::{CatalogData, TableDesc};
 use crate::context::{Params, SessionInfo};
@@ -56,7 +56,7 @@ pub(crate) struct Analyzer<'a> {
     info: &'a SessionInfo,
     snapshot: &'a CatalogData,
     params: Vec<Option<SqlType>>,
-    frames: Vec<Frame>,
+    outer_queries: Vec<OuterQuery>,
     ctes: Vec<HashMap<String, Cte>>,
     /// The counter that numbers materialized and recursive WITH queries.
     shared: usize,
@@ -77,7 +77,7 @@ impl<'a> Analyzer<'a> {
             info,
             snapshot,
             params,
-            frames: Vec::new(),
+            outer_queries: Vec::new(),
             ctes: Vec::new(),
             shared: 0,
             volatile: false,
@@ -130,7 +130,7 @@ pub(crate) fn constant(
 ) -> Result<Datum> {
     let mut analyzer =
         Analyzer::new(info, catalog, params.types.iter().copied().map(Some).collect());
-    let typed = analyzer.expr(&mut Scope::default(), e, Place::Plain("constants"))?;
+    let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain("constants"))?;
     let expr = analyzer
         .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
         .map_err(|error| error.with_position(e.pos().0))?;
@@ -146,15 +146,15 @@ pub(crate) fn eval_constant(
     info: &SessionInfo,
     catalog: &CatalogData,
     e: &ast::Expr,
-    place: &'static str,
+    clause: &'static str,
 ) -> Result<Datum> {
     let mut analyzer = Analyzer::new(info, catalog, Vec::new());
-    let typed = analyzer.expr(&mut Scope::default(), e, Place::Plain(place))?;
+    let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain(clause))?;
     let mut expr = typed.expr;
-    analyzer.attach(Plan::one_row(), 0, &mut [&mut expr])?;
+    analyzer.plan_subqueries(Plan::one_row(), 0, &mut [&mut expr])?;
     if !analyzer.slots.is_empty() {
         return Err(
-            SqlError::unsupported(format!("a subquery in {place}")).with_position(e.pos().0)
+            SqlError::unsupported(format!("a subquery in {clause}")).with_position(e.pos().0)
         );
     }
     lower(expr)?.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
@@ -196,12 +196,12 @@ impl Analyzer<'_> {
     /// Resolves the target table of an INSERT, UPDATE or DELETE.
     fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, String)> {
         match self.lookup(name)? {
-            Named::Table(table, database) => Ok((table, database)),
-            Named::Virtual(table) => Err(SqlError::new(
+            NamedRelation::Table(table, database) => Ok((table, database)),
+            NamedRelation::Virtual(table) => Err(SqlError::new(
                 SqlState::WRONG_OBJECT_TYPE,
                 format!("\"{}\" is a virtual table and cannot be changed", table.name),
             )),
-            Named::Cte(_) => Err(SqlError::new(
+            NamedRelation::Cte(_) => Err(SqlError::new(
                 SqlState::UNDEFINED_TABLE,
                 format!(
                     "relation \"{}\" cannot be the target of a modifying statement",
@@ -211,11 +211,11 @@ impl Analyzer<'_> {
         }
     }
 
-    fn lookup(&mut self, name: &ast::ObjectName) -> Result<Named> {
+    fn lookup(&mut self, name: &ast::ObjectName) -> Result<NamedRelation> {
         if let [only] = name.parts.as_slice()
             && let Some(relation) = self.cte(only)?
         {
-            return Ok(Named::Cte(relation));
+            return Ok(NamedRelation::Cte(relation));
         }
         lookup_table(self.info, self.snapshot, name)
     }
@@ -228,9 +228,9 @@ impl Analyzer<'_> {
             column.used = true;
             return Ok(Typed { expr: Raw::Column(at), spec: column.spec });
         }
-        let depth = self.frames.len();
+        let depth = self.outer_queries.len();
         for index in (0..depth).rev() {
-            let Some(frame) = self.frames.get_mut(index) else { break };
+            let Some(frame) = self.outer_queries.get_mut(index) else { break };
             let Some(at) = find_column(&frame.scope, reference)? else { continue };
             let Some(column) = frame.scope.columns.get_mut(at) else { break };
             column.used = true;
@@ -238,7 +238,7 @@ impl Analyzer<'_> {
             if !frame.columns.contains(&at) {
                 frame.columns.push(at);
             }
-            for frame in self.frames.iter_mut().skip(index) {
+            for frame in self.outer_queries.iter_mut().skip(index) {
                 frame.correlated = true;
             }
             return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });

@@ -11,7 +11,7 @@ use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, 
 use crate::context::SessionInfo;
 
 /// The relation that a name in FROM resolves to.
-pub(super) enum Named {
+pub(super) enum NamedRelation {
     Table(Arc<TableDesc>, String),
     Virtual(VirtualDesc),
     Cte(Relation),
@@ -81,7 +81,7 @@ pub(super) fn lookup_table(
     info: &SessionInfo,
     snapshot: &CatalogData,
     name: &ast::ObjectName,
-) -> Result<Named> {
+) -> Result<NamedRelation> {
     let (database, schema, object) = qualify(info, snapshot, name)?;
     let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
     // Unqualified names resolve to system tables first, as in PostgreSQL.
@@ -89,7 +89,7 @@ pub(super) fn lookup_table(
         let exists = database.is_empty()
             || database == info.env.database
             || snapshot.database(&database).is_some();
-        return if exists { Ok(Named::Virtual(table)) } else { Err(missing()) };
+        return if exists { Ok(NamedRelation::Virtual(table)) } else { Err(missing()) };
     }
     if schema.is_some_and(|s| s != PUBLIC) {
         return Err(missing());
@@ -101,7 +101,7 @@ pub(super) fn lookup_table(
     }
     let table = snapshot.table(found.id, object).ok_or_else(missing)?;
     match table.state {
-        DescState::Public => Ok(Named::Table(Arc::clone(table), database)),
+        DescState::Public => Ok(NamedRelation::Table(Arc::clone(table), database)),
         DescState::Dropping => Err(missing()),
         DescState::Offline => Err(SqlError::retry(Retry::Offline, "the table is being truncated")),
     }
@@ -114,7 +114,7 @@ pub(crate) fn user_table(
     name: &ast::ObjectName,
 ) -> Result<Arc<TableDesc>> {
     match lookup_table(info, snapshot, name)? {
-        Named::Table(table, _) => Ok(table),
+        NamedRelation::Table(table, _) => Ok(table),
         _ => Err(SqlError::new(
             SqlState::WRONG_OBJECT_TYPE,
             format!("\"{}\" is not a table", display_name(name)),

@@ -14,7 +14,7 @@ use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
 use super::raw::{Raw, lower};
-use super::scope::{Place, Scope};
+use super::scope::{Clause, Scope};
 use super::table::{key_column, make_key};
 use crate::catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crate::catalog::{CatalogData, KeyColumn, TableDesc};
@@ -264,7 +264,7 @@ impl Builder<'_> {
     /// Evaluates a value. Unlike an assignment, this does not round a fraction to an integer.
     fn constant(&self, expr: &ast::Expr, spec: TypeSpec) -> Result<Datum> {
         let mut analyzer = Analyzer::new(self.info, self.catalog, Vec::new());
-        let typed = analyzer.expr(&mut Scope::default(), expr, Place::Plain("partitions"))?;
+        let typed = analyzer.expr(&mut Scope::default(), expr, Clause::Plain("partitions"))?;
         let mut varies = |e: &Raw| matches!(e, Raw::Unplanned(..) | Raw::Param(_));
         if volatile(&typed.expr) || typed.expr.any(&mut varies) {
             return Err(SqlError::syntax(format!("partition value {expr} is not a constant")));
@@ -306,7 +306,7 @@ fn check_limit(count: usize, most: usize, what: &str) -> Result<()> {
 }
 
 /// Checks that no range is empty, and that no row belongs to two of the `siblings`.
-fn check_disjoint<'a>(siblings: impl Iterator<Item = &'a Partition>) -> Result<()> {
+fn check_disjoint<'a>(siblings: impl Iterator<OutputItem = &'a Partition>) -> Result<()> {
     // Bounds compare the same way under any prefix.
     let prefix = layout::index_prefix(0, 0);
     let (mut listed, mut ranges) = (HashSet::new(), Vec::new());

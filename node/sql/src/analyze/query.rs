@@ -6,7 +6,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
-use super::scope::{Place, Relation, Scope};
+use super::scope::{Clause, Relation, Scope};
 use super::types::common_type;
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, SetKind};
@@ -14,13 +14,13 @@ use crate::plan::{Column, Plan, SetKind};
 /// Resolves output columns and parameters of unknown type to text. A column that returns a
 /// parameter whose type was inferred elsewhere takes that type, so that the rows match their
 /// description.
-pub(super) fn settle_unknown(
+pub(super) fn resolve_unknown_types(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
 ) -> Result<()> {
     for (i, column) in relation.columns.iter_mut().enumerate() {
         if column.ty == SqlType::Unknown {
-            column.ty = settle_params(params, &relation.plan, i, SqlType::Text)?;
+            column.ty = resolve_column_type(params, &relation.plan, i, SqlType::Text)?;
         }
     }
     Ok(())
@@ -28,27 +28,27 @@ pub(super) fn settle_unknown(
 
 /// Infers the types of parameters that are whole output columns from the `wanted` target types.
 /// Literals stay untyped.
-pub(super) fn settle_as(
+pub(super) fn infer_param_types(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
-    wanted: impl Iterator<Item = SqlType>,
+    wanted: impl Iterator<OutputItem = SqlType>,
 ) -> Result<()> {
     for (i, (column, wanted)) in relation.columns.iter_mut().zip(wanted).enumerate() {
-        if column.ty == SqlType::Unknown && shows_param(&relation.plan, i) {
-            column.ty = settle_params(params, &relation.plan, i, wanted)?;
+        if column.ty == SqlType::Unknown && is_param_column(&relation.plan, i) {
+            column.ty = resolve_column_type(params, &relation.plan, i, wanted)?;
         }
     }
     Ok(())
 }
 
 /// Whether an output column is a bare parameter in every row.
-fn shows_param(plan: &Plan, column: usize) -> bool {
+fn is_param_column(plan: &Plan, column: usize) -> bool {
     let is_param = |e: Option<&Expr>| matches!(e, Some(Expr::Param(_)));
     match plan {
         Plan::Project { exprs, .. } => is_param(exprs.get(column)),
         Plan::Values(rows) => rows.iter().all(|row| is_param(row.get(column))),
         Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
-            shows_param(input, column)
+            is_param_column(input, column)
         }
         _ => false,
     }
@@ -56,7 +56,7 @@ fn shows_param(plan: &Plan, column: usize) -> bool {
 
 /// Resolves an output column of unknown type. A parameter keeps its inferred type or takes
 /// `wanted`, and anything else is text.
-fn settle_params(
+fn resolve_column_type(
     params: &mut [Option<SqlType>],
     plan: &Plan,
     column: usize,
@@ -83,7 +83,7 @@ fn settle_params(
             }
         }
         Plan::Limit { input, .. } | Plan::Sort { input, .. } | Plan::Distinct { input, .. } => {
-            settle_params(params, input, column, wanted)
+            resolve_column_type(params, input, column, wanted)
         }
         _ => Ok(SqlType::Text),
     }
@@ -93,7 +93,7 @@ impl Analyzer<'_> {
     /// Analyzes a top-level query, whose result goes to the client.
     pub(super) fn top_query(&mut self, query: &ast::Query) -> Result<Relation> {
         let mut relation = self.scoped_query(query)?;
-        settle_unknown(&mut self.params, &mut relation)?;
+        resolve_unknown_types(&mut self.params, &mut relation)?;
         Ok(relation)
     }
 
@@ -150,7 +150,7 @@ impl Analyzer<'_> {
         let mut scope = Scope::default();
         let mut rows = Vec::with_capacity(values.rows.len());
         for row in &values.rows {
-            rows.push(self.exprs(&mut scope, row, Place::Plain("VALUES"))?);
+            rows.push(self.exprs(&mut scope, row, Clause::Plain("VALUES"))?);
         }
         let width = rows.first().map_or(0, Vec::len);
         if rows.iter().any(|row| row.len() != width) {
@@ -172,7 +172,7 @@ impl Analyzer<'_> {
                     ty => self.coerce_implicit(typed, ty)?,
                 });
             }
-            exprs.push(self.standalone_all(out, "VALUES")?);
+            exprs.push(self.lower_all_uncorrelated(out, "VALUES")?);
         }
         Ok(Relation { plan: Plan::Values(exprs), columns })
     }
@@ -216,10 +216,11 @@ impl Analyzer<'_> {
         if relation.columns.iter().zip(types).all(|(c, ty)| c.ty == *ty) {
             return Ok(relation.plan);
         }
-        settle_as(&mut self.params, &mut relation, types.iter().copied())?;
+        infer_param_types(&mut self.params, &mut relation, types.iter().copied())?;
         for (i, (column, ty)) in relation.columns.iter_mut().zip(types).enumerate() {
             if column.ty == SqlType::Unknown && *ty == SqlType::Text {
-                column.ty = settle_params(&mut self.params, &relation.plan, i, SqlType::Text)?;
+                column.ty =
+                    resolve_column_type(&mut self.params, &relation.plan, i, SqlType::Text)?;
             }
         }
         let columns = std::mem::take(&mut relation.columns);
@@ -271,7 +272,7 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn row_count(&mut self, e: &ast::Expr, clause: &'static str) -> Result<Expr> {
-        let typed = self.expr(&mut Scope::default(), e, Place::Plain(clause))?;
+        let typed = self.expr(&mut Scope::default(), e, Clause::Plain(clause))?;
         let ty = typed.ty();
         let expr = self
             .coerce(typed, TypeSpec::plain(SqlType::Int8), CastContext::Assignment)
@@ -283,7 +284,7 @@ impl Analyzer<'_> {
                 .with_position(e.pos().0),
                 _ => error,
             })?;
-        self.standalone(expr, clause)
+        self.lower_uncorrelated(expr, clause)
     }
 }
 

@@ -5,7 +5,7 @@
 //! [`Expr`].
 //!
 //! ```text
-//! ast::Expr ─ expr ─▶ Raw ─ aggregate_stage, attach, expand_sets ─▶ Raw ─ lower ─▶ Expr
+//! ast::Expr ─ expr ─▶ Raw ─ aggregate_stage, plan_subqueries, plan_srfs ─▶ Raw ─ lower ─▶ Expr
 //! ```
 
 use std::sync::Arc;
@@ -23,7 +23,7 @@ pub(crate) type Raw = Expr<Unplanned>;
 pub(crate) enum Unplanned {
     Set(SrfKind),
     Call(BlockingFn),
-    Window(Box<Ranked>),
+    Window(Box<RankingCall>),
     Aggregate(Box<Aggregate>),
     Subquery(Box<Subquery>),
 }
@@ -57,7 +57,7 @@ impl Aggregate {
 
 /// A call of a ranking function. Its operands are the PARTITION BY and ORDER BY keys.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Ranked {
+pub(crate) struct RankingCall {
     pub(super) function: Ranking,
     pub(super) partitioning: usize,
     /// `(descending, nulls_first)` for each key.
@@ -107,7 +107,7 @@ impl Raw {
         self.has(|it| matches!(it, Unplanned::Aggregate(_)))
     }
 
-    pub(super) fn yields_rows(&self) -> bool {
+    pub(super) fn has_srf(&self) -> bool {
         self.has(|it| matches!(it, Unplanned::Set(_)))
     }
 

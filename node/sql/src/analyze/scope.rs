@@ -64,14 +64,14 @@ impl Scope {
 }
 
 /// An outer query of the subquery that is being analyzed.
-pub(super) struct Frame {
+pub(super) struct OuterQuery {
     pub(super) scope: Scope,
     /// Whether the subquery reads this query or one further out.
     pub(super) correlated: bool,
     /// The columns of `scope` that the subquery reads.
     pub(super) columns: Vec<usize>,
     /// The clause that contains the subquery.
-    pub(super) place: Place,
+    pub(super) clause: Clause,
 }
 
 /// An analyzed query: its plan and output columns.
@@ -83,9 +83,9 @@ pub(crate) struct Relation {
 
 /// The clause that contains an expression, with its name for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Clause {
     /// A clause that allows aggregates: the select list, HAVING or ORDER BY.
-    Grouped(&'static str),
+    WithAggregates(&'static str),
     /// A clause that does not allow aggregates.
     Plain(&'static str),
 }
@@ -98,7 +98,7 @@ pub(super) enum Cte {
         reads_at: Option<usize>,
     },
     /// A recursive CTE, seen from inside its own definition.
-    Itself {
+    SelfReference {
         /// The work table, which the recursive term may reference once.
         work_table: Option<Relation>,
         /// The number of outer queries at the CTE's definition.

@@ -7,13 +7,13 @@ use super::Analyzer;
 use super::call::function_name;
 use super::query::{output_position, sort_key};
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
-use super::scope::{Place, Relation, Scope, ScopeColumn};
+use super::scope::{Clause, Relation, Scope, ScopeColumn};
 use super::window::plan_windows;
 use crate::expr::{Expr, SortKey};
-use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
+use crate::plan::{Column, Plan, optimize_min_max, push_filter, use_columns};
 
 /// One column of the select list.
-struct Item {
+struct OutputItem {
     typed: Typed,
     column: Column,
 }
@@ -24,7 +24,7 @@ pub(super) struct Stage {
     pub(super) width: usize,
 }
 
-const SELECT: Place = Place::Grouped("SELECT");
+const SELECT: Clause = Clause::WithAggregates("SELECT");
 
 impl Analyzer<'_> {
     pub(super) fn select(
@@ -38,13 +38,15 @@ impl Analyzer<'_> {
         let (plan, mut scope) = self.from(&select.from)?;
         let mut stage = Stage { plan, width: scope.columns.len() };
         if let Some(filter) = &select.filter {
-            let condition = self.condition(&mut scope, filter, Place::Plain("WHERE"), "WHERE")?;
+            let condition = self.condition(&mut scope, filter, Clause::Plain("WHERE"), "WHERE")?;
             stage = self.filter(stage, condition)?;
         }
         let mut items = self.select_items(&mut scope, &select.items)?;
         let groups = self.group_by(&mut scope, &select.group_by, &items)?;
         let mut having = match &select.having {
-            Some(e) => Some(self.condition(&mut scope, e, Place::Grouped("HAVING"), "HAVING")?),
+            Some(e) => {
+                Some(self.condition(&mut scope, e, Clause::WithAggregates("HAVING"), "HAVING")?)
+            }
             None => None,
         };
         let mut sort = self.order_by(&mut scope, order_by, &items, &select.distinct)?;
@@ -66,10 +68,11 @@ impl Analyzer<'_> {
             stage = self.aggregate_stage(stage, &scope, groups, exprs)?;
         }
         if let Some(mut condition) = having {
-            let (plan, grown) = self.attach(stage.plan, stage.width, &mut [&mut condition])?;
-            stage.plan = cut(plan.filter(Some(lower(condition)?)), stage.width, grown);
+            let (plan, grown) =
+                self.plan_subqueries(stage.plan, stage.width, &mut [&mut condition])?;
+            stage.plan = drop_appended(plan.filter(Some(lower(condition)?)), stage.width, grown);
         }
-        read_ends(&mut stage.plan);
+        optimize_min_max(&mut stage.plan);
         let sort = order_by.iter().zip(sort).collect();
         self.project(stage, items, sort, on, matches!(select.distinct, ast::Distinct::Distinct))
     }
@@ -83,16 +86,21 @@ impl Analyzer<'_> {
         let mut parts = Vec::new();
         condition.conjuncts(&mut parts);
         let (mut late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
-        let mut plan = push_filter(stage.plan, self.standalone_all(early, "WHERE")?);
+        let mut plan = push_filter(stage.plan, self.lower_all_uncorrelated(early, "WHERE")?);
         if !late.is_empty() {
             let mut exprs: Vec<&mut Raw> = late.iter_mut().collect();
-            let (applied, grown) = self.attach(plan, stage.width, &mut exprs)?;
-            plan = cut(applied.filter(Expr::all_of(lower_all(late)?)), stage.width, grown);
+            let (applied, grown) = self.plan_subqueries(plan, stage.width, &mut exprs)?;
+            plan =
+                drop_appended(applied.filter(Expr::all_of(lower_all(late)?)), stage.width, grown);
         }
         Ok(Stage { plan, width: stage.width })
     }
 
-    fn select_items(&mut self, scope: &mut Scope, list: &[ast::SelectItem]) -> Result<Vec<Item>> {
+    fn select_items(
+        &mut self,
+        scope: &mut Scope,
+        list: &[ast::SelectItem],
+    ) -> Result<Vec<OutputItem>> {
         let mut items = Vec::new();
         for item in list {
             match item {
@@ -156,7 +164,7 @@ impl Analyzer<'_> {
                     "aggregate functions are not allowed in RETURNING",
                 ));
             }
-            exprs.push(self.standalone(item.typed.expr, "RETURNING")?);
+            exprs.push(self.lower_uncorrelated(item.typed.expr, "RETURNING")?);
             columns.push(item.column);
         }
         Ok((exprs, columns))
@@ -166,7 +174,7 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         list: &[ast::Expr],
-        items: &[Item],
+        items: &[OutputItem],
     ) -> Result<Vec<Raw>> {
         let mut groups = Vec::new();
         for e in list {
@@ -176,7 +184,7 @@ impl Analyzer<'_> {
             let typed = if by_number {
                 None
             } else {
-                match self.expr(scope, e, Place::Plain("GROUP BY")) {
+                match self.expr(scope, e, Clause::Plain("GROUP BY")) {
                     Ok(typed) => Some(typed),
                     Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
                         if output_position(e, &columns)?.is_none() {
@@ -217,7 +225,7 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         order_by: &[ast::OrderBy],
-        items: &[Item],
+        items: &[OutputItem],
         distinct: &ast::Distinct,
     ) -> Result<Vec<Raw>> {
         let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
@@ -225,7 +233,7 @@ impl Analyzer<'_> {
         for key in order_by {
             let expr = match output_position(&key.expr, &columns)?.and_then(|at| items.get(at)) {
                 Some(item) => {
-                    check_one_meaning(&key.expr, items, item)?;
+                    check_unambiguous(&key.expr, items, item)?;
                     item.typed.expr.clone()
                 }
                 None if matches!(key.expr, ast::Expr::Literal(..)) => {
@@ -233,7 +241,7 @@ impl Analyzer<'_> {
                         .with_position(key.expr.pos().0));
                 }
                 None => {
-                    let typed = self.expr(scope, &key.expr, Place::Grouped("ORDER BY"))?;
+                    let typed = self.expr(scope, &key.expr, Clause::WithAggregates("ORDER BY"))?;
                     let listed = items.iter().any(|i| i.typed.expr == typed.expr);
                     if matches!(distinct, ast::Distinct::Distinct) && !listed {
                         return Err(SqlError::new(
@@ -254,7 +262,7 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         exprs: &[ast::Expr],
-        items: &[Item],
+        items: &[OutputItem],
     ) -> Result<Vec<Raw>> {
         let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
         let mut on = Vec::new();
@@ -271,35 +279,36 @@ impl Analyzer<'_> {
     fn project(
         &mut self,
         stage: Stage,
-        mut items: Vec<Item>,
+        mut items: Vec<OutputItem>,
         sort: Vec<(&ast::OrderBy, Raw)>,
         on: Option<Vec<Raw>>,
         distinct: bool,
     ) -> Result<Relation> {
         let mut exprs: Vec<Raw> = items.iter().map(|i| i.typed.expr.clone()).collect();
         let visible = exprs.len();
-        let mut place = |e: Raw| {
+        let mut column_of = |e: Raw| {
             exprs.iter().position(|x| *x == e).unwrap_or_else(|| {
                 exprs.push(e);
                 exprs.len() - 1
             })
         };
         let keys: Vec<SortKey> =
-            sort.into_iter().map(|(key, e)| sort_key(key, Expr::Column(place(e)))).collect();
-        let on = on.map(|on| on.into_iter().map(|e| Expr::Column(place(e))).collect::<Vec<_>>());
+            sort.into_iter().map(|(key, e)| sort_key(key, Expr::Column(column_of(e)))).collect();
+        let on =
+            on.map(|on| on.into_iter().map(|e| Expr::Column(column_of(e))).collect::<Vec<_>>());
         let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
-        let (plan, grown) = self.attach(stage.plan, stage.width, &mut refs)?;
+        let (plan, grown) = self.plan_subqueries(stage.plan, stage.width, &mut refs)?;
         let stage = plan_windows(Stage { plan, width: stage.width + grown }, &mut exprs)?;
-        let mut plan = expand_sets(stage.plan, stage.width, &mut exprs)?;
+        let mut plan = plan_srfs(stage.plan, stage.width, &mut exprs)?;
         let exprs = lower_all(exprs)?;
         let total = exprs.len();
         // Skip the sort if the rows already have the required order.
-        let turned = order_by_scan(&mut plan, &exprs, &keys);
+        let ordered_by_scan = order_by_scan(&mut plan, &exprs, &keys);
         plan = Plan::Project { input: Box::new(plan), exprs };
         if distinct {
             plan = Plan::Distinct { input: Box::new(plan), on: None };
         }
-        if !keys.is_empty() && !turned && !plan.order().satisfies(&keys) {
+        if !keys.is_empty() && !ordered_by_scan && !plan.order().satisfies(&keys) {
             plan = Plan::Sort { input: Box::new(plan), keys };
         }
         if on.is_some() {
@@ -316,7 +325,7 @@ impl Analyzer<'_> {
 
 /// Plans the set-returning functions of `exprs` as ProjectSet operators over rows of `width`
 /// columns, and replaces each call with its column. Nested calls are planned first.
-pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -> Result<Plan> {
+pub(super) fn plan_srfs(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -> Result<Plan> {
     loop {
         let mut calls = Vec::new();
         for e in exprs.iter_mut() {
@@ -364,10 +373,10 @@ fn check_distinct_on(on: &[Raw], sort: &[Raw], order_by: &[ast::OrderBy]) -> Res
 }
 
 /// Fails if an ORDER BY name matches several different output columns.
-fn check_one_meaning(e: &ast::Expr, items: &[Item], chosen: &Item) -> Result<()> {
+fn check_unambiguous(e: &ast::Expr, items: &[OutputItem], chosen: &OutputItem) -> Result<()> {
     let ast::Expr::Column(reference) = e else { return Ok(()) };
     let name = &reference.column().value;
-    let differs = |i: &Item| i.column.name == *name && i.typed.expr != chosen.typed.expr;
+    let differs = |i: &OutputItem| i.column.name == *name && i.typed.expr != chosen.typed.expr;
     if !items.iter().any(differs) {
         return Ok(());
     }
@@ -376,7 +385,7 @@ fn check_one_meaning(e: &ast::Expr, items: &[Item], chosen: &Item) -> Result<()>
 }
 
 /// Projects away the columns that an Apply appended.
-fn cut(plan: Plan, width: usize, grown: usize) -> Plan {
+fn drop_appended(plan: Plan, width: usize, grown: usize) -> Plan {
     if grown == 0 {
         return plan;
     }
@@ -420,8 +429,8 @@ fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
         if part.column != column || nulls_first == descending {
             return false;
         }
-        let turned = part.descending != descending;
-        if *reverse.get_or_insert(turned) != turned {
+        let reversed = part.descending != descending;
+        if *reverse.get_or_insert(reversed) != reversed {
             return false;
         }
     }
@@ -429,7 +438,7 @@ fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
     true
 }
 
-fn make_item(scope: &Scope, typed: Typed, name: String) -> Item {
+fn make_item(scope: &Scope, typed: Typed, name: String) -> OutputItem {
     let mut column = Column::new(name, typed.ty());
     column.typmod = typed.spec.typmod;
     if let Raw::Column(at) = &typed.expr
@@ -437,10 +446,10 @@ fn make_item(scope: &Scope, typed: Typed, name: String) -> Item {
     {
         (column.table_oid, column.attribute) = (table.oid(), i16::try_from(at + 1).unwrap_or(0));
     }
-    Item { typed, column }
+    OutputItem { typed, column }
 }
 
-fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&ScopeColumn) -> bool) {
+fn expand(scope: &mut Scope, items: &mut Vec<OutputItem>, wanted: impl Fn(&ScopeColumn) -> bool) {
     let mut found = Vec::new();
     for (at, column) in scope.columns.iter_mut().enumerate() {
         if wanted(column) {
@@ -457,7 +466,7 @@ fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&ScopeColumn
 fn output_name(e: &ast::Expr) -> String {
     match e {
         // A cast of a literal, a cast or a CASE is named after its type.
-        ast::Expr::Cast { expr, ty, .. } if !names_itself(expr) => ty.name.last().value.clone(),
+        ast::Expr::Cast { expr, ty, .. } if !keeps_name(expr) => ty.name.last().value.clone(),
         ast::Expr::Column(reference) => reference.column().value.clone(),
         ast::Expr::Function(call) => {
             let name = function_name(&call.name);
@@ -465,7 +474,7 @@ fn output_name(e: &ast::Expr) -> String {
         }
         ast::Expr::Cast { expr, .. } => output_name(expr),
         ast::Expr::Case { otherwise, .. } => match otherwise.as_deref() {
-            Some(otherwise) if names_itself(otherwise) => output_name(otherwise),
+            Some(otherwise) if keeps_name(otherwise) => output_name(otherwise),
             _ => "case".to_owned(),
         },
         ast::Expr::Array(..) | ast::Expr::ArraySubquery(..) => "array".to_owned(),
@@ -488,10 +497,10 @@ fn output_name(e: &ast::Expr) -> String {
 }
 
 /// Whether an expression keeps its column name when it is cast.
-fn names_itself(e: &ast::Expr) -> bool {
+fn keeps_name(e: &ast::Expr) -> bool {
     match e {
-        ast::Expr::Cast { expr, .. } => names_itself(expr),
-        ast::Expr::Case { otherwise, .. } => otherwise.as_deref().is_some_and(names_itself),
+        ast::Expr::Cast { expr, .. } => keeps_name(expr),
+        ast::Expr::Case { otherwise, .. } => otherwise.as_deref().is_some_and(keeps_name),
         ast::Expr::Literal(..) => false,
         other => output_name(other) != "?column?",
     }

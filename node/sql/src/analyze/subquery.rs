@@ -11,55 +11,65 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::expr::{boolean, comparison};
 use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
-use super::scope::{Frame, Place, Relation, Scope};
+use super::scope::{Clause, OuterQuery, Relation, Scope};
 use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
 use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
 /// An analyzed subquery, with its references to outer queries.
-struct Nested {
+struct AnalyzedSubquery {
     relation: Relation,
     correlated: bool,
     outer_columns: Vec<usize>,
 }
 
 impl Analyzer<'_> {
-    fn nested(&mut self, scope: &mut Scope, query: &ast::Query, place: Place) -> Result<Nested> {
-        self.frames.push(Frame {
+    fn nested(
+        &mut self,
+        scope: &mut Scope,
+        query: &ast::Query,
+        clause: Clause,
+    ) -> Result<AnalyzedSubquery> {
+        self.outer_queries.push(OuterQuery {
             scope: std::mem::take(scope),
             correlated: false,
             columns: Vec::new(),
-            place: if self.in_aggregate { Place::Plain("aggregate functions") } else { place },
+            clause: if self.in_aggregate { Clause::Plain("aggregate functions") } else { clause },
         });
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
         let result = self.query(query);
         self.in_aggregate = in_aggregate;
-        let frame = self.frames.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
+        let frame =
+            self.outer_queries.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
         *scope = frame.scope;
         let mut relation = result?;
-        super::query::settle_unknown(&mut self.params, &mut relation)?;
-        Ok(Nested { relation, correlated: frame.correlated, outer_columns: frame.columns })
+        super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
+        Ok(AnalyzedSubquery {
+            relation,
+            correlated: frame.correlated,
+            outer_columns: frame.columns,
+        })
     }
 
     pub(super) fn subquery_expr(
         &mut self,
         scope: &mut Scope,
         e: &ast::Expr,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         match e {
             ast::Expr::Exists { query, negated, .. } => {
-                let nested = self.nested(scope, query, place)?;
+                let nested = self.nested(scope, query, clause)?;
                 let exists = wrap(nested, SubqueryKind::Exists, Vec::new());
                 Ok(boolean(if *negated { Raw::Not(Box::new(exists)) } else { exists }))
             }
             ast::Expr::Subquery(query, pos) => {
-                let nested = self.nested(scope, query, place)?;
+                let nested = self.nested(scope, query, clause)?;
                 let column = single_column(&nested, *pos)?;
                 Ok(Typed::new(wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
             }
             ast::Expr::ArraySubquery(query, pos) => {
-                let nested = self.nested(scope, query, place)?;
+                let nested = self.nested(scope, query, clause)?;
                 let elem = single_column(&nested, *pos)?;
                 let array = elem.array_of().ok_or_else(|| {
                     SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
@@ -67,10 +77,10 @@ impl Analyzer<'_> {
                 Ok(Typed::new(wrap(nested, SubqueryKind::Array(elem), Vec::new()), array))
             }
             ast::Expr::InSubquery { expr, query, negated, pos } => {
-                let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, place)?;
+                let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, clause)?;
                 Ok(boolean(if *negated { Raw::Not(Box::new(test)) } else { test }))
             }
-            ast::Expr::Quantified(quantified) => self.quantified_expr(scope, quantified, place),
+            ast::Expr::Quantified(quantified) => self.quantified_expr(scope, quantified, clause),
             _ => Err(SqlError::internal("not a subquery")),
         }
     }
@@ -79,16 +89,16 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         q: &ast::Quantified,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
-        let Some(op) = comparison(&q.op) else { return self.match_patterns(scope, q, place) };
+        let Some(op) = comparison(&q.op) else { return self.match_patterns(scope, q, clause) };
         match &q.over {
             ast::Quantifier::Query(query) => {
-                self.quantified(scope, &q.left, op, query, q.all, q.pos, place).map(boolean)
+                self.quantified(scope, &q.left, op, query, q.all, q.pos, clause).map(boolean)
             }
             ast::Quantifier::Array(array) => {
-                let left = self.expr(scope, &q.left, place)?;
-                let array = self.expr(scope, array, place)?;
+                let left = self.expr(scope, &q.left, clause)?;
+                let array = self.expr(scope, array, clause)?;
                 // An array literal compared with a `char(n)` has that type, so trailing spaces are
                 // ignored.
                 let array = match (left.ty(), array.ty()) {
@@ -132,18 +142,18 @@ impl Analyzer<'_> {
         &mut self,
         scope: &mut Scope,
         q: &ast::Quantified,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         let name = q.op.as_str();
         if op::pattern_op(name).is_none() {
             return Err(SqlError::unsupported(format!("operator {name} with ANY or ALL"))
                 .with_position(q.pos.0));
         }
-        let text = self.expr(scope, &q.left, place)?;
+        let text = self.expr(scope, &q.left, clause)?;
         let patterns = match &q.over {
-            ast::Quantifier::Array(array) => self.expr(scope, array, place)?,
+            ast::Quantifier::Array(array) => self.expr(scope, array, clause)?,
             ast::Quantifier::Query(query) => {
-                self.subquery_expr(scope, &ast::Expr::ArraySubquery(query.clone(), q.pos), place)?
+                self.subquery_expr(scope, &ast::Expr::ArraySubquery(query.clone(), q.pos), clause)?
             }
         };
         let args = vec![
@@ -164,13 +174,13 @@ impl Analyzer<'_> {
         query: &ast::Query,
         all: bool,
         pos: ast::Pos,
-        place: Place,
+        clause: Clause,
     ) -> Result<Raw> {
         let left = match left {
-            ast::Expr::Row(items, _) => self.exprs(scope, items, place)?,
-            single => vec![self.expr(scope, single, place)?],
+            ast::Expr::Row(items, _) => self.exprs(scope, items, clause)?,
+            single => vec![self.expr(scope, single, clause)?],
         };
-        let mut nested = self.nested(scope, query, place)?;
+        let mut nested = self.nested(scope, query, clause)?;
         if nested.relation.columns.len() != left.len() {
             let what = if nested.relation.columns.len() > left.len() { "many" } else { "few" };
             return Err(
@@ -195,7 +205,7 @@ impl Analyzer<'_> {
 
     /// Plans the subqueries of `exprs`, which read the `width` columns of `plan`. Returns a plan
     /// that appends the correlated results to each row, and the number of appended columns.
-    pub(super) fn attach(
+    pub(super) fn plan_subqueries(
         &mut self,
         plan: Plan,
         width: usize,
@@ -203,7 +213,7 @@ impl Analyzer<'_> {
     ) -> Result<(Plan, usize)> {
         let mut items = Vec::new();
         for e in exprs.iter_mut() {
-            self.detach(e, width, None, &mut items)?;
+            self.extract_subqueries(e, width, None, &mut items)?;
         }
         let grown = items.len();
         if grown == 0 {
@@ -213,24 +223,28 @@ impl Analyzer<'_> {
     }
 
     /// Plans an expression of a clause that cannot run correlated subqueries.
-    pub(super) fn standalone(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
+    pub(super) fn lower_uncorrelated(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
         if e.has(|it| matches!(it, Unplanned::Call(_))) {
             return lower(e);
         }
         if e.needs_apply() {
             return Err(SqlError::unsupported(format!("a correlated subquery in {clause}")));
         }
-        self.detach(&mut e, 0, None, &mut Vec::new())?;
+        self.extract_subqueries(&mut e, 0, None, &mut Vec::new())?;
         lower(e)
     }
 
-    pub(super) fn standalone_all(&mut self, list: Vec<Raw>, clause: &str) -> Result<Vec<Expr>> {
-        list.into_iter().map(|e| self.standalone(e, clause)).collect()
+    pub(super) fn lower_all_uncorrelated(
+        &mut self,
+        list: Vec<Raw>,
+        clause: &str,
+    ) -> Result<Vec<Expr>> {
+        list.into_iter().map(|e| self.lower_uncorrelated(e, clause)).collect()
     }
 
     /// Replaces the subqueries of an expression with slots or Apply items. The items run only if
     /// `when` is true, which preserves the short-circuiting of CASE and COALESCE.
-    pub(super) fn detach(
+    pub(super) fn extract_subqueries(
         &mut self,
         e: &mut Raw,
         width: usize,
@@ -240,10 +254,10 @@ impl Analyzer<'_> {
         if !e.has(|_| true) {
             return Ok(());
         }
-        crdb_value::stack::maybe_grow(|| self.detach_parts(e, width, when, items))
+        crdb_value::stack::maybe_grow(|| self.extract_from_children(e, width, when, items))
     }
 
-    fn detach_parts(
+    fn extract_from_children(
         &mut self,
         e: &mut Raw,
         width: usize,
@@ -254,22 +268,22 @@ impl Analyzer<'_> {
         match e {
             Raw::Case { branches, otherwise } => {
                 for (condition, then) in branches {
-                    self.detach(condition, width, so_far.as_ref(), items)?;
-                    let here = also(so_far.clone(), condition, true);
-                    self.detach(then, width, here.as_ref(), items)?;
-                    so_far = also(so_far, condition, false);
+                    self.extract_subqueries(condition, width, so_far.as_ref(), items)?;
+                    let here = add_guard(so_far.clone(), condition, true);
+                    self.extract_subqueries(then, width, here.as_ref(), items)?;
+                    so_far = add_guard(so_far, condition, false);
                 }
-                return self.detach(otherwise, width, so_far.as_ref(), items);
+                return self.extract_subqueries(otherwise, width, so_far.as_ref(), items);
             }
             Raw::Coalesce(list) => {
                 for item in list {
-                    self.detach(item, width, so_far.as_ref(), items)?;
+                    self.extract_subqueries(item, width, so_far.as_ref(), items)?;
                     let missing = Raw::IsNull(Box::new(item.clone()), false);
-                    so_far = also(so_far, &missing, true);
+                    so_far = add_guard(so_far, &missing, true);
                 }
                 return Ok(());
             }
-            _ => e.each_part_mut(&mut |part| self.detach(part, width, when, items))?,
+            _ => e.each_child_mut(&mut |part| self.extract_subqueries(part, width, when, items))?,
         }
         let Raw::Unplanned(part, operands) = e else { return Ok(()) };
         let kind = match part {
@@ -309,7 +323,7 @@ impl Analyzer<'_> {
 
 /// Adds `condition IS [NOT] TRUE` to a guard. A volatile condition is left out, because evaluating
 /// it again may give another result.
-fn also(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
+fn add_guard(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
     if volatile(condition) {
         return so_far;
     }
@@ -318,14 +332,14 @@ fn also(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
     Raw::all_of(so_far.into_iter().chain([test]))
 }
 
-fn single_column(nested: &Nested, pos: ast::Pos) -> Result<SqlType> {
+fn single_column(nested: &AnalyzedSubquery, pos: ast::Pos) -> Result<SqlType> {
     match nested.relation.columns.as_slice() {
         [column] => Ok(column.ty),
         _ => Err(SqlError::syntax("subquery must return only one column").with_position(pos.0)),
     }
 }
 
-fn wrap(mut nested: Nested, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
+fn wrap(mut nested: AnalyzedSubquery, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
     // EXISTS needs no more than one row, and none of its values.
     if let (SubqueryKind::Exists, Plan::Project { exprs, .. }) = (kind, &mut nested.relation.plan) {
         exprs.clear();
@@ -338,7 +352,7 @@ fn wrap(mut nested: Nested, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
         },
         _ => nested.relation.plan,
     };
-    let Nested { correlated, outer_columns, .. } = nested;
+    let AnalyzedSubquery { correlated, outer_columns, .. } = nested;
     let subquery = Subquery { kind, plan: Arc::new(plan), correlated, outer_columns };
     Raw::Unplanned(Unplanned::Subquery(Box::new(subquery)), operands)
 }

@@ -6,7 +6,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::names::table_name;
 use super::raw::Raw;
-use super::scope::{Place, Scope};
+use super::scope::{Clause, Scope};
 use super::types::type_spec;
 use super::{Analyzer, partitioned};
 use crate::catalog::{
@@ -19,7 +19,7 @@ const ROW_ID: &str = "rowid";
 const HIDDEN_DEFAULT: &str = "unique_rowid()";
 
 /// Whether a type is a `reg` type such as `regclass`. A stored value would not track its object.
-fn names_object(ty: SqlType) -> bool {
+fn is_reg_type(ty: SqlType) -> bool {
     ty.is_oid() && ty != SqlType::Oid
 }
 
@@ -110,7 +110,7 @@ fn new_column(
         return Err(SqlError::unsupported("collations of columns").with_position(collation.pos().0));
     }
     let spec = type_spec(&def.ty)?;
-    if matches!(spec.ty, SqlType::Unknown | SqlType::Void) || names_object(spec.ty) {
+    if matches!(spec.ty, SqlType::Unknown | SqlType::Void) || is_reg_type(spec.ty) {
         return Err(SqlError::new(
             SqlState::INVALID_TABLE_DEFINITION,
             format!("column \"{}\" cannot be of type {}", def.name.value, spec.ty),
@@ -164,7 +164,7 @@ fn check_default(
 ) -> Result<()> {
     let mut analyzer = Analyzer::new(info, snapshot, Vec::new());
     let typed = analyzer
-        .expr(&mut Scope::default(), e, Place::Plain("DEFAULT expressions"))
+        .expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))
         .map_err(|error| match error.code {
             SqlState::UNDEFINED_COLUMN => SqlError::new(
                 SqlState::FEATURE_NOT_SUPPORTED,

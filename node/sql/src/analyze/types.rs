@@ -88,7 +88,7 @@ fn session_dependent(ty: SqlType, text: &str) -> bool {
 }
 
 /// Whether the cast is a no-op, because both types have the same representation.
-fn same_in_memory(from: SqlType, to: SqlType) -> bool {
+fn is_binary_coercible(from: SqlType, to: SqlType) -> bool {
     let plain = |ty: SqlType| matches!(ty, SqlType::Text | SqlType::Varchar | SqlType::Name);
     match (from, to) {
         (SqlType::Int2 | SqlType::Int4, SqlType::Int4 | SqlType::Int8) => true,
@@ -142,7 +142,7 @@ pub(crate) fn coerce(
             _ => return Ok(cast_expr(typed.expr, from, to, explicit)),
         }
     }
-    if from == to.ty || same_in_memory(from, to.ty) {
+    if from == to.ty || is_binary_coercible(from, to.ty) {
         return Ok(with_typmod(typed.expr));
     }
     match cast_context(from, to.ty) {

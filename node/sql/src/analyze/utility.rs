@@ -11,7 +11,7 @@ use crdb_zoneconfig::{Field, FieldKind};
 
 use super::Analyzer;
 use super::names::user_table;
-use super::scope::{Place, Scope};
+use super::scope::{Clause, Scope};
 
 /// Returns the SQL type of a zone configuration field.
 pub(crate) fn zone_field_type(field: Field) -> SqlType {
@@ -104,11 +104,11 @@ impl Analyzer<'_> {
     /// Analyzes `values` as if they were assigned to `ty`.
     fn value_params<'e>(
         &mut self,
-        values: impl IntoIterator<Item = &'e ast::Expr>,
+        values: impl IntoIterator<OutputItem = &'e ast::Expr>,
         ty: SqlType,
     ) -> Result<()> {
         for value in values {
-            let typed = self.expr(&mut Scope::default(), value, Place::Plain("constants"))?;
+            let typed = self.expr(&mut Scope::default(), value, Clause::Plain("constants"))?;
             self.coerce(typed, TypeSpec::plain(ty), CastContext::Assignment)
                 .map_err(|error| error.with_position(value.pos().0))?;
         }

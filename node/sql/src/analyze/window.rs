@@ -4,8 +4,8 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::raw::{Ranked, Raw, Typed, Unplanned, lower_all};
-use super::scope::{Place, Scope};
+use super::raw::{RankingCall, Raw, Typed, Unplanned, lower_all};
+use super::scope::{Clause, Scope};
 use super::select::Stage;
 use crate::expr::SortKey;
 use crate::plan::{Plan, Ranking, Window};
@@ -16,7 +16,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         call: &ast::FunctionCall,
         name: &str,
-        place: Place,
+        clause: Clause,
     ) -> Result<Typed> {
         let plain = matches!(&call.args, ast::FunctionArgs::List(args) if args.is_empty())
             && call.filter.is_none();
@@ -40,7 +40,8 @@ impl Analyzer<'_> {
             }
         };
         let keys = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
-        let keys = keys.map(|key| Ok(self.expr(scope, key, place)?.expr)).collect::<Result<_>>()?;
+        let keys =
+            keys.map(|key| Ok(self.expr(scope, key, clause)?.expr)).collect::<Result<_>>()?;
         let partitioning = spec.partition_by.len();
         let mut order = vec![(false, true); partitioning];
         order.extend(
@@ -48,7 +49,7 @@ impl Analyzer<'_> {
                 .iter()
                 .map(|key| (key.descending, key.nulls_first.unwrap_or(!key.descending))),
         );
-        let call = Unplanned::Window(Box::new(Ranked { function, partitioning, order }));
+        let call = Unplanned::Window(Box::new(RankingCall { function, partitioning, order }));
         Ok(Typed::new(Raw::Unplanned(call, keys), SqlType::Int8))
     }
 }
@@ -64,7 +65,7 @@ pub(super) fn plan_windows(mut stage: Stage, exprs: &mut [Raw]) -> Result<Stage>
             Ok(true)
         })?;
     }
-    for (Ranked { function, partitioning, order }, keys) in calls {
+    for (RankingCall { function, partitioning, order }, keys) in calls {
         let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
         let sorted: Vec<SortKey> = keys.iter().cloned().zip(order).map(key).collect();
         let mut input = Box::new(stage.plan);

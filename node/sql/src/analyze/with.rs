@@ -7,8 +7,8 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::query::settle_unknown;
-use super::scope::{Cte, Place, Relation};
+use super::query::resolve_unknown_types;
+use super::scope::{Clause, Cte, Relation};
 use crate::plan::{Column, Plan, Recursive};
 
 impl Analyzer<'_> {
@@ -53,36 +53,39 @@ impl Analyzer<'_> {
         alias: &ast::TableAlias,
         recursive: bool,
     ) -> Result<Cte> {
-        let known: Vec<bool> = self.frames.iter().map(|frame| frame.correlated).collect();
-        self.frames.iter_mut().for_each(|frame| frame.correlated = false);
+        let known: Vec<bool> = self.outer_queries.iter().map(|frame| frame.correlated).collect();
+        self.outer_queries.iter_mut().for_each(|frame| frame.correlated = false);
         let before = (std::mem::take(&mut self.volatile), std::mem::take(&mut self.locks));
         let relation =
             if recursive { self.recursive_query(query, alias) } else { self.query(query) };
-        let reads = self.frames.iter().any(|frame| frame.correlated);
-        for (frame, known) in self.frames.iter_mut().zip(known) {
+        let reads = self.outer_queries.iter().any(|frame| frame.correlated);
+        for (frame, known) in self.outer_queries.iter_mut().zip(known) {
             frame.correlated |= known;
         }
         let once = self.volatile || self.locks;
         self.volatile |= before.0;
         self.locks |= before.1;
         let mut relation = relation?;
-        settle_unknown(&mut self.params, &mut relation)?;
+        resolve_unknown_types(&mut self.params, &mut relation)?;
         rename(&mut relation, alias)?;
         // Inside a recursive CTE it may read the work table, which changes in every iteration.
-        let recurs =
-            self.ctes.iter().flat_map(HashMap::values).any(|it| matches!(it, Cte::Itself { .. }));
+        let recurs = self
+            .ctes
+            .iter()
+            .flat_map(HashMap::values)
+            .any(|it| matches!(it, Cte::SelfReference { .. }));
         if once && !reads && !recurs {
             self.shared += 1;
             relation.plan = Plan::Shared { number: self.shared, plan: Arc::new(relation.plan) };
         }
-        Ok(Cte::Query { relation, reads_at: reads.then_some(self.frames.len()) })
+        Ok(Cte::Query { relation, reads_at: reads.then_some(self.outer_queries.len()) })
     }
 
     /// Analyzes a CTE of WITH RECURSIVE, which need not reference itself.
     fn recursive_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Relation> {
-        let (name, depth) = (&alias.name.value, self.frames.len());
+        let (name, depth) = (&alias.name.value, self.outer_queries.len());
         let itself =
-            |work_table| HashMap::from([(name.clone(), Cte::Itself { work_table, depth })]);
+            |work_table| HashMap::from([(name.clone(), Cte::SelfReference { work_table, depth })]);
         let bare = query.with.is_none()
             && query.order_by.is_empty()
             && query.limit.is_none()
@@ -99,7 +102,7 @@ impl Analyzer<'_> {
         let first = self.body(left);
         self.ctes.pop();
         let mut first = first?;
-        settle_unknown(&mut self.params, &mut first)?;
+        resolve_unknown_types(&mut self.params, &mut first)?;
         rename(&mut first, alias)?;
         // Later iterations keep the types of the first, but not its lengths and precisions.
         let columns: Vec<Column> =
@@ -113,7 +116,7 @@ impl Analyzer<'_> {
         let step = self.body(right);
         let recurs = matches!(
             self.ctes.pop().and_then(|mut it| it.remove(name)),
-            Some(Cte::Itself { work_table: None, .. })
+            Some(Cte::SelfReference { work_table: None, .. })
         );
         let step = step?;
         if !recurs || step.columns.len() != columns.len() {
@@ -134,20 +137,23 @@ impl Analyzer<'_> {
                 // The CTE's outer references are relative to its definition, so skip the subqueries
                 // entered since.
                 if let Some(at) = *reads_at {
-                    self.frames
+                    self.outer_queries
                         .iter_mut()
                         .skip(at.saturating_sub(1))
                         .for_each(|frame| frame.correlated = true);
                     relation.plan = Plan::Enclosing {
                         input: Box::new(relation.plan),
-                        levels: self.frames.len() - at,
+                        levels: self.outer_queries.len() - at,
                     };
                 }
                 Ok(Some(relation))
             }
-            Some(Cte::Itself { work_table, depth }) => {
-                let in_from =
-                    self.frames.iter().skip(*depth).all(|it| it.place == Place::Plain("FROM"));
+            Some(Cte::SelfReference { work_table, depth }) => {
+                let in_from = self
+                    .outer_queries
+                    .iter()
+                    .skip(*depth)
+                    .all(|it| it.clause == Clause::Plain("FROM"));
                 work_table.take().filter(|_| in_from).map(Some).ok_or_else(|| {
                     let message =
                         format!("invalid recursive reference to query \"{}\"", name.value);

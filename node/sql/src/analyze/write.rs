@@ -9,7 +9,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::from::table_scan;
 use super::raw::{Raw, Typed, lower};
-use super::scope::{Place, Relation, Scope};
+use super::scope::{Clause, Relation, Scope};
 use crate::catalog::{ColumnDesc, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{
@@ -68,7 +68,7 @@ impl Analyzer<'_> {
             )
         })?;
         let typed =
-            self.expr(&mut Scope::default(), &parsed, Place::Plain("DEFAULT expressions"))?;
+            self.expr(&mut Scope::default(), &parsed, Clause::Plain("DEFAULT expressions"))?;
         Ok(Some(self.assign(typed, column)?))
     }
 
@@ -156,14 +156,14 @@ impl Analyzer<'_> {
                     return Err(SqlError::syntax("VALUES lists must all be the same length"));
                 }
                 let row = self.insert_row(table, row, &targets)?;
-                rows.push(self.standalone_all(row, "VALUES")?);
+                rows.push(self.lower_all_uncorrelated(row, "VALUES")?);
             }
             return Ok((Plan::Values(rows), targets));
         }
         let mut relation = self.query(query)?;
         check_width(relation.columns.len(), &mut targets, named)?;
         let wanted = targets.iter().filter_map(|at| table.columns.get(*at)).map(|c| c.spec.ty);
-        super::query::settle_as(&mut self.params, &mut relation, wanted)?;
+        super::query::infer_param_types(&mut self.params, &mut relation, wanted)?;
         let Relation { plan, columns } = relation;
         let mut exprs = Vec::new();
         let mut plain = true;
@@ -191,7 +191,7 @@ impl Analyzer<'_> {
             out.push(if matches!(e, ast::Expr::Default(_)) {
                 self.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
-                let typed = self.expr(&mut Scope::default(), e, Place::Plain("VALUES"))?;
+                let typed = self.expr(&mut Scope::default(), e, Clause::Plain("VALUES"))?;
                 self.assign(typed, column).map_err(|error| {
                     if error.fields().position.is_some() {
                         error
@@ -264,10 +264,10 @@ impl Analyzer<'_> {
         scope.columns.extend(new.columns);
         let sets = self.assignments(table, &mut scope, assignments)?;
         let filter = match &on.filter {
-            Some(e) => Some(self.condition(&mut scope, e, Place::Plain("WHERE"), "WHERE")?),
+            Some(e) => Some(self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE")?),
             None => None,
         };
-        let mut planned = |e| self.standalone(e, "ON CONFLICT");
+        let mut planned = |e| self.lower_uncorrelated(e, "ON CONFLICT");
         let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e)?))).collect::<Result<_>>()?;
         let filter = filter.map(planned).transpose()?;
         Ok(Conflict::DoUpdate { sets, filter })
@@ -294,7 +294,7 @@ impl Analyzer<'_> {
             let expr = if matches!(value, ast::Expr::Default(_)) {
                 this.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
-                let typed = this.expr(scope, value, Place::Plain("UPDATE"))?;
+                let typed = this.expr(scope, value, Clause::Plain("UPDATE"))?;
                 this.assign(typed, column)?
             };
             sets.push((at, expr));
@@ -371,7 +371,7 @@ impl Analyzer<'_> {
         filter: Option<&ast::Expr>,
     ) -> Result<Plan> {
         let Some(filter) = filter else { return Ok(plan) };
-        let condition = self.condition(scope, filter, Place::Plain("WHERE"), "WHERE")?;
+        let condition = self.condition(scope, filter, Clause::Plain("WHERE"), "WHERE")?;
         self.filter_plan(plan, scope.columns.len(), condition)
     }
 
@@ -385,8 +385,11 @@ impl Analyzer<'_> {
         if !order_by.is_empty() {
             let mut keys = Vec::new();
             for key in order_by {
-                let typed = self.expr(scope, &key.expr, Place::Plain("ORDER BY"))?;
-                keys.push(super::query::sort_key(key, self.standalone(typed.expr, "ORDER BY")?));
+                let typed = self.expr(scope, &key.expr, Clause::Plain("ORDER BY"))?;
+                keys.push(super::query::sort_key(
+                    key,
+                    self.lower_uncorrelated(typed.expr, "ORDER BY")?,
+                ));
             }
             plan = Plan::Sort { input: Box::new(plan), keys };
         }
@@ -405,7 +408,7 @@ impl Analyzer<'_> {
         let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
         let plan = self.ordered(plan, &mut scope, &update.order_by, update.limit.as_ref())?;
         let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
-        let (mut plan, _) = self.attach(plan, scope.columns.len(), &mut exprs)?;
+        let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
         use_all(&mut plan, &scope);
         if scoped {

@@ -202,11 +202,11 @@ impl Expr {
                 check_size(ctx, &items)?;
                 Datum::array(*elem, items)
             }
-            _ => return self.compute_rare(ctx, row),
+            _ => return self.compute_other(ctx, row),
         })
     }
 
-    fn compute_rare(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+    fn compute_other(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         Ok(match self {
             Self::InList { expr, list, negated } => {
                 let value = expr.eval_ref(ctx, row)?;

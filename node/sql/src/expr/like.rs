@@ -17,7 +17,7 @@ const CACHE: usize = 64;
 
 /// The syntax and options of a pattern.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-enum Kind {
+enum PatternKind {
     Regex(Flags),
     Like { escape: Option<char>, insensitive: bool },
     Similar { escape: Option<char> },
@@ -25,10 +25,14 @@ enum Kind {
 
 thread_local! {
     /// The cache. Entries are shared, because each clone of a `Regex` allocates new scratch space.
-    static COMPILED: RefCell<HashMap<Kind, HashMap<String, Rc<Regex>>>> = RefCell::default();
+    static COMPILED: RefCell<HashMap<PatternKind, HashMap<String, Rc<Regex>>>> = RefCell::default();
 }
 
-fn cached(kind: Kind, pattern: &str, build: impl FnOnce() -> Result<Regex>) -> Result<Rc<Regex>> {
+fn cached(
+    kind: PatternKind,
+    pattern: &str,
+    build: impl FnOnce() -> Result<Regex>,
+) -> Result<Rc<Regex>> {
     if let Some(found) = COMPILED.with_borrow(|kinds| kinds.get(&kind)?.get(pattern).cloned()) {
         return Ok(found);
     }
@@ -87,7 +91,7 @@ pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) ->
         return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
     }
     let build = || compile(&posix::translate(pattern, flags).source, flags.insensitive);
-    cached(Kind::Regex(flags), pattern, build)
+    cached(PatternKind::Regex(flags), pattern, build)
 }
 
 /// Whether `text` matches a pattern that consists only of `%` and literal text.
@@ -137,7 +141,7 @@ fn matches_regex(
     escape: Option<char>,
     insensitive: bool,
 ) -> Result<bool> {
-    let regex = cached(Kind::Like { escape, insensitive }, pattern, || {
+    let regex = cached(PatternKind::Like { escape, insensitive }, pattern, || {
         let mut source = String::from("^");
         let mut chars = pattern.chars();
         while let Some(c) = chars.next() {
@@ -164,7 +168,7 @@ fn matches_regex(
 
 /// Evaluates `text SIMILAR TO pattern`.
 pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result<bool> {
-    let regex = cached(Kind::Similar { escape }, pattern, || {
+    let regex = cached(PatternKind::Similar { escape }, pattern, || {
         let mut source = String::from("^(?:");
         let mut chars = pattern.chars();
         while let Some(c) = chars.next() {
@@ -194,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_same_pattern_with_another_escape_is_another_one() {
+    fn the_escape_character_is_part_of_the_cache_key() {
         assert_eq!(similar("a%", "a#%", Some('#')), Ok(true));
         assert_eq!(similar("a#%", "a#%", Some('\\')), Ok(true));
         assert_eq!(similar("a%", "a#%", Some('\\')), Ok(false));
@@ -219,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_match_as_an_expression_does() {
+    fn the_fast_path_agrees_with_the_regex() {
         let texts = strings("ab\n", 4);
         for pattern in strings("ab%", 4) {
             for text in &texts {
@@ -231,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_beyond_the_bound_are_compiled_again() {
+    fn evicted_patterns_are_compiled_again() {
         for round in 0..3 {
             for number in 0..2 * CACHE {
                 let text = format!("{number}x");

@@ -10,7 +10,7 @@ use crate::func::POSTGRES_VERSION;
 
 /// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
+enum VarKind {
     Text,
     Bool,
     Int(i64, i64),
@@ -31,10 +31,10 @@ struct Variable {
     /// The name in ParameterStatus messages, if the variable is reported to clients.
     reported: Option<&'static str>,
     default: &'static str,
-    kind: Kind,
+    kind: VarKind,
 }
 
-const fn var(name: &'static str, default: &'static str, kind: Kind) -> Variable {
+const fn var(name: &'static str, default: &'static str, kind: VarKind) -> Variable {
     Variable { name, reported: None, default, kind }
 }
 
@@ -42,89 +42,94 @@ const fn reported(
     name: &'static str,
     as_name: &'static str,
     default: &'static str,
-    kind: Kind,
+    kind: VarKind,
 ) -> Variable {
     Variable { name, reported: Some(as_name), default, kind }
 }
 
-const ON_OFF: Kind = Kind::Bool;
+const ON_OFF: VarKind = VarKind::Bool;
 
 /// The variables, sorted by name.
 const VARIABLES: &[Variable] = &[
-    var("allow_unsafe_internals", "on", Kind::OneOf(&["on", "true"])),
-    reported("application_name", "application_name", "", Kind::Text),
-    var("autocommit_before_ddl", "on", Kind::OneOf(&["on", "off"])),
-    var("bytea_output", "hex", Kind::OneOf(&["hex"])),
-    reported("client_encoding", "client_encoding", "UTF8", Kind::OneOf(&["UTF8", "SQL_ASCII"])),
+    var("allow_unsafe_internals", "on", VarKind::OneOf(&["on", "true"])),
+    reported("application_name", "application_name", "", VarKind::Text),
+    var("autocommit_before_ddl", "on", VarKind::OneOf(&["on", "off"])),
+    var("bytea_output", "hex", VarKind::OneOf(&["hex"])),
+    reported("client_encoding", "client_encoding", "UTF8", VarKind::OneOf(&["UTF8", "SQL_ASCII"])),
     var(
         "client_min_messages",
         "notice",
-        Kind::OneOf(&[
+        VarKind::OneOf(&[
             "debug5", "debug4", "debug3", "debug2", "debug1", "log", "notice", "warning", "error",
         ]),
     ),
-    reported("crdb_version", "crdb_version", "", Kind::Fixed),
-    var("database", "", Kind::Text),
-    reported("datestyle", "DateStyle", "ISO, MDY", Kind::DateStyle),
-    var("default_int_size", "8", Kind::Int(8, 8)),
+    reported("crdb_version", "crdb_version", "", VarKind::Fixed),
+    var("database", "", VarKind::Text),
+    reported("datestyle", "DateStyle", "ISO, MDY", VarKind::DateStyle),
+    var("default_int_size", "8", VarKind::Int(8, 8)),
     var("default_transaction_deferrable", "off", ON_OFF),
     var(
         "default_transaction_isolation",
         "serializable",
-        Kind::OneOf(&["serializable", "read committed"]),
+        VarKind::OneOf(&["serializable", "read committed"]),
     ),
-    var("default_transaction_priority", "normal", Kind::OneOf(&["low", "normal", "high"])),
-    var("default_transaction_read_only", "off", Kind::OneOf(&["on", "off"])),
+    var("default_transaction_priority", "normal", VarKind::OneOf(&["low", "normal", "high"])),
+    var("default_transaction_read_only", "off", VarKind::OneOf(&["on", "off"])),
     var("default_transaction_use_follower_reads", "off", ON_OFF),
     var("experimental_enable_implicit_column_partitioning", "off", ON_OFF),
-    var("extra_float_digits", "1", Kind::Int(-15, 3)),
-    var("idle_in_transaction_session_timeout", "0", Kind::Duration),
-    var("idle_session_timeout", "0", Kind::Duration),
-    reported("integer_datetimes", "integer_datetimes", "on", Kind::Fixed),
-    reported("intervalstyle", "IntervalStyle", "postgres", Kind::OneOf(&["postgres", "iso_8601"])),
-    reported("is_superuser", "is_superuser", "on", Kind::Fixed),
+    var("extra_float_digits", "1", VarKind::Int(-15, 3)),
+    var("idle_in_transaction_session_timeout", "0", VarKind::Duration),
+    var("idle_session_timeout", "0", VarKind::Duration),
+    reported("integer_datetimes", "integer_datetimes", "on", VarKind::Fixed),
+    reported(
+        "intervalstyle",
+        "IntervalStyle",
+        "postgres",
+        VarKind::OneOf(&["postgres", "iso_8601"]),
+    ),
+    reported("is_superuser", "is_superuser", "on", VarKind::Fixed),
     var("jit", "off", ON_OFF),
-    var("lock_timeout", "0", Kind::Duration),
-    var("max_identifier_length", "128", Kind::Fixed),
-    var("max_index_keys", "32", Kind::Fixed),
-    var("null_ordered_last", "off", Kind::OneOf(&["off"])),
-    var("search_path", "\"$user\", public", Kind::Text),
-    var("serial_normalization", "rowid", Kind::OneOf(&["rowid"])),
-    reported("server_encoding", "server_encoding", "UTF8", Kind::Fixed),
-    reported("server_version", "server_version", POSTGRES_VERSION, Kind::Fixed),
-    var("server_version_num", "140000", Kind::Fixed),
-    reported("session_authorization", "session_authorization", "", Kind::Fixed),
-    var("session_id", "", Kind::Fixed),
-    var("session_user", "", Kind::Fixed),
-    var("sql_safe_updates", "off", Kind::OneOf(&["off"])),
+    var("lock_timeout", "0", VarKind::Duration),
+    var("max_identifier_length", "128", VarKind::Fixed),
+    var("max_index_keys", "32", VarKind::Fixed),
+    var("null_ordered_last", "off", VarKind::OneOf(&["off"])),
+    var("search_path", "\"$user\", public", VarKind::Text),
+    var("serial_normalization", "rowid", VarKind::OneOf(&["rowid"])),
+    reported("server_encoding", "server_encoding", "UTF8", VarKind::Fixed),
+    reported("server_version", "server_version", POSTGRES_VERSION, VarKind::Fixed),
+    var("server_version_num", "140000", VarKind::Fixed),
+    reported("session_authorization", "session_authorization", "", VarKind::Fixed),
+    var("session_id", "", VarKind::Fixed),
+    var("session_user", "", VarKind::Fixed),
+    var("sql_safe_updates", "off", VarKind::OneOf(&["off"])),
     reported(
         "standard_conforming_strings",
         "standard_conforming_strings",
         "on",
-        Kind::OneOf(&["on"]),
+        VarKind::OneOf(&["on"]),
     ),
-    var("statement_timeout", "0", Kind::Duration),
+    var("statement_timeout", "0", VarKind::Duration),
     var("synchronize_seqscans", "on", ON_OFF),
-    var("synchronous_commit", "on", Kind::OneOf(&["on"])),
-    reported("timezone", "TimeZone", "UTC", Kind::Zone),
-    var("transaction_isolation", "serializable", Kind::Fixed),
-    var("transaction_priority", "normal", Kind::Fixed),
-    var("transaction_read_only", "off", Kind::Fixed),
-    var("transaction_status", "NoTxn", Kind::Fixed),
-    var("transaction_timeout", "0", Kind::Duration),
+    var("synchronous_commit", "on", VarKind::OneOf(&["on"])),
+    reported("timezone", "TimeZone", "UTC", VarKind::Zone),
+    var("transaction_isolation", "serializable", VarKind::Fixed),
+    var("transaction_priority", "normal", VarKind::Fixed),
+    var("transaction_read_only", "off", VarKind::Fixed),
+    var("transaction_status", "NoTxn", VarKind::Fixed),
+    var("transaction_timeout", "0", VarKind::Duration),
 ];
 
 /// PostgreSQL variables that clients commonly set, such as planner and memory settings. They are
 /// validated as in PostgreSQL but have no effect.
 const WITHOUT_EFFECT: &[Variable] = &[
-    var("array_nulls", "on", Kind::OneOf(&["on"])),
-    var("backslash_quote", "safe_encoding", Kind::OneOf(&["safe_encoding", "on", "off"])),
+    var("array_nulls", "on", VarKind::OneOf(&["on"])),
+    var("backslash_quote", "safe_encoding", VarKind::OneOf(&["safe_encoding", "on", "off"])),
     var("check_function_bodies", "on", ON_OFF),
-    var("constraint_exclusion", "partition", Kind::OneOf(&["partition", "on", "off"])),
-    var("default_statistics_target", "100", Kind::Int(1, 10_000)),
-    var("default_table_access_method", "heap", Kind::OneOf(&["heap"])),
-    var("default_tablespace", "", Kind::Text),
-    var("effective_cache_size", "4GB", Kind::Size),
+    var("constraint_exclusion", "partition", VarKind::OneOf(&["partition", "on", "off"])),
+    var("default_statistics_target", "100", VarKind::Int(1, 10_000)),
+    var("default_table_access_method", "heap", VarKind::OneOf(&["heap"])),
+    var("default_tablespace", "", VarKind::Text),
+    var("effective_cache_size", "4GB", VarKind::Size),
     var("enable_bitmapscan", "on", ON_OFF),
     var("enable_experimental_alter_column_type_general", "off", ON_OFF),
     var("enable_hashagg", "on", ON_OFF),
@@ -138,25 +143,25 @@ const WITHOUT_EFFECT: &[Variable] = &[
     var("enable_sort", "on", ON_OFF),
     var("escape_string_warning", "on", ON_OFF),
     var("geqo", "on", ON_OFF),
-    var("lc_collate", "C", Kind::Fixed),
-    var("lc_ctype", "C", Kind::Fixed),
-    var("lc_messages", "C", Kind::Text),
-    var("lc_monetary", "C", Kind::Text),
-    var("lc_numeric", "C", Kind::Text),
-    var("lc_time", "C", Kind::Text),
-    var("maintenance_work_mem", "64MB", Kind::Size),
-    var("max_parallel_workers_per_gather", "0", Kind::Int(0, 1024)),
+    var("lc_collate", "C", VarKind::Fixed),
+    var("lc_ctype", "C", VarKind::Fixed),
+    var("lc_messages", "C", VarKind::Text),
+    var("lc_monetary", "C", VarKind::Text),
+    var("lc_numeric", "C", VarKind::Text),
+    var("lc_time", "C", VarKind::Text),
+    var("maintenance_work_mem", "64MB", VarKind::Size),
+    var("max_parallel_workers_per_gather", "0", VarKind::Int(0, 1024)),
     var(
         "plan_cache_mode",
         "auto",
-        Kind::OneOf(&["auto", "force_generic_plan", "force_custom_plan"]),
+        VarKind::OneOf(&["auto", "force_generic_plan", "force_custom_plan"]),
     ),
-    var("quote_all_identifiers", "off", Kind::OneOf(&["off"])),
+    var("quote_all_identifiers", "off", VarKind::OneOf(&["off"])),
     var("row_security", "on", ON_OFF),
-    var("session_replication_role", "origin", Kind::OneOf(&["origin", "replica", "local"])),
-    var("temp_buffers", "8MB", Kind::Size),
-    var("work_mem", "4MB", Kind::Size),
-    var("xmloption", "content", Kind::OneOf(&["content", "document"])),
+    var("session_replication_role", "origin", VarKind::OneOf(&["origin", "replica", "local"])),
+    var("temp_buffers", "8MB", VarKind::Size),
+    var("work_mem", "4MB", VarKind::Size),
+    var("xmloption", "content", VarKind::OneOf(&["content", "document"])),
 ];
 
 fn variables() -> impl Iterator<Item = &'static Variable> {
@@ -261,12 +266,12 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
             .with_hint(format!("Available: {}.", choices.join(", ")))
     };
     Ok(match variable.kind {
-        Kind::Text => value.to_owned(),
-        Kind::Bool => {
+        VarKind::Text => value.to_owned(),
+        VarKind::Bool => {
             let on = crdb_value::parse_bool(value).ok_or_else(bad)?;
             if on { "on" } else { "off" }.to_owned()
         }
-        Kind::Int(low, high) => {
+        VarKind::Int(low, high) => {
             let number: i64 = value.trim().parse().map_err(|_| bad())?;
             if !(low..=high).contains(&number) {
                 return Err(SqlError::new(
@@ -278,12 +283,12 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
             }
             number.to_string()
         }
-        Kind::Duration => milliseconds(value).ok_or_else(bad)?.to_string(),
-        Kind::Size if is_size(value) => value.trim().to_owned(),
-        Kind::Size => return Err(bad()),
-        Kind::DateStyle => date_style(value, before)
+        VarKind::Duration => milliseconds(value).ok_or_else(bad)?.to_string(),
+        VarKind::Size if is_size(value) => value.trim().to_owned(),
+        VarKind::Size => return Err(bad()),
+        VarKind::DateStyle => date_style(value, before)
             .ok_or_else(|| unsupported(&["ISO, MDY", "ISO, DMY", "ISO, YMD"]))?,
-        Kind::Zone => {
+        VarKind::Zone => {
             let text = value.trim().trim_matches('\'');
             let text = zone_of_hours(text).unwrap_or_else(|| text.to_owned());
             parse_zone(&text).ok_or_else(bad)?;
@@ -293,10 +298,10 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
                 text
             }
         }
-        Kind::OneOf(choices) => {
+        VarKind::OneOf(choices) => {
             choose(variable, value, choices).ok_or_else(|| unsupported(choices))?
         }
-        Kind::Fixed => {
+        VarKind::Fixed => {
             return Err(SqlError::new(
                 SqlState("55P02"),
                 format!("parameter \"{name}\" cannot be changed"),
@@ -394,7 +399,7 @@ impl Vars {
             return Ok(None);
         }
         let variable = find(name)?;
-        if variable.kind == Kind::Fixed {
+        if variable.kind == VarKind::Fixed {
             return Err(SqlError::new(
                 SqlState("55P02"),
                 format!("parameter \"{name}\" cannot be changed"),
@@ -408,7 +413,7 @@ impl Vars {
     /// Resets all variables, and returns the changes to report.
     pub(crate) fn reset_all(&mut self) -> Vec<(String, String)> {
         self.custom.clear();
-        let changeable = variables().filter(|v| v.kind != Kind::Fixed && v.name != "database");
+        let changeable = variables().filter(|v| v.kind != VarKind::Fixed && v.name != "database");
         changeable.filter_map(|v| self.reset(v.name).ok().flatten()).collect()
     }
 

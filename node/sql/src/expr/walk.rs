@@ -15,7 +15,7 @@ fn element(ty: SqlType) -> SqlType {
 }
 
 /// Calls `$f` for each child, through a shared or a mutable reference.
-macro_rules! each_part {
+macro_rules! each_child {
     ($expr:expr, $f:ident) => {
         match $expr {
             Self::Const(_)
@@ -59,19 +59,19 @@ macro_rules! each_part {
 }
 
 impl<U> Expr<U> {
-    fn each_part(&self, f: &mut dyn FnMut(&Self)) {
+    fn each_child(&self, f: &mut dyn FnMut(&Self)) {
         let mut visit = |part: &Self| {
             f(part);
             Ok::<(), Infallible>(())
         };
-        let Ok(()) = (|| each_part!(self, visit))();
+        let Ok(()) = (|| each_child!(self, visit))();
     }
 
-    pub(crate) fn each_part_mut(
+    pub(crate) fn each_child_mut(
         &mut self,
         f: &mut dyn FnMut(&mut Self) -> Result<()>,
     ) -> Result<()> {
-        each_part!(self, f)
+        each_child!(self, f)
     }
 
     /// Whether the expression or any subexpression satisfies `f`.
@@ -80,13 +80,13 @@ impl<U> Expr<U> {
             return true;
         }
         let mut found = false;
-        self.each_part(&mut |part| found = found || crdb_value::stack::maybe_grow(|| part.any(f)));
+        self.each_child(&mut |part| found = found || crdb_value::stack::maybe_grow(|| part.any(f)));
         found
     }
 
     /// Rewrites the tree bottom-up.
     pub(crate) fn rewrite(&mut self, f: &mut dyn FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite(f)))?;
+        self.each_child_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite(f)))?;
         f(self)
     }
 
@@ -98,7 +98,7 @@ impl<U> Expr<U> {
         if f(self)? {
             return Ok(());
         }
-        self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite_down(f)))
+        self.each_child_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite_down(f)))
     }
 
     /// Appends the input columns that the expression reads to `out`.
@@ -106,7 +106,7 @@ impl<U> Expr<U> {
         if let Self::Column(i) = self {
             out.push(*i);
         }
-        self.each_part(&mut |part| crdb_value::stack::maybe_grow(|| part.columns(out)));
+        self.each_child(&mut |part| crdb_value::stack::maybe_grow(|| part.columns(out)));
     }
 
     /// Adds an offset to all column references.

@@ -250,7 +250,7 @@ impl Accumulator {
             Datum::Int(v) => Decimal::from(*v),
             Datum::Decimal(v) => v.as_ref().clone(),
             other => {
-                let x = int_as_float(other);
+                let x = datum_as_float(other);
                 // The update of Youngs and Cramer (1971). A plain sum of squares cancels when the
                 // values lie close together.
                 let n = int_to_float(self.count);
@@ -299,10 +299,10 @@ impl Accumulator {
             },
             AggKind::Avg => match self.arg {
                 S::Interval => Datum::Interval(
-                    self.interval.scaled(1.0 / int_as_float(&Datum::Int(self.count)))?,
+                    self.interval.scaled(1.0 / datum_as_float(&Datum::Int(self.count)))?,
                 ),
                 S::Float4 | S::Float8 => {
-                    Datum::Float(self.float_sum / int_as_float(&Datum::Int(self.count)))
+                    Datum::Float(self.float_sum / datum_as_float(&Datum::Int(self.count)))
                 }
                 _ => {
                     let sum = self.decimal.unwrap_or_else(|| Decimal::from(self.int_sum));
@@ -311,13 +311,13 @@ impl Accumulator {
             },
             AggKind::StringAgg => Datum::text(self.text),
             AggKind::StddevSamp | AggKind::StddevPop | AggKind::VarSamp | AggKind::VarPop => {
-                self.spread()?
+                self.variance()?
             }
             _ => self.value,
         })
     }
 
-    fn spread(self) -> Result<Datum> {
+    fn variance(self) -> Result<Datum> {
         let sample = matches!(self.kind, AggKind::StddevSamp | AggKind::VarSamp);
         let root = matches!(self.kind, AggKind::StddevSamp | AggKind::StddevPop);
         let divisor = if sample { self.count - 1 } else { self.count };
@@ -332,12 +332,12 @@ impl Accumulator {
                 if numerator == Decimal::zero() {
                     return Ok(Datum::decimal(Decimal::zero()));
                 }
-                let spread = numerator.div(&n.mul(&Decimal::from(divisor))?)?;
-                let scale = spread.scale();
+                let variance = numerator.div(&n.mul(&Decimal::from(divisor))?)?;
+                let scale = variance.scale();
                 if !root {
-                    return Ok(Datum::decimal(spread));
+                    return Ok(Datum::decimal(variance));
                 }
-                Ok(Datum::decimal(match spread {
+                Ok(Datum::decimal(match variance {
                     Decimal::Finite(d) => {
                         Decimal::Finite(d.sqrt().unwrap_or_default()).round(scale)
                     }
@@ -345,15 +345,15 @@ impl Accumulator {
                 }))
             }
             _ => {
-                let spread = self.squared_deviations / int_to_float(divisor);
-                Ok(Datum::Float(if root { spread.sqrt() } else { spread }))
+                let variance = self.squared_deviations / int_to_float(divisor);
+                Ok(Datum::Float(if root { variance.sqrt() } else { variance }))
             }
         }
     }
 }
 
 /// Converts an integer or float datum to `f64`.
-fn int_as_float(value: &Datum) -> f64 {
+fn datum_as_float(value: &Datum) -> f64 {
     match value {
         Datum::Int(v) => int_to_float(*v),
         Datum::Float(v) => *v,

@@ -64,7 +64,7 @@ impl Builtin {
         }
     }
 
-    pub(crate) const fn lenient(mut self) -> Self {
+    pub(crate) const fn non_strict(mut self) -> Self {
         self.strict = false;
         self
     }
@@ -91,7 +91,7 @@ impl Builtin {
 }
 
 /// The implementation of a binary operator.
-pub(crate) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
+pub(crate) type OperatorFn = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
 
 /// A resolved binary operator. It is strict: a NULL operand gives NULL.
 #[derive(Clone, Copy)]
@@ -102,7 +102,7 @@ pub(crate) struct BinaryFn {
     pub(crate) right: SqlType,
     pub(crate) result: SqlType,
     /// The implementation.
-    pub(crate) f: Op,
+    pub(crate) f: OperatorFn,
 }
 
 impl PartialEq for BinaryFn {

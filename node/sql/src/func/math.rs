@@ -233,12 +233,12 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(a.iter().filter(|v| !v.is_null()).max().cloned().unwrap_or_default())
     })
     .variadic()
-    .lenient()
+    .non_strict()
     .returns(Ret::Elem),
     Builtin::new("least", &[Arg::Elem], S::Text, |_, a| {
         Ok(a.iter().filter(|v| !v.is_null()).min().cloned().unwrap_or_default())
     })
     .variadic()
-    .lenient()
+    .non_strict()
     .returns(Ret::Elem),
 ];

@@ -7,7 +7,7 @@ use crdb_value::civil::DAY;
 use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
 use crdb_value::{Category, Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
 
-use super::builtin::{BinaryFn, Builtin, Op};
+use super::builtin::{BinaryFn, Builtin, OperatorFn};
 use super::{json, math, time, transcendental};
 use crate::expr::posix::Flags;
 use crate::expr::{EvalCtx, any_all, like};
@@ -63,7 +63,7 @@ macro_rules! int_ops {
     };
 }
 
-fn pick(ty: S, ops: [Op; 3]) -> Op {
+fn pick(ty: S, ops: [OperatorFn; 3]) -> OperatorFn {
     let [two, four, eight] = ops;
     match ty {
         S::Int2 => two,
@@ -102,7 +102,7 @@ fn common_number(l: S, r: S) -> S {
 }
 
 fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
-    let f: Op = match (name, ty) {
+    let f: OperatorFn = match (name, ty) {
         ("+", t) if t.is_int() => pick(ty, int_ops!(i64::checked_add)),
         ("-", t) if t.is_int() => pick(ty, int_ops!(i64::checked_sub)),
         ("*", t) if t.is_int() => pick(ty, int_ops!(i64::checked_mul)),
@@ -176,7 +176,7 @@ fn days(value: &Datum) -> Result<i64> {
 }
 
 /// Adds days to a date. An infinite date is unchanged.
-fn moved_date(date: &Datum, by: i64) -> Result<Datum> {
+fn add_days(date: &Datum, by: i64) -> Result<Datum> {
     if matches!(date, Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) {
         return Ok(date.clone());
     }
@@ -239,7 +239,7 @@ fn scale_interval(_: &EvalCtx<'_>, l: &Datum, r: &Datum) -> Result<Datum> {
 
 /// Resolves an arithmetic operator on dates, times and intervals.
 fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
-    let make = |left, right, result, f: Op| Some(BinaryFn { name, left, right, result, f });
+    let make = |left, right, result, f: OperatorFn| Some(BinaryFn { name, left, right, result, f });
     match (name, l, r) {
         ("+", S::Interval, S::Interval) => make(l, r, S::Interval, plus_interval),
         ("-", S::Interval, S::Interval) => make(l, r, S::Interval, minus_interval),
@@ -252,15 +252,15 @@ fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         ("+", S::Interval, S::Date) => make(l, r, S::Timestamp, plus_interval),
         ("-", S::Date, S::Interval) => make(l, r, S::Timestamp, minus_interval),
         ("+", S::Date, r) if r.is_int() => make(l, S::Int8, S::Date, |_, l, r| match r {
-            Datum::Int(n) => moved_date(l, *n),
+            Datum::Int(n) => add_days(l, *n),
             _ => Err(mismatch()),
         }),
         ("+", l, S::Date) if l.is_int() => make(S::Int8, r, S::Date, |_, l, r| match l {
-            Datum::Int(n) => moved_date(r, *n),
+            Datum::Int(n) => add_days(r, *n),
             _ => Err(mismatch()),
         }),
         ("-", S::Date, r) if r.is_int() => make(l, S::Int8, S::Date, |_, l, r| match r {
-            Datum::Int(n) => moved_date(l, n.saturating_neg()),
+            Datum::Int(n) => add_days(l, n.saturating_neg()),
             _ => Err(mismatch()),
         }),
         ("-", S::Date, S::Date) => make(l, r, S::Int8, minus_instant),
@@ -327,11 +327,11 @@ pub(crate) fn array_concat(l: S, r: S) -> Option<&'static str> {
 }
 
 fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
-    let text: Op = |_, l, r| match (l, r) {
+    let text: OperatorFn = |_, l, r| match (l, r) {
         (Datum::Text(a), Datum::Text(b)) => Ok(Datum::text(format!("{a}{b}"))),
         _ => Err(mismatch()),
     };
-    let (left, right, result, f): (S, S, S, Op) = match (l, r) {
+    let (left, right, result, f): (S, S, S, OperatorFn) = match (l, r) {
         (S::Bytea, S::Bytea | S::Unknown) | (S::Unknown, S::Bytea) => {
             (S::Bytea, S::Bytea, S::Bytea, |_, l, r| match (l, r) {
                 (Datum::Bytes(a), Datum::Bytes(b)) => {
@@ -357,7 +357,7 @@ fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         (S::Array(_), S::Array(_)) if l == r => l,
         _ => return None,
     };
-    let f: Op = match name {
+    let f: OperatorFn = match name {
         "@>" => |_, l, r| array_test(l, r, |a, b| b.iter().all(|x| holds(a, x))),
         "<@" => |_, l, r| array_test(l, r, |a, b| a.iter().all(|x| holds(b, x))),
         "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| holds(b, x))),
@@ -379,7 +379,7 @@ fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result
 }
 
 /// Resolves a regular expression or LIKE operator, such as `~` or `~~`.
-pub(crate) fn pattern_op(name: &str) -> Option<Op> {
+pub(crate) fn pattern_op(name: &str) -> Option<OperatorFn> {
     Some(match name {
         "~" => |c, l, r| matches(c, l, r, false, false),
         "~*" => |c, l, r| matches(c, l, r, true, false),
@@ -415,10 +415,10 @@ pub(crate) static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |c
     Ok(any_all(*all, results.collect::<Result<Vec<_>>>()?.into_iter())
         .map_or(Datum::Null, Datum::Bool))
 })
-.lenient();
+.non_strict();
 
 fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
-    let f: Op = match name {
+    let f: OperatorFn = match name {
         "<<" => {
             |_, l, r| int_op(S::Int8, l, r, |a, b| u32::try_from(b).ok().map(|b| a.wrapping_shl(b)))
         }

@@ -453,7 +453,7 @@ pub(super) const TABLE: &[Builtin] = &[
         text(a.iter().map(|v| concat_text(c, v)).collect::<String>())
     })
     .variadic()
-    .lenient(),
+    .non_strict(),
     Builtin::new("concat_ws", &[TEXT, ANY], S::Text, |c, a| {
         let Some(Datum::Text(separator)) = a.first() else { return Ok(Datum::Null) };
         let shown: Vec<String> =
@@ -461,8 +461,8 @@ pub(super) const TABLE: &[Builtin] = &[
         text(shown.join(separator))
     })
     .variadic()
-    .lenient(),
-    Builtin::new("format", &[TEXT, ANY], S::Text, format_fn).variadic().lenient(),
+    .non_strict(),
+    Builtin::new("format", &[TEXT, ANY], S::Text, format_fn).variadic().non_strict(),
     Builtin::new("quote_ident", &[TEXT], S::Text, |_, a| {
         text(crdb_value::names::quote_ident(str_at(a, 0)))
     }),
@@ -473,7 +473,7 @@ pub(super) const TABLE: &[Builtin] = &[
         Some(Datum::Text(s)) => text(crdb_value::names::quote_literal(s)),
         _ => text("NULL"),
     })
-    .lenient(),
+    .non_strict(),
     Builtin::new("regexp_replace", &[TEXT, TEXT, TEXT], S::Text, regexp_replace),
     Builtin::new("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], S::Text, |ctx, a| {
         regexp_replace(ctx, a)
@@ -490,10 +490,10 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("to_hex", &[INT], S::Text, |_, a| text(format!("{:x}", int_at(a, 0)))),
     Builtin::new("encode", &[BYTES, TEXT], S::Text, |_, a| encode_fn(a)),
     Builtin::new("decode", &[TEXT, TEXT], S::Bytea, |_, a| decode_fn(a)),
-    Builtin::new("array_to_string", &[Arg::Arr, TEXT], S::Text, array_to_string).lenient(),
-    Builtin::new("array_to_string", &[Arg::Arr, TEXT, TEXT], S::Text, array_to_string).lenient(),
-    Builtin::new("string_to_array", &[TEXT, TEXT], TEXTS, string_to_array).lenient(),
-    Builtin::new("string_to_array", &[TEXT, TEXT, TEXT], TEXTS, string_to_array).lenient(),
+    Builtin::new("array_to_string", &[Arg::Arr, TEXT], S::Text, array_to_string).non_strict(),
+    Builtin::new("array_to_string", &[Arg::Arr, TEXT, TEXT], S::Text, array_to_string).non_strict(),
+    Builtin::new("string_to_array", &[TEXT, TEXT], TEXTS, string_to_array).non_strict(),
+    Builtin::new("string_to_array", &[TEXT, TEXT, TEXT], TEXTS, string_to_array).non_strict(),
     Builtin::new("regexp_split_to_array", &[TEXT, TEXT], TEXTS, |c, a| {
         Ok(Datum::array(S::Text, regexp_split(c, a)?))
     }),

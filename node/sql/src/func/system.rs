@@ -218,7 +218,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
-    Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).lenient().volatile(),
+    Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).non_strict().volatile(),
     Builtin::new("to_regclass", &[TEXT], S::Regclass, |c, a| named(c, S::Regclass, a)).stable(),
     Builtin::new("to_regnamespace", &[TEXT], S::Regnamespace, |c, a| named(c, S::Regnamespace, a))
         .stable(),
@@ -251,7 +251,7 @@ pub(super) const TABLE: &[Builtin] = &[
         Datum::decode_text(S::Uuid, &c.env.node.cluster_id, &c.env.format)
     })
     .stable(),
-    Builtin::new("format_type", &[OID, INT], S::Text, |_, a| format_type(a)).lenient(),
+    Builtin::new("format_type", &[OID, INT], S::Text, |_, a| format_type(a)).non_strict(),
     Builtin::new("pg_get_userbyid", &[OID], S::Name, |_, a| match oid_at(a) {
         ROOT_OID => text("root"),
         other => text(format!("unknown (OID={other})")),
@@ -327,26 +327,26 @@ pub(super) const TABLE: &[Builtin] = &[
             _ => Datum::Null,
         })
     }),
-    Builtin::new("array_position", &[ARR, ELEM], S::Int8, |_, a| array_position(a)).lenient(),
+    Builtin::new("array_position", &[ARR, ELEM], S::Int8, |_, a| array_position(a)).non_strict(),
     Builtin::new("array_append", &[ARR, ELEM], S::Text, |_, a| {
         Ok(array_append(a.first(), a.get(1), false))
     })
-    .lenient()
+    .non_strict()
     .returns(Ret::Arr),
     Builtin::new("array_prepend", &[ELEM, ARR], S::Text, |_, a| {
         Ok(array_append(a.get(1), a.first(), true))
     })
-    .lenient()
+    .non_strict()
     .returns(Ret::Arr),
     Builtin::new("array_cat", &[ARR, ARR], S::Text, |_, a| array_cat(a))
-        .lenient()
+        .non_strict()
         .returns(Ret::Arr),
     Builtin::new("array_remove", &[ARR, ELEM], S::Text, |_, a| {
         let (Some(array), Some(item)) = (array_at(a, 0), a.get(1)) else { return Ok(Datum::Null) };
         let kept = array.items.iter().filter(|i| *i != item).cloned().collect();
         Ok(Datum::array(array.elem, kept))
     })
-    .lenient()
+    .non_strict()
     .returns(Ret::Arr),
     Builtin::new("txid_current", &[], S::Int8, |c, _| {
         Ok(Datum::Int(c.env.transaction_identity().id))

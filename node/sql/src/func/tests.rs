@@ -292,7 +292,7 @@ fn parameters_of_any_bytes_are_values_or_errors() {
 }
 
 #[test]
-fn no_function_is_both_there_and_listed_as_missing() {
+fn no_builtin_is_listed_as_missing() {
     let there = |name: &&str| BY_NAME.contains_key(*name) || agg::is_aggregate(name);
     assert_eq!(missing::names().filter(there).collect::<Vec<_>>(), [""; 0]);
 }

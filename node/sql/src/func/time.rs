@@ -159,7 +159,7 @@ fn shown_year(year: i64) -> i64 {
 
 /// Returns the century or millennium of a year, for a `length` of 100 or 1000. There is no number
 /// 0.
-fn since_birth(year: i64, length: i64) -> i64 {
+fn period_number(year: i64, length: i64) -> i64 {
     if year > 0 { (year + length - 1) / length } else { -((length - year) / length) }
 }
 
@@ -193,8 +193,8 @@ fn part(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<
         "quarter" => whole(i64::from((c.month - 1) / 3 + 1)),
         "year" | "years" => whole(shown_year(c.year)),
         "decade" => whole(c.year.div_euclid(10)),
-        "century" => whole(since_birth(c.year, 100)),
-        "millennium" => whole(since_birth(c.year, 1000)),
+        "century" => whole(period_number(c.year, 100)),
+        "millennium" => whole(period_number(c.year, 1000)),
         "epoch" => Ok(seconds(utc, 6)),
         "julian" => whole(local.div_euclid(DAY) + 2_440_588),
         "timezone" if offset.is_some() => whole(offset.unwrap_or(0)),

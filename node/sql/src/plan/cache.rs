@@ -40,7 +40,7 @@ struct Generations<T> {
     /// The charged bytes of the young generation.
     bytes: usize,
     /// The capacity of one generation in bytes.
-    most: usize,
+    capacity: usize,
 }
 
 /// A node's cache of prepared statements.
@@ -62,21 +62,21 @@ impl<T> Entry<T> {
 impl<T> Generations<T> {
     /// Inserts into the young generation. Returns the evicted entries, to drop outside the lock.
     fn add(&mut self, hash: u64, entry: Entry<T>) -> (Option<Entry<T>>, Generation<T>) {
-        let mut gone = Generation::new();
-        if self.bytes > self.most {
-            gone = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));
+        let mut evicted = Generation::new();
+        if self.bytes > self.capacity {
+            evicted = std::mem::replace(&mut self.old, std::mem::take(&mut self.young));
             self.bytes = 0;
         }
         self.bytes += entry.text.len() + ENTRY_BYTES;
-        (self.young.insert(hash, entry), gone)
+        (self.young.insert(hash, entry), evicted)
     }
 }
 
 impl<T> PlanCache<T> {
     pub(crate) fn new(limits: &Limits) -> Self {
-        let most = limits.plan_cache_bytes;
+        let capacity = limits.plan_cache_bytes;
         let generations =
-            Generations { young: HashMap::new(), old: HashMap::new(), bytes: 0, most };
+            Generations { young: HashMap::new(), old: HashMap::new(), bytes: 0, capacity };
         Self {
             hasher: RandomState::new(),
             text_bytes: limits.plan_text_bytes,
@@ -109,9 +109,9 @@ impl<T> PlanCache<T> {
             return None;
         }
         let prepared = Arc::clone(&entry.prepared);
-        let gone = generations.add(hash, entry);
+        let evicted = generations.add(hash, entry);
         drop(generations);
-        drop(gone);
+        drop(evicted);
         Some(prepared)
     }
 
@@ -135,9 +135,9 @@ impl<T> PlanCache<T> {
         let hash = self.hash(text, param_oids, settings);
         let mut generations = self.generations.lock();
         let stale = generations.old.remove(&hash);
-        let gone = generations.add(hash, entry);
+        let evicted = generations.add(hash, entry);
         drop(generations);
-        drop((stale, gone));
+        drop((stale, evicted));
     }
 }
 
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_same_question_finds_the_answer() {
+    fn a_hit_needs_the_same_text_types_and_settings() {
         let cache = PlanCache::new(&Limits::default());
         cache.insert("SELECT $1", &[20], &settings("a"), &Arc::new(1));
         cache.insert("SELECT $1", &[25], &settings("a"), &Arc::new(2));
@@ -170,18 +170,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_stays_and_the_rest_is_bounded() {
+    fn hot_entries_stay_and_the_size_is_bounded() {
         let cache = PlanCache::new(&Limits::default());
         cache.insert("used", &[], &settings("a"), &Arc::new(0));
         let limits = Limits::default();
-        let most = 2 * (limits.plan_cache_bytes / ENTRY_BYTES + 2);
+        let capacity = 2 * (limits.plan_cache_bytes / ENTRY_BYTES + 2);
         for i in 0..50_000u32 {
             cache.insert(&format!("SELECT {i}"), &[], &settings("a"), &Arc::new(i));
             if i % 100 == 0 {
                 assert_eq!(get(&cache, "used", &[], "a"), Some(0), "after {i}");
             }
             let generations = cache.generations.lock();
-            assert!(generations.young.len() + generations.old.len() <= most, "after {i}");
+            assert!(generations.young.len() + generations.old.len() <= capacity, "after {i}");
         }
         assert_eq!(get(&cache, "SELECT 0", &[], "a"), None);
         assert_eq!(get(&cache, "SELECT 49999", &[], "a"), Some(49_999));

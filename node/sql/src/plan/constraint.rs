@@ -13,7 +13,7 @@ use crate::expr::{CmpOp, EvalCtx, Expr};
 
 /// The values allowed for one key column.
 #[derive(Clone, Debug)]
-enum Part {
+enum KeyPart {
     Equal(Expr),
     In(Vec<Expr>),
     AnyOf(Expr),
@@ -27,7 +27,7 @@ enum Part {
 pub(crate) struct Constraint {
     /// Whether `parts` starts at the declared key, after the implicit columns.
     fans_out: bool,
-    parts: Vec<Part>,
+    parts: Vec<KeyPart>,
     /// The bounds on the column after `parts`, each with a flag that is true if it is inclusive.
     low: Option<(Expr, bool)>,
     high: Option<(Expr, bool)>,
@@ -38,17 +38,17 @@ pub(crate) struct Constraint {
 pub(crate) enum Point {
     Key(Key),
     /// No row can match, because a value is NULL.
-    Nowhere,
+    NoRow,
 }
 
 /// A condition on one column that can become part of a constraint.
-enum Atom {
-    Part(Part),
+enum ColumnCondition {
+    KeyPart(KeyPart),
     Low(Expr, bool),
     High(Expr, bool),
 }
 
-fn atom(condition: &Expr, column: usize) -> Option<Atom> {
+fn column_condition(condition: &Expr, column: usize) -> Option<ColumnCondition> {
     let is_column = |e: &Expr| matches!(e, Expr::Column(c) if *c == column);
     match condition {
         Expr::Compare(op, left, right) => {
@@ -61,26 +61,26 @@ fn atom(condition: &Expr, column: usize) -> Option<Atom> {
             };
             let value = value.as_ref().clone();
             Some(match op {
-                CmpOp::Eq => Atom::Part(Part::Equal(value)),
-                CmpOp::Lt => Atom::High(value, false),
-                CmpOp::LtEq => Atom::High(value, true),
-                CmpOp::Gt => Atom::Low(value, false),
-                CmpOp::GtEq => Atom::Low(value, true),
+                CmpOp::Eq => ColumnCondition::KeyPart(KeyPart::Equal(value)),
+                CmpOp::Lt => ColumnCondition::High(value, false),
+                CmpOp::LtEq => ColumnCondition::High(value, true),
+                CmpOp::Gt => ColumnCondition::Low(value, false),
+                CmpOp::GtEq => ColumnCondition::Low(value, true),
                 CmpOp::NotEq => return None,
             })
         }
         Expr::InList { expr, list, negated: false }
             if is_column(expr) && list.iter().all(Expr::is_row_independent) =>
         {
-            Some(Atom::Part(Part::In(list.clone())))
+            Some(ColumnCondition::KeyPart(KeyPart::In(list.clone())))
         }
         Expr::Quantified { left, op: CmpOp::Eq, array, all: false }
             if is_column(left) && array.is_row_independent() =>
         {
-            Some(Atom::Part(Part::AnyOf(array.as_ref().clone())))
+            Some(ColumnCondition::KeyPart(KeyPart::AnyOf(array.as_ref().clone())))
         }
         Expr::InSlot { left, slot, op: CmpOp::Eq, all: false } => match left.as_slice() {
-            [only] if is_column(only) => Some(Atom::Part(Part::Slot(*slot))),
+            [only] if is_column(only) => Some(ColumnCondition::KeyPart(KeyPart::Slot(*slot))),
             _ => None,
         },
         _ => None,
@@ -104,7 +104,7 @@ impl Constraint {
         let narrower = if direct.is_full() {
             !fanned.is_full()
         } else {
-            direct.parts.len() < table.implicit_key().len() && fanned.names_rows(table)
+            direct.parts.len() < table.implicit_key().len() && fanned.is_point_lookup(table)
         };
         if !narrower {
             return direct;
@@ -121,15 +121,15 @@ impl Constraint {
             let position = conditions
                 .iter()
                 .enumerate()
-                .filter_map(|(i, c)| match atom(c, key.column) {
-                    Some(Atom::Part(Part::Equal(_))) => Some((0, i)),
-                    Some(Atom::Part(_)) => Some((1, i)),
+                .filter_map(|(i, c)| match column_condition(c, key.column) {
+                    Some(ColumnCondition::KeyPart(KeyPart::Equal(_))) => Some((0, i)),
+                    Some(ColumnCondition::KeyPart(_)) => Some((1, i)),
                     _ => None,
                 })
                 .min();
             if let Some((_, at)) = position {
-                if let Some(Atom::Part(Part::In(list))) =
-                    conditions.get(at).and_then(|c| atom(c, key.column))
+                if let Some(ColumnCondition::KeyPart(KeyPart::In(list))) =
+                    conditions.get(at).and_then(|c| column_condition(c, key.column))
                 {
                     points = points.saturating_mul(list.len());
                     if points > most {
@@ -137,8 +137,10 @@ impl Constraint {
                     }
                 }
                 let condition = conditions.remove(at);
-                if let Some(Atom::Part(part)) = atom(&condition, key.column) {
-                    is_certain &= !matches!(part, Part::Slot(_));
+                if let Some(ColumnCondition::KeyPart(part)) =
+                    column_condition(&condition, key.column)
+                {
+                    is_certain &= !matches!(part, KeyPart::Slot(_));
                     constraint.parts.push(part);
                 }
                 if !is_certain {
@@ -147,12 +149,12 @@ impl Constraint {
                 continue;
             }
             // After a range, keys are not ordered by the next column, so the constraint ends here.
-            conditions.retain(|condition| match atom(condition, key.column) {
-                Some(Atom::Low(value, inclusive)) if constraint.low.is_none() => {
+            conditions.retain(|condition| match column_condition(condition, key.column) {
+                Some(ColumnCondition::Low(value, inclusive)) if constraint.low.is_none() => {
                     constraint.low = Some((value, inclusive));
                     !is_certain
                 }
-                Some(Atom::High(value, inclusive)) if constraint.high.is_none() => {
+                Some(ColumnCondition::High(value, inclusive)) if constraint.high.is_none() => {
                     constraint.high = Some((value, inclusive));
                     !is_certain
                 }
@@ -169,7 +171,7 @@ impl Constraint {
     }
 
     /// Whether every key column is constrained to a list of values.
-    fn names_rows(&self, table: &TableDesc) -> bool {
+    fn is_point_lookup(&self, table: &TableDesc) -> bool {
         self.parts.len() == key_columns(table, self.fans_out).len()
     }
 
@@ -180,7 +182,7 @@ impl Constraint {
 
     /// Returns the number of leading key columns that have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
-        self.parts.iter().take_while(|p| !self.fans_out && matches!(p, Part::Equal(_))).count()
+        self.parts.iter().take_while(|p| !self.fans_out && matches!(p, KeyPart::Equal(_))).count()
     }
 
     /// Describes the constraint for EXPLAIN.
@@ -188,7 +190,7 @@ impl Constraint {
         if self.is_full() {
             return "FULL SCAN".to_owned();
         }
-        if self.names_rows(table) {
+        if self.is_point_lookup(table) {
             return "point lookup on the primary key".to_owned();
         }
         let range = usize::from(self.low.is_some() || self.high.is_some());
@@ -205,10 +207,10 @@ impl Constraint {
         let mut key = layout::index_prefix(table.id, table.primary.id);
         key.reserve(24);
         for (part, column) in self.parts.iter().zip(&table.primary.key) {
-            let Part::Equal(e) = part else { return Ok(None) };
+            let KeyPart::Equal(e) = part else { return Ok(None) };
             let value = e.eval_ref(ctx, &[])?;
             if value.is_null() {
-                return Ok(Some(Point::Nowhere));
+                return Ok(Some(Point::NoRow));
             }
             encode_key_datum(&mut key, &value, column.descending);
         }
@@ -229,14 +231,14 @@ impl Constraint {
         }
         let mut prefixes = key_prefixes(table, self.fans_out);
         let mut key = key_columns(table, self.fans_out).iter();
-        let mut are_tested = false;
+        let mut is_filtered = false;
         for part in &self.parts {
             let Some(column) = key.next() else { break };
             let values = part_values(part, ctx)?;
             let most = ctx.env.node.limits.points;
-            are_tested |= matches!(part, Part::Slot(_));
+            is_filtered |= matches!(part, KeyPart::Slot(_));
             if prefixes.len().saturating_mul(values.len()) > most {
-                if are_tested {
+                if is_filtered {
                     return Ok(ordered(prefixes.iter().map(|p| layout::prefix_span(p)), reverse));
                 }
                 return Err(SqlError::new(
@@ -248,7 +250,7 @@ impl Constraint {
             prefixes = extend(&prefixes, &values, *column);
         }
         let mut spans = Vec::with_capacity(prefixes.len());
-        if self.names_rows(table) {
+        if self.is_point_lookup(table) {
             for mut prefix in prefixes {
                 prim::encode_uvarint(&mut prefix, 0);
                 spans.push(Span::point(prefix));
@@ -355,15 +357,15 @@ fn push_range(spans: &mut Vec<Span>, prefix: &[u8], bounds: Option<&Bounds>) {
     }
 }
 
-fn part_values(part: &Part, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
+fn part_values(part: &KeyPart, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
     let mut values = match part {
-        Part::Equal(e) => vec![e.eval(ctx, &[])?],
-        Part::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
-        Part::AnyOf(e) => match e.eval(ctx, &[])? {
+        KeyPart::Equal(e) => vec![e.eval(ctx, &[])?],
+        KeyPart::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
+        KeyPart::AnyOf(e) => match e.eval(ctx, &[])? {
             Datum::Array(array) => array.items.clone(),
             _ => Vec::new(),
         },
-        Part::Slot(slot) => {
+        KeyPart::Slot(slot) => {
             ctx.slot_rows(*slot)?.set.iter().filter_map(|row| row.first()).cloned().collect()
         }
     };

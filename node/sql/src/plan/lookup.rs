@@ -12,7 +12,7 @@ use crate::expr::Expr;
 /// The mapping from a lookup join's values to key spans of a table.
 pub(crate) struct KeyLookup {
     /// For each leading key column, the index of its value among the join's values.
-    places: Vec<usize>,
+    value_indexes: Vec<usize>,
     fans_out: bool,
 }
 
@@ -24,8 +24,9 @@ impl KeyLookup {
     ) -> Option<Self> {
         let place = |key: &KeyColumn| exprs.clone().position(|e| *e == Expr::Column(key.column));
         [false, true].into_iter().find_map(|fans_out| {
-            let places: Vec<usize> = key_columns(table, fans_out).iter().map_while(place).collect();
-            (!places.is_empty()).then_some(Self { places, fans_out })
+            let value_indexes: Vec<usize> =
+                key_columns(table, fans_out).iter().map_while(place).collect();
+            (!value_indexes.is_empty()).then_some(Self { value_indexes, fans_out })
         })
     }
 
@@ -44,11 +45,11 @@ impl KeyLookup {
         }
         let pairs = values.flat_map(|row| prefixes.iter().map(move |prefix| (prefix.clone(), row)));
         let spans = pairs.map(|(mut key, row)| {
-            for (place, column) in self.places.iter().zip(columns) {
+            for (place, column) in self.value_indexes.iter().zip(columns) {
                 let value = row.get(*place).unwrap_or(&Datum::Null);
                 encode_key_datum(&mut key, value, column.descending);
             }
-            if self.places.len() < columns.len() {
+            if self.value_indexes.len() < columns.len() {
                 return layout::prefix_span(&key);
             }
             prim::encode_uvarint(&mut key, 0);

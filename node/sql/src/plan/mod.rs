@@ -3,22 +3,22 @@
 pub(crate) mod cache;
 mod constraint;
 mod explain;
-mod extreme;
 mod lookup;
+mod min_max;
 mod order;
 mod prepared;
-mod push;
+mod pushdown;
 
 use std::sync::Arc;
 
 pub(crate) use constraint::{Constraint, Point};
 use crdb_value::{Result, SqlType};
-pub(crate) use extreme::read_ends;
 pub(crate) use lookup::KeyLookup;
+pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
 pub(crate) use prepared::{CachedPlan, PlanSettings};
 pub use prepared::{Column, Prepared};
-pub(crate) use push::{push_filter, use_columns, volatile, with_condition};
+pub(crate) use pushdown::{push_filter, use_columns, volatile, with_condition};
 
 use crate::catalog::{TableDesc, VirtualDesc};
 use crate::expr::{AggCall, CmpOp, EvalCtx, Expr, SortKey, SrfKind};

@@ -13,18 +13,18 @@ use crate::expr::{Expr, SortKey};
 
 /// A column by which rows are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Sorted {
+pub(crate) struct SortColumn {
     pub(crate) column: usize,
     pub(crate) descending: bool,
 }
 
 /// The known ordering of a plan's rows.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Order {
+pub(crate) struct RowOrder {
     /// Columns that have the same value in all rows.
     pub(super) fixed: Vec<usize>,
     /// The sort columns, most significant first.
-    pub(super) columns: Vec<Sorted>,
+    pub(super) columns: Vec<SortColumn>,
     /// Whether no two rows are equal in all of `columns`.
     pub(super) unique: bool,
 }
@@ -37,7 +37,7 @@ pub(crate) struct MergeKey {
     pub(crate) descending: bool,
 }
 
-impl Order {
+impl RowOrder {
     /// Whether rows that are equal in `columns` are adjacent.
     fn groups(&self, columns: &[usize]) -> bool {
         let mut wanted: Vec<usize> =
@@ -74,10 +74,10 @@ impl Order {
     fn through(&self, exprs: &[Expr]) -> Self {
         let place =
             |column: usize| exprs.iter().position(|e| matches!(e, Expr::Column(c) if *c == column));
-        let columns: Vec<Sorted> = self
+        let columns: Vec<SortColumn> = self
             .columns
             .iter()
-            .map_while(|s| place(s.column).map(|column| Sorted { column, ..*s }))
+            .map_while(|s| place(s.column).map(|column| SortColumn { column, ..*s }))
             .collect();
         Self {
             fixed: self.fixed.iter().filter_map(|column| place(*column)).collect(),
@@ -89,9 +89,9 @@ impl Order {
 
 impl Scan {
     /// Returns the order of the key columns that follow those with a single value.
-    pub(super) fn order(&self) -> Order {
+    pub(super) fn order(&self) -> RowOrder {
         let equal = self.constraint.equal_columns();
-        let sorted = |part: &crate::catalog::KeyColumn| Sorted {
+        let sorted = |part: &crate::catalog::KeyColumn| SortColumn {
             column: part.column,
             descending: part.descending != self.reverse,
         };
@@ -100,7 +100,7 @@ impl Scan {
         let parts = self.table.primary.key.iter().enumerate().skip(equal).filter(|(at, part)| {
             !implicit.iter().take(*at).any(|before| before.column == part.column)
         });
-        Order {
+        RowOrder {
             fixed: self.table.primary.key.iter().take(equal).map(|part| part.column).collect(),
             columns: parts.map(|(_, part)| sorted(part)).collect(),
             unique: true,
@@ -110,11 +110,11 @@ impl Scan {
 
 impl Plan {
     /// Returns the known order of the plan's rows.
-    pub(crate) fn order(&self) -> Order {
+    pub(crate) fn order(&self) -> RowOrder {
         crdb_value::stack::maybe_grow(|| self.known_order())
     }
 
-    fn known_order(&self) -> Order {
+    fn known_order(&self) -> RowOrder {
         match self {
             Self::Scan(scan) => scan.order(),
             Self::Filter { input, .. }
@@ -125,12 +125,12 @@ impl Plan {
             Self::Sort { keys, .. } => {
                 let sorted = |key: &SortKey| match key.expr {
                     Expr::Column(column) if key.nulls_first != key.descending => {
-                        Some(Sorted { column, descending: key.descending })
+                        Some(SortColumn { column, descending: key.descending })
                     }
                     _ => None,
                 };
                 let columns = keys.iter().map_while(sorted).collect();
-                Order { columns, ..Order::default() }
+                RowOrder { columns, ..RowOrder::default() }
             }
             Self::Distinct { input, on } => input.grouped_order(on.as_deref()).unwrap_or_default(),
             Self::Aggregate { input, groups, .. } => {
@@ -139,9 +139,9 @@ impl Plan {
             }
             // These joins return each left row's matches in the order of the left side.
             Self::Join(join) if matches!(join.kind, JoinKind::Inner | JoinKind::Left) => {
-                Order { unique: false, ..join.left.order() }
+                RowOrder { unique: false, ..join.left.order() }
             }
-            _ => Order::default(),
+            _ => RowOrder::default(),
         }
     }
 
@@ -151,7 +151,7 @@ impl Plan {
     }
 
     /// Returns the order of the rows if [`Plan::is_grouped`] holds.
-    fn grouped_order(&self, on: Option<&[Expr]>) -> Option<Order> {
+    fn grouped_order(&self, on: Option<&[Expr]>) -> Option<RowOrder> {
         let column = |e: &Expr| if let Expr::Column(column) = e { Some(*column) } else { None };
         let columns: Vec<usize> = match (on, self) {
             (Some(on), _) => on.iter().map(column).collect::<Option<_>>()?,

@@ -60,14 +60,14 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("to_jsonb", &[Arg::Any], S::Jsonb, convert).stable(),
     Builtin::new("to_json", &[Arg::Any], S::Jsonb, convert).stable(),
     Builtin::new("row_to_json", &[Arg::T(S::Record)], S::Jsonb, convert).stable(),
-    Builtin::new("jsonb_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().lenient(),
-    Builtin::new("json_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().lenient(),
+    Builtin::new("jsonb_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().non_strict(),
+    Builtin::new("json_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().non_strict(),
     Builtin::new("jsonb_build_array", &[Arg::Any], S::Jsonb, |c, a| {
         let items = a.iter().map(|v| to_json(c, v)).collect::<Result<_>>()?;
         Ok(Datum::json(Json::Array(items).checked()?))
     })
     .variadic()
-    .lenient(),
+    .non_strict(),
     Builtin::new("jsonb_exists", &[JSON, TEXT], S::Bool, |_, a| {
         Ok(Datum::Bool(operators::has_key(json_at(a, 0), str_at(a, 1))))
     }),

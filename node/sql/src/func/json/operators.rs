@@ -6,14 +6,14 @@ use crdb_value::{Datum, Json, Result, SqlType as S};
 
 use super::convert::{as_text, value_of};
 use super::path::{self, Edit, invalid};
-use crate::func::builtin::{BinaryFn, Op};
+use crate::func::builtin::{BinaryFn, OperatorFn};
 
 /// Resolves the JSONB operator `name` for the operand types, if there is one.
 pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     let both = matches!((l, r), (S::Jsonb, S::Jsonb | S::Unknown) | (S::Unknown, S::Jsonb));
     let key = if r.is_int() { S::Int8 } else { S::Text };
     let texts = S::Array(&S::Text);
-    let (right, result, f): (S, S, Op) = match name {
+    let (right, result, f): (S, S, OperatorFn) = match name {
         "||" if both => (S::Jsonb, S::Jsonb, |_, l, r| concat(value_of(l), value_of(r))),
         "@>" if both => (S::Jsonb, S::Bool, |_, l, r| Ok(contains(l, r))),
         "<@" if both => (S::Jsonb, S::Bool, |_, l, r| Ok(contains(r, l))),

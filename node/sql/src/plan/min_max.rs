@@ -8,21 +8,21 @@ use crate::func::agg::AggKind;
 
 /// The end of a scan that holds an aggregate's result.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum End {
+enum ScanEnd {
     First,
     Last,
 }
 
 /// Rewrites `min` and `max` as one-row scans where possible. Call it after the scans' used columns
 /// are marked.
-pub(crate) fn read_ends(plan: &mut Plan) {
+pub(crate) fn optimize_min_max(plan: &mut Plan) {
     match plan {
         Plan::Filter { input, .. } | Plan::Project { input, .. } | Plan::Apply { input, .. } => {
-            read_ends(input);
+            optimize_min_max(input);
         }
         Plan::Aggregate { input, groups, aggs } if groups.is_empty() => {
             let Plan::Scan(scan) = input.as_ref() else { return };
-            let ends: Option<Vec<End>> = aggs.iter().map(|agg| end(scan, agg)).collect();
+            let ends: Option<Vec<ScanEnd>> = aggs.iter().map(|agg| end(scan, agg)).collect();
             if let Some(ends) = ends
                 && let Some(short) = from_ends(scan, aggs, &ends)
             {
@@ -34,7 +34,7 @@ pub(crate) fn read_ends(plan: &mut Plan) {
 }
 
 /// Returns the end of the scan that holds the aggregate's result, or `None` if any row might.
-fn end(scan: &Scan, agg: &AggCall) -> Option<End> {
+fn end(scan: &Scan, agg: &AggCall) -> Option<ScanEnd> {
     let [Expr::Column(column)] = agg.args.as_slice() else { return None };
     // A nullable column may have NULL at that end, which aggregates ignore.
     let nullable = scan.table.columns.get(*column).is_none_or(|column| column.nullable);
@@ -49,14 +49,14 @@ fn end(scan: &Scan, agg: &AggCall) -> Option<End> {
     let order = scan.order();
     let first = order.columns.first().filter(|first| first.column == *column)?;
     match (agg.kind, first.descending) {
-        (AggKind::Min, false) | (AggKind::Max, true) => Some(End::First),
-        (AggKind::Max, false) | (AggKind::Min, true) => Some(End::Last),
+        (AggKind::Min, false) | (AggKind::Max, true) => Some(ScanEnd::First),
+        (AggKind::Max, false) | (AggKind::Min, true) => Some(ScanEnd::Last),
         _ => None,
     }
 }
 
-fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
-    let side = |end: End| {
+fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[ScanEnd]) -> Option<Plan> {
+    let side = |end: ScanEnd| {
         let aggs: Vec<AggCall> = aggs
             .iter()
             .zip(ends)
@@ -65,7 +65,7 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
             .collect();
         (!aggs.is_empty()).then(|| (aggs.len(), first_row(scan, end, aggs)))
     };
-    match (side(End::First), side(End::Last)) {
+    match (side(ScanEnd::First), side(ScanEnd::Last)) {
         (Some((_, only)), None) | (None, Some((_, only))) => Some(only),
         // Two scans see the same rows only if the filter is not volatile.
         (Some((left_width, left)), Some((right_width, right)))
@@ -75,8 +75,8 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
             let exprs = ends
                 .iter()
                 .filter_map(|end| match end {
-                    End::First => next_left.next(),
-                    End::Last => next_right.next(),
+                    ScanEnd::First => next_left.next(),
+                    ScanEnd::Last => next_right.next(),
                 })
                 .map(Expr::Column)
                 .collect();
@@ -97,10 +97,10 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
 }
 
 /// Plans `aggs` over the single row at one end of a scan.
-fn first_row(scan: &Scan, end: End, aggs: Vec<AggCall>) -> Plan {
+fn first_row(scan: &Scan, end: ScanEnd, aggs: Vec<AggCall>) -> Plan {
     let one = Expr::Const(Datum::Int(1));
     let mut scan = scan.clone();
-    scan.reverse = end == End::Last;
+    scan.reverse = end == ScanEnd::Last;
     if scan.filter.is_none() {
         scan.limit = Some(one.clone());
     }

@@ -20,13 +20,13 @@ impl Analyzer<'_> {
         if let Some(columns) = columns(name, &args) {
             let mut fields = Vec::new();
             for (column, kind, args) in columns {
-                fields.push((column.to_owned(), self.call_set(name, kind, args)?));
+                fields.push((column.to_owned(), self.call_srf(name, kind, args)?));
             }
             return self.record(fields);
         }
         let first = args.first().map_or(SqlType::Unknown, Typed::ty);
         let result = match srf_kind(name) {
-            Some(kind) => self.call_set(name, kind, args)?,
+            Some(kind) => self.call_srf(name, kind, args)?,
             None => self.call_function(name, args)?,
         };
         match name {
@@ -38,7 +38,7 @@ impl Analyzer<'_> {
     }
 
     /// Resolves the overload of a set-returning function, and coerces its arguments.
-    fn call_set(&mut self, name: &str, kind: SrfKind, args: Vec<Typed>) -> Result<Typed> {
+    fn call_srf(&mut self, name: &str, kind: SrfKind, args: Vec<Typed>) -> Result<Typed> {
         let types: Vec<SqlType> = args.iter().map(|arg| arg.ty().vector_as_array()).collect();
         let no = || undefined(name, &types);
         let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
