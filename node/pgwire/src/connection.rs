@@ -60,7 +60,7 @@ where
             match session(server, stream, buffer, startup, peer, retirement).await {
                 Ok(())
                 | Err(WorkerError::Disconnected | WorkerError::Sql(_) | WorkerError::Fatal(_)) => {}
-                Err(WorkerError::Io(error)) => debug!(%peer, %error, "SQL connection broke"),
+                Err(WorkerError::Io(error)) => debug!(%peer, %error, "SQL connection failed"),
             }
             return;
         }
@@ -72,7 +72,7 @@ where
         Ok(Ok(StartupRequest::Disconnected)) => return,
         Ok(Err(StartupError::Refused(fatal))) => fatal,
         Ok(Err(StartupError::Io(error))) => {
-            debug!(%peer, %error, "SQL connection broke before its startup packet");
+            debug!(%peer, %error, "SQL connection failed before its startup packet");
             return;
         }
         Err(_) => Fatal::new("08006", "no startup packet arrived in time"),
@@ -86,8 +86,10 @@ where
     };
     match timeout(config.close_timeout, send_error).await {
         Ok(Ok(())) => linger(server, &mut stream).await,
-        Ok(Err(error)) => debug!(%peer, %error, "SQL client left before it was told"),
-        Err(_) => debug!(%peer, "SQL client does not read why it was refused"),
+        Ok(Err(error)) => {
+            debug!(%peer, %error, "SQL client disconnected before the startup error was sent")
+        }
+        Err(_) => debug!(%peer, "timed out sending the startup error to a SQL client"),
     }
 }
 

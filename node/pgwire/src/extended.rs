@@ -39,9 +39,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
         let most = self.server.config.statements_max;
         if self.statements.len() >= most {
-            let message = format!("a session may have {most} prepared statements");
+            let message = format!("a session can have at most {most} prepared statements");
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
-            return Err(error.with_hint("Close or DEALLOCATE those no longer needed.").into());
+            return Err(error.with_hint("Close or DEALLOCATE unused statements.").into());
         }
         let prepared = match self.session.cached(query, types) {
             Some(prepared) => Some(prepared),
@@ -75,11 +75,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
         let most = self.server.config.portals_max;
         if self.portals.len() >= most {
-            let message = format!("a session may have {most} open portals");
+            let message = format!("a session can have at most {most} open portals");
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
-            return Err(error
-                .with_hint("Close those no longer needed, or end the transaction.")
-                .into());
+            return Err(error.with_hint("Close unused portals, or end the transaction.").into());
         }
         let statement = self.statements.get(&bind.statement);
         let statement = Arc::clone(statement.ok_or_else(|| no_statement(&bind.statement))?);

@@ -192,7 +192,7 @@ impl Body {
         match self.take(1)?.first() {
             Some(b'S') => Ok(Target::Statement),
             Some(b'P') => Ok(Target::Portal),
-            _ => Err(FrameError::Malformed("neither a statement nor a portal")),
+            _ => Err(FrameError::Malformed("the target is neither a statement nor a portal")),
         }
     }
 

@@ -39,7 +39,7 @@ impl Formats {
 
 /// The error for a response that exceeds the protocol's size fields.
 #[derive(Debug, thiserror::Error)]
-#[error("an answer does not fit the protocol: {0}")]
+#[error("a response is too large for the protocol: {0}")]
 pub(crate) struct TooLarge(String);
 
 /// The output buffer of a connection.

@@ -87,11 +87,13 @@ pub(crate) fn notice_fields(notice: &Notice) -> Vec<(u8, String)> {
 /// Converts a framing error to the error that the client receives.
 pub(crate) fn frame_error(error: &FrameError) -> SqlError {
     match error {
-        FrameError::TooLong(..) | FrameError::Skipped(..) => {
-            SqlError::new(SqlState::PROGRAM_LIMIT, error.to_string()).with_hint(
-                "Send large values as parameters or by COPY, rows in several statements.",
-            )
-        }
+        FrameError::TooLong(..) | FrameError::Skipped(..) => SqlError::new(
+            SqlState::PROGRAM_LIMIT,
+            error.to_string(),
+        )
+        .with_hint(
+            "Use COPY, split the rows over several statements, or send large values as parameters.",
+        ),
         FrameError::TooShort(..) | FrameError::UnknownType(_) | FrameError::Malformed(_) => {
             violation(error.to_string())
         }

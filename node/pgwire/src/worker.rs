@@ -198,7 +198,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             _ if self.skipping => return Ok(()),
             Message::Query(text) => return Box::pin(self.simple_query(&text, inbox)).await,
             Message::Password => {
-                return Err(WorkerError::Fatal(Fatal::new("08P01", "no password was asked for")));
+                return Err(WorkerError::Fatal(Fatal::new(
+                    "08P01",
+                    "unexpected password message: none was requested",
+                )));
             }
             Message::FunctionCall => {
                 let error = SqlError::unsupported("the function call protocol");

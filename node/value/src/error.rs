@@ -199,7 +199,7 @@ impl SqlError {
     /// Creates the error for a violated internal invariant (XX000).
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(SqlState::INTERNAL, format!("internal error: {}", message.into()))
-            .with_hint("This is a defect of the database; please report the statement.")
+            .with_hint("This is a bug in the database. Please report it with the statement.")
     }
 
     /// Creates the error for a recognised but unimplemented feature (0A000).

@@ -128,7 +128,7 @@ impl Analyzer<'_> {
         }
         let fields = usize::try_from(record.spec.typmod).ok().and_then(|at| self.records.get(at));
         let fields = fields.ok_or_else(|| {
-            SqlError::unsupported("fields of a record that a function, CASE or UNION yields")
+            SqlError::unsupported("field access on a record from a function, CASE or UNION")
         })?;
         let values = match record.expr {
             Raw::Record(_, values) => values,

@@ -56,8 +56,10 @@ impl Analyzer<'_> {
             clause: Clause::Plain("FROM"),
         });
         let found = self.table_expr(member);
-        let frame =
-            self.outer_queries.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
+        let frame = self
+            .outer_queries
+            .pop()
+            .ok_or_else(|| SqlError::internal("the stack of outer queries is empty"))?;
         *left = frame.scope;
         let (plan, scope) = found?;
         Ok(JoinRight { plan, scope, correlated: frame.correlated })
@@ -150,7 +152,8 @@ impl Analyzer<'_> {
         let name = function_name(&function.call.name);
         let pos = function.call.name.pos();
         let ast::FunctionArgs::List(args) = &function.call.args else {
-            return Err(SqlError::syntax("a table function takes no *").with_position(pos.0));
+            return Err(SqlError::syntax("* is not allowed as the argument of a table function")
+                .with_position(pos.0));
         };
         if !function.column_types.is_empty() {
             return Err(
@@ -281,7 +284,7 @@ impl Analyzer<'_> {
         };
         let (plan, mut scope) = cross(left, left_scope, right);
         let Plan::LateralJoin(mut node) = plan else {
-            return Err(SqlError::internal("a lateral join became another"));
+            return Err(SqlError::internal("a lateral join was planned as another operator"));
         };
         node.keeps_left = keeps_left;
         let condition = match &join.constraint {
@@ -343,7 +346,7 @@ impl Analyzer<'_> {
                 })
             };
             let (Some(l), Some(r)) = (typed(&mut scope, at_l), typed(&mut scope, at_r)) else {
-                return Err(SqlError::internal("a shared column is gone"));
+                return Err(SqlError::internal("a USING column is not in scope"));
             };
             conditions.push(self.compare(CmpOp::Eq, l.clone(), r.clone(), pos)?);
             let value = match kind {
@@ -448,7 +451,7 @@ fn apply_alias(scope: &mut Scope, alias: &ast::TableAlias) -> Result<()> {
         return Err(SqlError::new(
             SqlState::INVALID_COLUMN_REFERENCE,
             format!(
-                "table \"{}\" has fewer columns than {} names were given",
+                "table \"{}\" has fewer columns than the {} names given",
                 alias.name.value,
                 alias.columns.len()
             ),

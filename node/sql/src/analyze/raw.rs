@@ -172,14 +172,16 @@ pub(super) fn lower_all(list: Vec<Raw>) -> Result<Vec<Expr>> {
 
 fn misplaced(part: &Unplanned) -> SqlError {
     match part {
-        Unplanned::Set(_) => srf_not_allowed("this place"),
+        Unplanned::Set(_) => srf_not_allowed("this clause"),
         Unplanned::Aggregate(_) => {
             SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here")
         }
         Unplanned::Window(_) => {
             SqlError::new(SqlState::WINDOWING_ERROR, "window functions are not allowed here")
         }
-        Unplanned::Call(_) => SqlError::unsupported("a function that waits in this place"),
-        Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this place"),
+        Unplanned::Call(_) => {
+            SqlError::unsupported("a blocking function, such as pg_sleep(), in this clause")
+        }
+        Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this clause"),
     }
 }

@@ -164,7 +164,9 @@ pub(super) fn undefined_column(scope: &Scope, reference: &ast::ColumnRef) -> Sql
         let message = format!("column \"{name}\" does not exist");
         let error = SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(pos);
         return match missing_ranges_option(scope, name) {
-            Some(option) => error.with_hint(format!("SHOW RANGES has it WITH {option}.")),
+            Some(option) => {
+                error.with_hint(format!("For this column, use SHOW RANGES WITH {option}."))
+            }
             None => error,
         };
     };

@@ -39,8 +39,10 @@ impl Analyzer<'_> {
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
         let result = self.query(query);
         self.in_aggregate = in_aggregate;
-        let frame =
-            self.outer_queries.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
+        let frame = self
+            .outer_queries
+            .pop()
+            .ok_or_else(|| SqlError::internal("the stack of outer queries is empty"))?;
         *scope = frame.scope;
         let mut relation = result?;
         super::query::resolve_unknown_types(&mut self.params, &mut relation)?;

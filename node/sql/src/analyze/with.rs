@@ -39,7 +39,9 @@ impl Analyzer<'_> {
                     self.ctes.pop();
                     return Err(error);
                 }
-                (Ok(_), None) => return Err(SqlError::internal("no WITH to add to")),
+                (Ok(_), None) => {
+                    return Err(SqlError::internal("the stack of WITH scopes is empty"));
+                }
             }
         }
         Ok(true)
@@ -158,7 +160,7 @@ impl Analyzer<'_> {
                     let message =
                         format!("invalid recursive reference to query \"{}\"", name.value);
                     SqlError::new(SqlState::INVALID_RECURSION, message)
-                        .with_hint("Name it once, in the FROM of the term behind UNION.")
+                        .with_hint("Reference it only once, in the FROM clause after UNION.")
                         .with_position(name.pos.0)
                 })
             }
@@ -170,7 +172,7 @@ fn rename(relation: &mut Relation, alias: &ast::TableAlias) -> Result<()> {
     if alias.columns.len() > relation.columns.len() {
         return Err(SqlError::new(
             SqlState::INVALID_COLUMN_REFERENCE,
-            format!("WITH query \"{}\" has fewer columns than names", alias.name.value),
+            format!("WITH query \"{}\" has fewer columns than the names given", alias.name.value),
         )
         .with_position(alias.name.pos.0));
     }

@@ -63,7 +63,7 @@ impl EvalCtx<'_> {
         match self.slots.get(slot) {
             Some(SlotValue::Rows(rows)) => Ok(rows),
             Some(SlotValue::Failed(error)) => Err(error.clone()),
-            _ => Err(SqlError::internal("a subquery has no rows where they are read")),
+            _ => Err(SqlError::internal("a subquery's rows were read before it ran")),
         }
     }
 }

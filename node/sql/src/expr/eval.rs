@@ -20,7 +20,7 @@ fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datu
     }
     Err(SqlError::new(
         SqlState::PROGRAM_LIMIT,
-        format!("a value is built from more than {most} bytes"),
+        format!("the operands of an expression exceed the limit of {most} bytes"),
     ))
 }
 
@@ -30,7 +30,7 @@ fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
     if record.depth() > most {
         return Err(SqlError::new(
             SqlState::PROGRAM_LIMIT,
-            format!("records nest more than {most} deep"),
+            format!("records are nested more than {most} deep"),
         ));
     }
     Ok(Datum::Record(Arc::new(record)))
@@ -48,7 +48,7 @@ fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
 
 #[cold]
 fn missing(what: &str) -> SqlError {
-    SqlError::internal(format!("no {what} where one is read"))
+    SqlError::internal(format!("an expression refers to a missing {what}"))
 }
 
 /// Converts a three-valued boolean to a datum.
@@ -256,7 +256,7 @@ impl Expr {
                 checked_record(ctx, Record { fields: Arc::clone(fields), values })?
             }
 
-            _ => return Err(SqlError::internal("an expression has no evaluation")),
+            _ => return Err(SqlError::internal("this kind of expression cannot be evaluated")),
         })
     }
 

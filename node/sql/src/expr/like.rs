@@ -87,7 +87,9 @@ pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
 pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
     let most = limits.backtracking_bytes;
     if text.len() > most && posix::translate(pattern, flags).backtracks {
-        let message = format!("look-around and back references take texts of up to {most} bytes");
+        let message = format!(
+            "patterns with look-around or back references are limited to input of {most} bytes"
+        );
         return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
     }
     let build = || compile(&posix::translate(pattern, flags).source, flags.insensitive);

@@ -13,7 +13,7 @@ use crate::expr::posix::Flags;
 use crate::expr::{EvalCtx, any_all, like};
 
 fn mismatch() -> SqlError {
-    SqlError::internal("an operator got operands of other types than it was resolved for")
+    SqlError::internal("an operator's operands do not have their resolved types")
 }
 
 fn division_by_zero() -> SqlError {

@@ -158,7 +158,7 @@ fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let only = |text: &str, known: &str| text.chars().all(|c| known.contains(c));
     if !only(whole, "90,") || !only(fraction, "90") || !(1..=PLACES_MAX).contains(&places.len()) {
         return Err(SqlError::unsupported(format!("to_char pattern \"{written}\""))
-            .with_hint("Numbers take FM, S, 9, 0, commas and a point."));
+            .with_hint("Number patterns support FM, S, 9, 0, commas and a decimal point."));
     }
     let value = match value {
         Datum::Decimal(_) => value.clone(),

@@ -243,7 +243,7 @@ impl Constraint {
                 }
                 return Err(SqlError::new(
                     SqlState::PROGRAM_LIMIT,
-                    format!("a condition names more than {most} keys"),
+                    format!("a condition lists more than {most} keys"),
                 )
                 .with_hint("Split the list over several statements."));
             }

@@ -429,7 +429,7 @@ impl Converter<'_> {
             }
             F::JsonTable { .. } => self.unsupported("JSON_TABLE"),
             F::XmlTable { .. } => self.unsupported("XMLTABLE"),
-            _ => self.malformed("this is no member of FROM"),
+            _ => self.malformed("invalid item in FROM"),
         }
     }
 
@@ -476,7 +476,7 @@ impl Converter<'_> {
             index_hints,
         } = factor
         else {
-            return self.malformed("this is no member of FROM");
+            return self.malformed("invalid item in FROM");
         };
         self.reject_if(!with_hints.is_empty(), "WITH")?;
         self.reject_if(version.is_some(), "FOR")?;

@@ -59,7 +59,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
 
 /// Returns the error for a COPY that names a file or program on the server.
 fn server_file(cursor: &Cursor<'_>) -> ParseError {
-    let feature = "COPY from or to files and programs of the server";
+    let feature = "COPY with a file or program on the server";
     let hint =
         Some("Use \\copy in crdb sql or psql for a file on the client's machine.".to_owned());
     ParseError { hint, ..ParseError::unsupported(feature, cursor.pos()) }
@@ -150,7 +150,10 @@ fn bool_option(cursor: &mut Cursor<'_>) -> Result<bool> {
     match text.to_ascii_lowercase().as_str() {
         "true" | "on" | "1" => Ok(true),
         "false" | "off" | "0" => Ok(false),
-        _ => Err(ParseError::unsupported(format!("{text} as a switch of COPY"), pos)),
+        _ => Err(ParseError::unsupported(
+            format!("{text} as the value of a boolean COPY option"),
+            pos,
+        )),
     }
 }
 

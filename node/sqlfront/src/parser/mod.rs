@@ -49,8 +49,10 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
         ));
     }
     if scanner::tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
-        let message =
-            format!("the text has more than {} words, numbers and signs", crate::MAX_TOKENS);
+        let message = format!(
+            "the text has more than {} tokens (words, literals and symbols)",
+            crate::MAX_TOKENS
+        );
         let mut error =
             ParseError::new(ParseErrorKind::TooLarge, message, crate::ast::Pos::UNKNOWN);
         error.hint = Some("Send rows in several statements, or by COPY.".to_owned());

@@ -125,7 +125,7 @@ const QUALIFIERS: [&str; 10] = [
 /// Returns the placeholder statement for an unimplemented ALTER.
 pub(super) fn alter_statement(object: &str, pos: Pos) -> Statement {
     let hint = match object {
-        "TABLE" => Some("Create a table of the new shape and copy the rows.".to_owned()),
+        "TABLE" => Some("Create a new table with the new definition and copy the rows.".to_owned()),
         _ => None,
     };
     Statement::Unsupported(Unsupported { feature: format!("ALTER {object}"), hint, pos })

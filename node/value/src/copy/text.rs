@@ -68,7 +68,7 @@ fn unescape(field: &str) -> Result<String> {
     String::from_utf8(out).map_err(|_| {
         SqlError::new(
             SqlState::INVALID_BYTE_SEQUENCE,
-            "invalid byte sequence for encoding \"UTF8\" behind escapes",
+            "invalid byte sequence for encoding \"UTF8\" in an escape sequence",
         )
     })
 }
