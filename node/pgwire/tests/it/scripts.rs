@@ -1,55 +1,48 @@
 //! Golden scripts of the protocol's messages, over an in-process stream.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::too_many_lines,
-    reason = "a failed step fails the test; the commands of a script are one match"
-)]
-
-mod support;
+#![expect(clippy::too_many_lines, reason = "the commands of a script are one match")]
 
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crdb_pgwire::Config;
 use crdb_sql::Limits;
-use support::{V3, message, startup};
+use crdb_testkit::Timeout;
 use test_each_file::test_each_path;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::runtime::Runtime;
+
+use crate::fixture::{self, V3, message, startup};
 
 test_each_path! { in "node/pgwire/testscripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
     // The second run buffers no results, so that all rows are streamed.
     let pieces = Limits { results_bytes: 0, batch_rows: 1, ..Limits::default() };
-    for (config, limits) in [(Config::default(), Limits::default()), (support::drawn(), pieces)] {
+    for (config, limits) in
+        [(Config::default(), Limits::default()), (fixture::random_config(), pieces)]
+    {
         run_under(Config { message_bytes_max: 1 << 20, ..config }, limits, path);
     }
 }
 
 fn run_under(config: Config, limits: Limits, path: &Path) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    let node = runtime.block_on(support::node_with(config, limits));
-    let mut wire = Wire { runtime, node, stream: None, buffer: Vec::new() };
+    let node = runtime.block_on(fixture::node_with(config, limits));
+    let mut wire = ScriptClient { runtime, node, stream: None, buffer: Vec::new() };
     goldenscript::run(&mut wire, path).expect("script failed");
 }
 
-/// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(30);
-
-struct Wire {
+struct ScriptClient {
     runtime: Runtime,
-    node: support::Node,
+    node: fixture::Node,
     stream: Option<DuplexStream>,
     buffer: Vec<u8>,
 }
 
-impl Wire {
+impl ScriptClient {
     fn open(&mut self) {
         let (client, server) = tokio::io::duplex(64 << 10);
         self.stream = Some(client);
@@ -83,7 +76,8 @@ impl Wire {
                     }
                 }
                 let mut chunk = vec![0; 4096];
-                let read = tokio::time::timeout(PATIENCE, stream.read(&mut chunk)).await;
+                let read =
+                    tokio::time::timeout(Timeout::Short.duration(), stream.read(&mut chunk)).await;
                 match read.expect("the server answers or closes") {
                     Ok(0) | Err(_) => {
                         writeln!(out, "closed").unwrap();
@@ -199,7 +193,7 @@ fn unhex(text: &str) -> Vec<u8> {
         .collect()
 }
 
-impl goldenscript::Runner for Wire {
+impl goldenscript::Runner for ScriptClient {
     type Command = goldenscript::Command;
 
     fn run(

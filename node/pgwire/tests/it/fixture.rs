@@ -1,8 +1,6 @@
 //! The test fixture: a SQL node over an in-memory store, with a wire protocol server.
 
-#![allow(clippy::print_stdout, reason = "what is drawn is to be known")]
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
-
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -14,6 +12,7 @@ use crdb_liveness::LivenessRecord;
 use crdb_pgwire::{Config, PgServer};
 use crdb_proto::kv;
 use crdb_sql::{Limits, SqlNode, SqlNodeConfig, Timer};
+use crdb_testkit::Timeout;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use rand::rngs::StdRng;
@@ -21,57 +20,56 @@ use rand::{Rng, SeedableRng};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tokio_postgres::{Client, NoTls};
+use tokio_util::task::TaskTracker;
 
 /// 2024-01-01 00:00:00 UTC.
 const START_NANOS: u64 = 1_704_067_200_000_000_000;
 const VALIDITY: Duration = Duration::from_secs(6);
 
 /// An in-memory node.
-pub struct Node {
-    pub sql: Arc<SqlNode>,
-    pub server: Arc<PgServer>,
-    pub gate: Arc<Gate>,
-    clock: Clock,
+pub(crate) struct Node {
+    pub(crate) sql: Arc<SqlNode>,
+    pub(crate) server: Arc<PgServer>,
+    pub(crate) gate: Arc<Gate>,
     /// Background tasks, which end with the node.
     _tasks: JoinSet<()>,
 }
 
 /// A KV sender that can block batches.
-pub struct Gate {
+pub(crate) struct Gate {
     local: LocalSender,
     open: Semaphore,
-    pub waiting: std::sync::atomic::AtomicUsize,
+    waiting: AtomicUsize,
     /// The number of batches sent.
-    pub sent: std::sync::atomic::AtomicUsize,
+    pub(crate) sent: AtomicUsize,
 }
 
 impl Gate {
     /// Blocks all batches until [`Gate::open`].
-    pub async fn close(&self) {
+    pub(crate) async fn close(&self) {
         let all = u32::try_from(Semaphore::MAX_PERMITS >> 3).unwrap_or(u32::MAX);
         self.open.acquire_many(all).await.expect("never closed").forget();
     }
 
-    pub fn open(&self) {
+    pub(crate) fn open(&self) {
         self.open.add_permits(usize::try_from(u32::MAX).expect("64 bits"));
     }
 
     /// Waits until a batch is blocked.
-    pub async fn held(&self) {
-        while self.waiting.load(std::sync::atomic::Ordering::SeqCst) == 0 {
-            tokio::task::yield_now().await;
-        }
+    pub(crate) async fn wait_until_blocked(&self) {
+        until("a batch is blocked", async || self.waiting.load(Ordering::SeqCst) > 0).await;
     }
 }
 
 impl Sender for Gate {
     fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
         async move {
-            self.waiting.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+            self.waiting.fetch_add(1, Ordering::SeqCst);
             let waiting = Waiting(self);
             let permit = self.open.acquire().await.expect("never closed");
             drop(waiting);
-            self.sent.fetch_add(1, std::sync::atomic::Ordering::SeqCst);
+            self.sent.fetch_add(1, Ordering::SeqCst);
             let response = self.local.send(batch).await;
             drop(permit);
             response
@@ -84,7 +82,7 @@ struct Waiting<'a>(&'a Gate);
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.waiting.fetch_sub(1, std::sync::atomic::Ordering::SeqCst);
+        self.0.waiting.fetch_sub(1, Ordering::SeqCst);
     }
 }
 
@@ -127,29 +125,28 @@ fn put(local: &LocalSender, key: bytes::Bytes, value: bytes::Bytes) {
 }
 
 /// Draws random connection limits, and prints them.
-pub fn drawn() -> Config {
-    let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed: u64 = seed.unwrap_or_else(rand::random);
-    let mut rng = StdRng::seed_from_u64(seed);
+#[expect(clippy::print_stdout, reason = "the test harness shows it if the test fails")]
+pub(crate) fn random_config() -> Config {
+    let mut rng = StdRng::seed_from_u64(crdb_testkit::seed());
     let config = Config::draw(&mut |below| rng.random_range(0..below));
-    println!("seed {seed}: pgwire {}", config.changed());
+    println!("pgwire limits: {}", config.changed());
     config
 }
 
 /// Starts an in-memory node.
-pub async fn node(config: Config) -> Node {
+pub(crate) async fn node(config: Config) -> Node {
     node_with(config, Limits::default()).await
 }
 
 /// Starts an in-memory node with the given SQL limits.
-pub async fn node_with(config: Config, limits: Limits) -> Node {
+pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
     let wall = Arc::new(ManualClock::new(START_NANOS));
     let clock = Clock::new(wall as _, Duration::from_millis(500));
     let gate = Arc::new(Gate {
         local: LocalSender::new(clock.clone()),
         open: Semaphore::new(usize::try_from(u32::MAX).expect("64 bits")),
-        waiting: std::sync::atomic::AtomicUsize::new(0),
-        sent: std::sync::atomic::AtomicUsize::new(0),
+        waiting: AtomicUsize::new(0),
+        sent: AtomicUsize::new(0),
     });
     for (key, value) in crdb_sql::catalog::bootstrap() {
         put(&gate.local, key, value);
@@ -183,16 +180,16 @@ pub async fn node_with(config: Config, limits: Limits) -> Node {
     assert!(timer.0.set(parts).is_ok(), "the timer is set once");
     heartbeat(&sql, &gate, &clock).await;
     let server = PgServer::new(Arc::clone(&sql), 1, 7, config);
-    Node { sql, server, gate, clock, _tasks: tasks }
+    Node { sql, server, gate, _tasks: tasks }
 }
 
 impl Node {
     /// Serves on a free port of the loopback address; returns the port.
-    pub async fn listen(&self) -> u16 {
+    pub(crate) async fn listen(&self) -> u16 {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
         let port = listener.local_addr().expect("it is bound").port();
         let server = Arc::clone(&self.server);
-        let tasks = tokio_util::task::TaskTracker::new();
+        let tasks = TaskTracker::new();
         tasks.clone().spawn(async move {
             while let Ok((stream, peer)) = listener.accept().await {
                 let server = Arc::clone(&server);
@@ -204,12 +201,12 @@ impl Node {
 }
 
 /// Connects to a loopback port.
-pub async fn connect(port: u16) -> TcpStream {
+pub(crate) async fn connect(port: u16) -> TcpStream {
     TcpStream::connect(("127.0.0.1", port)).await.expect("the server listens")
 }
 
 /// Encodes a startup packet.
-pub fn startup(version: u32, params: &[(&str, &str)]) -> Vec<u8> {
+pub(crate) fn startup(version: u32, params: &[(&str, &str)]) -> Vec<u8> {
     let mut body = version.to_be_bytes().to_vec();
     for (name, value) in params {
         for text in [name, value] {
@@ -224,7 +221,7 @@ pub fn startup(version: u32, params: &[(&str, &str)]) -> Vec<u8> {
 }
 
 /// Encodes a message with a type byte.
-pub fn message(kind: u8, body: &[u8]) -> Vec<u8> {
+pub(crate) fn message(kind: u8, body: &[u8]) -> Vec<u8> {
     let mut message = vec![kind];
     message.extend_from_slice(&u32::try_from(body.len() + 4).expect("short").to_be_bytes());
     message.extend_from_slice(body);
@@ -232,4 +229,18 @@ pub fn message(kind: u8, body: &[u8]) -> Vec<u8> {
 }
 
 /// Protocol 3.0.
-pub const V3: u32 = 3 << 16;
+pub(crate) const V3: u32 = 3 << 16;
+
+/// Connects and drives the connection in the background.
+pub(crate) async fn client(port: u16) -> Client {
+    let url = format!("host=127.0.0.1 port={port} user=root dbname=defaultdb");
+    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("it connects");
+    TaskTracker::new().spawn(async move { drop(connection.await) });
+    client
+}
+
+/// Polls until `holds` returns true.
+pub(crate) async fn until(condition: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let check = async || holds().await.then_some(()).ok_or("not yet");
+    Timeout::Short.poll(condition).until_async(check).await.unwrap();
+}

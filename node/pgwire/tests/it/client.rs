@@ -1,31 +1,27 @@
 //! Tests over loopback TCP, with tokio-postgres and with clients that violate the protocol.
 
-mod support;
-
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_pgwire::Config;
+use crdb_testkit::Timeout;
 use futures::{Stream, StreamExt as _};
-use proptest::strategy::{Strategy as _, ValueTree as _};
-use support::{Node, V3, connect, message, node, startup};
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::task::JoinHandle;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use tokio_util::task::TaskTracker;
 
-/// Connects and drives the connection in the background.
-async fn client(port: u16) -> Client {
-    let url = format!("host=127.0.0.1 port={port} user=root dbname=defaultdb");
-    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("it connects");
-    TaskTracker::new().spawn(async move { drop(connection.await) });
-    client
-}
+use crate::fixture::{self, Node, V3, client, connect, message, node, startup, until};
 
 async fn started() -> (Node, u16) {
-    let node = node(Config { startup_timeout: Duration::from_secs(60), ..support::drawn() }).await;
+    let node =
+        node(Config { startup_timeout: Duration::from_secs(60), ..fixture::random_config() }).await;
     let port = node.listen().await;
     (node, port)
 }
@@ -33,7 +29,7 @@ async fn started() -> (Node, u16) {
 /// Returns everything that the server sends until it closes the connection.
 async fn until_closed(stream: &mut tokio::net::TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
-    let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut all)).await;
+    let read = tokio::time::timeout(Timeout::Short.duration(), stream.read_to_end(&mut all)).await;
     // A connection reset after the response also counts as a close.
     drop(read.expect("the server closes the connection"));
     all
@@ -44,7 +40,7 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
 }
 
 /// Returns the first column of a simple query's result, or its error's code and position.
-async fn firsts(client: &Client, text: &str) -> String {
+async fn column_or_error(client: &Client, text: &str) -> String {
     let first = |message: &SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
         SimpleQueryMessage::CommandComplete(rows) => Some(format!("({rows})")),
@@ -57,7 +53,7 @@ async fn firsts(client: &Client, text: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn texts_that_differ_in_their_numbers_answer_as_if_each_were_planned_alone() {
+async fn templates_give_the_same_results_as_separate_plans() {
     let (_node, port) = started().await;
     let client = client(port).await;
     let setup = "CREATE TABLE t (k NUMERIC PRIMARY KEY, i INT2, f FLOAT, s TEXT);
@@ -75,17 +71,17 @@ async fn texts_that_differ_in_their_numbers_answer_as_if_each_were_planned_alone
         for number in ["1", "3", "0", "70000", "9223372036854775807", "9223372036854775808"] {
             let text = shape.replace('#', number);
             // A dollar sign prevents the use of a template.
-            let alone = firsts(&client, &format!("{text} -- $")).await;
-            assert_eq!(firsts(&client, &text).await, alone, "{text}");
+            let alone = column_or_error(&client, &format!("{text} -- $")).await;
+            assert_eq!(column_or_error(&client, &text).await, alone, "{text}");
         }
     }
     for number in 1..4 {
         let text =
             format!("SELECT query FROM crdb_internal.node_queries WHERE node_id < {number}00");
-        assert_eq!(firsts(&client, &format!("{text};")).await, format!("{text} (1)"));
+        assert_eq!(column_or_error(&client, &format!("{text};")).await, format!("{text} (1)"));
     }
     client.batch_execute("DROP TABLE t").await.unwrap();
-    assert!(firsts(&client, "SELECT s FROM t WHERE k = 7").await.contains("E42P01"));
+    assert!(column_or_error(&client, "SELECT s FROM t WHERE k = 7").await.contains("E42P01"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -127,7 +123,7 @@ async fn simple_and_prepared_statements_in_both_formats() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_shell_learns_how_long_its_last_statement_took() {
+async fn show_last_query_statistics_reports_the_previous_statement() {
     let (_node, port) = started().await;
     let client = client(port).await;
     client.simple_query("SELECT count(*) FROM generate_series(1, 1000)").await.unwrap();
@@ -151,7 +147,7 @@ async fn a_shell_learns_how_long_its_last_statement_took() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_text_sent_again_follows_the_schema() {
+async fn cached_plans_follow_schema_changes() {
     let (_node, port) = started().await;
     let client = client(port).await;
     let values = async |text: &str| {
@@ -225,7 +221,7 @@ async fn cancel_stops_a_statement_and_not_the_session() {
     let running = Arc::clone(&client);
     let statement =
         TaskTracker::new().spawn(async move { running.query("SELECT * FROM t", &[]).await });
-    node.gate.held().await;
+    node.gate.wait_until_blocked().await;
     token.cancel_query(NoTls).await.unwrap();
     let error = statement.await.unwrap().unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
@@ -256,7 +252,7 @@ async fn cancelled_midway<T>(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn cancel_cuts_off_rows_but_not_those_of_what_is_committed() {
+async fn cancel_truncates_results_unless_they_are_committed() {
     let (_node, port) = started().await;
     let client = client(port).await;
     client.batch_execute("CREATE TABLE t (a INT PRIMARY KEY)").await.unwrap();
@@ -299,27 +295,27 @@ async fn cancel_cuts_off_rows_but_not_those_of_what_is_committed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_session_whose_client_does_not_read_is_closed() {
+async fn cancel_session_closes_a_stalled_connection() {
     let (_node, port) = started().await;
     let operator = client(port).await;
     let mut stream = connect(port).await;
-    let settings = [("user", "root"), ("application_name", "deaf")];
+    let settings = [("user", "root"), ("application_name", "stalled")];
     stream.write_all(&startup(V3, &settings)).await.unwrap();
     // A single row that is larger than any socket buffer.
     let long = b"SELECT repeat('x', 16000000), repeat('y', 16000000)\0";
     stream.write_all(&message(b'Q', long)).await.unwrap();
-    let deaf = "FROM [SHOW SESSIONS] WHERE application_name = 'deaf'";
+    let stalled = "FROM [SHOW SESSIONS] WHERE application_name = 'stalled'";
     // Read only the start of the row, so that the server blocks in its write.
     stream.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
-    operator.simple_query(&format!("CANCEL SESSIONS SELECT session_id {deaf}")).await.unwrap();
-    until(&operator, &format!("SELECT session_id {deaf}"), &[]).await;
+    operator.simple_query(&format!("CANCEL SESSIONS SELECT session_id {stalled}")).await.unwrap();
+    until_rows(&operator, &format!("SELECT session_id {stalled}"), &[]).await;
     let answer = until_closed(&mut stream).await;
     assert!(answer.len() > 1 << 20, "{}", String::from_utf8_lossy(&answer));
     assert!(!contains(&answer, "SELECT 1"), "the row was cut off");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_write_on_its_way_is_waited_for_when_the_client_hangs_up() {
+async fn a_disconnect_waits_for_a_write_in_flight() {
     let (node, port) = started().await;
     let first = client(port).await;
     first.batch_execute("CREATE TABLE t (a INT PRIMARY KEY)").await.unwrap();
@@ -329,15 +325,10 @@ async fn a_write_on_its_way_is_waited_for_when_the_client_hangs_up() {
     stream.read_exact(&mut greeting).await.unwrap();
     node.gate.close().await;
     stream.write_all(&message(b'Q', b"INSERT INTO t VALUES (7)\0")).await.unwrap();
-    node.gate.held().await;
+    node.gate.wait_until_blocked().await;
     drop(stream);
     node.gate.open();
-    let left = async {
-        while node.server.connections() > 1 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), left).await.expect("the session ends");
+    until("the session ends", async || node.server.connections() <= 1).await;
     // The session has ended, so its write has either committed or aborted.
     let rows = first.query("SELECT a FROM t", &[]).await.unwrap();
     assert!(rows.len() <= 1);
@@ -354,15 +345,16 @@ async fn draining_ends_idle_sessions_and_lets_statements_finish() {
     let tasks = TaskTracker::new();
     let statement =
         tasks.spawn(async move { running.simple_query("SELECT count(*) FROM t").await });
-    node.gate.held().await;
+    node.gate.wait_until_blocked().await;
     let server = Arc::clone(&node.server);
     let drained = tasks.spawn(async move { server.drain().await });
-    while !idle.is_closed() {
-        tokio::task::yield_now().await;
-    }
+    until("the idle session is closed", async || idle.is_closed()).await;
     assert!(!drained.is_finished(), "a statement is still running");
     node.gate.open();
-    tokio::time::timeout(Duration::from_secs(20), drained).await.expect("all leave").unwrap();
+    tokio::time::timeout(Timeout::Short.duration(), drained)
+        .await
+        .expect("all sessions end")
+        .unwrap();
     statement.await.unwrap().unwrap();
     let mut late = connect(port).await;
     late.write_all(&startup(V3, &[("user", "root")])).await.unwrap();
@@ -381,16 +373,7 @@ async fn cancel_ends_a_wait_for_a_lock() {
     let running = Arc::clone(&waiter);
     let statement = TaskTracker::new()
         .spawn(async move { running.execute("UPDATE t SET b = 3 WHERE a = 1", &[]).await });
-    let token = waiter.cancel_token();
-    let canceled = async {
-        // A cancel has no effect until the statement has started, so repeat it.
-        while !statement.is_finished() {
-            token.cancel_query(NoTls).await.unwrap();
-            tokio::task::yield_now().await;
-        }
-        statement.await.unwrap().unwrap_err()
-    };
-    let error = tokio::time::timeout(Duration::from_secs(20), canceled).await.expect("it ends");
+    let error = cancel_until_finished(&waiter, statement).await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
     let error = waiter.simple_query("SELECT 1").await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::IN_FAILED_SQL_TRANSACTION));
@@ -406,26 +389,18 @@ async fn cancel_ends_a_commit_that_waits_for_a_lock() {
     owner.batch_execute("CREATE TABLE t (a INT PRIMARY KEY, b INT)").await.unwrap();
     owner.batch_execute("BEGIN; SELECT * FROM t WHERE a = 1 FOR UPDATE").await.unwrap();
     owner.batch_execute("INSERT INTO t VALUES (1, 1)").await.unwrap();
-    let token = waiter.cancel_token();
     let canceled = async |statement: &'static str| {
-        let waiter = Arc::clone(&waiter);
-        let tracker = TaskTracker::new();
-        let running = tracker.spawn(async move { waiter.batch_execute(statement).await });
-        let end = async {
-            while !running.is_finished() {
-                token.cancel_query(NoTls).await.unwrap();
-                tokio::task::yield_now().await;
-            }
-            running.await.unwrap().unwrap_err()
-        };
-        tokio::time::timeout(Duration::from_secs(20), end).await.expect("it ends")
+        let client = Arc::clone(&waiter);
+        let running =
+            TaskTracker::new().spawn(async move { client.batch_execute(statement).await });
+        cancel_until_finished(&waiter, running).await.unwrap_err()
     };
     let error = canceled("INSERT INTO t VALUES (1, 2)").await;
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
     // A cancel request for the previous statement may still be in flight.
     let passes = async |statement: &str| {
-        let passed = async { while waiter.batch_execute(statement).await.is_err() {} };
-        tokio::time::timeout(Duration::from_secs(20), passed).await.expect("it passes");
+        let check = async || waiter.batch_execute(statement).await;
+        Timeout::Short.poll(format!("{statement} succeeds")).until_async(check).await.unwrap();
     };
     passes("ROLLBACK; BEGIN; UPSERT INTO t VALUES (1, 3)").await;
     let error = canceled("COMMIT").await;
@@ -456,7 +431,7 @@ async fn a_statement_before_a_sync_commits_with_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_leaves_leaves_no_locks_and_no_rows() {
+async fn a_disconnect_rolls_back_and_releases_locks() {
     let (node, port) = started().await;
     let first = client(port).await;
     first.batch_execute("CREATE TABLE t (a INT PRIMARY KEY, b INT)").await.unwrap();
@@ -464,12 +439,7 @@ async fn a_client_that_leaves_leaves_no_locks_and_no_rows() {
     let second = client(port).await;
     second.batch_execute("BEGIN; UPDATE t SET b = 2; INSERT INTO t VALUES (2, 2)").await.unwrap();
     drop(second);
-    let left = async {
-        while node.server.connections() > 1 {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), left).await.expect("the session ends");
+    until("the session ends", async || node.server.connections() <= 1).await;
     let rows = first.query("SELECT b FROM t FOR UPDATE NOWAIT", &[]).await.unwrap();
     let values: Vec<i64> = rows.iter().map(|row| row.get(0)).collect();
     assert_eq!(values, [1]);
@@ -483,23 +453,19 @@ async fn draining_waits_for_open_transactions() {
     client.batch_execute("BEGIN; INSERT INTO t VALUES (1)").await.unwrap();
     let server = Arc::clone(&node.server);
     let drained = TaskTracker::new().spawn(async move { server.drain().await });
-    while !node.server.is_draining() {
-        tokio::task::yield_now().await;
-    }
+    until("the server drains", async || node.server.is_draining()).await;
     client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
     assert!(!drained.is_finished(), "a transaction is open");
     client.batch_execute("COMMIT").await.unwrap();
-    tokio::time::timeout(Duration::from_secs(20), drained).await.expect("all leave").unwrap();
-    let closed = async {
-        while !client.is_closed() {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(20), closed).await.expect("it is closed");
+    tokio::time::timeout(Timeout::Short.duration(), drained)
+        .await
+        .expect("all sessions end")
+        .unwrap();
+    until("the session is closed", async || client.is_closed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_runs_again_when_its_commit_lost_a_race() {
+async fn a_transaction_is_retried_after_a_conflict_at_commit() {
     let (node, port) = started().await;
     let mut first = client(port).await;
     let second = client(port).await;
@@ -530,7 +496,7 @@ async fn a_transaction_runs_again_when_its_commit_lost_a_race() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn rude_strangers_are_told_and_the_node_stays_up() {
+async fn malformed_input_gets_an_error_and_the_node_stays_up() {
     let (_node, port) = started().await;
     let greeting = startup(V3, &[("user", "root")]);
     let mut huge = greeting.clone();
@@ -556,7 +522,7 @@ async fn rude_strangers_are_told_and_the_node_stays_up() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_silent_stranger_is_let_go() {
+async fn a_client_without_a_startup_packet_times_out() {
     let config = Config { startup_timeout: Duration::from_millis(50), ..Config::default() };
     let node = node(config).await;
     let mut stream = connect(node.listen().await).await;
@@ -567,16 +533,14 @@ async fn a_silent_stranger_is_let_go() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_bytes_do_no_harm() {
     let (_node, port) = started().await;
-    let mut runner = proptest::test_runner::TestRunner::deterministic();
-    let kinds = proptest::sample::select(b"QPBDECSHXpdcfF".to_vec());
-    let body = proptest::collection::vec(proptest::prelude::any::<u8>(), 0..60);
-    let frames = proptest::collection::vec((kinds, body), 1..12);
+    let mut rng = StdRng::seed_from_u64(crdb_testkit::seed());
     for _ in 0..200 {
-        let frames = frames.new_tree(&mut runner).unwrap().current();
         let mut stream = connect(port).await;
         let mut bytes = startup(V3, &[("user", "root")]);
-        for (kind, body) in &frames {
-            bytes.extend_from_slice(&message(*kind, body));
+        for _ in 0..rng.random_range(1..12) {
+            let kind = *b"QPBDECSHXpdcfF".choose(&mut rng).unwrap();
+            let body: Vec<u8> = (0..rng.random_range(0..60)).map(|_| rng.random()).collect();
+            bytes.extend_from_slice(&message(kind, &body));
         }
         stream.write_all(&bytes).await.unwrap();
         stream.shutdown().await.unwrap();
@@ -595,20 +559,28 @@ async fn column(client: &Client, query: &str) -> Vec<String> {
     rows.collect()
 }
 
-/// Repeats a query until its first column is as expected.
-async fn until(client: &Client, query: &str, wished: &[&str]) {
-    let mut last = Vec::new();
-    let asking = async {
-        loop {
-            last = column(client, query).await;
-            if last == wished {
-                return;
-            }
-            tokio::task::yield_now().await;
-        }
+/// Repeats a query until its first column is `expected`.
+async fn until_rows(client: &Client, query: &str, expected: &[&str]) {
+    let check = async || {
+        let rows = column(client, query).await;
+        if rows == expected { Ok(()) } else { Err(format!("{rows:?}")) }
     };
-    let in_time = tokio::time::timeout(Duration::from_secs(20), asking).await;
-    in_time.unwrap_or_else(|_| panic!("{query}: {last:?} is not {wished:?}"));
+    Timeout::Short.poll(format!("{query} returns {expected:?}")).until_async(check).await.unwrap();
+}
+
+/// Cancels the client's statement until `running` ends. A cancel has no effect until the statement
+/// has started.
+async fn cancel_until_finished<T>(client: &Client, running: JoinHandle<T>) -> T {
+    let token = client.cancel_token();
+    until("the statement is cancelled", async || {
+        let finished = running.is_finished();
+        if !finished {
+            token.cancel_query(NoTls).await.unwrap();
+        }
+        finished
+    })
+    .await;
+    running.await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -620,7 +592,7 @@ async fn a_waiting_query_of_another_session_is_seen_and_cancelled() {
     waiter.batch_execute("SET application_name = 'waiter'").await.unwrap();
     let theirs = "FROM [SHOW CLUSTER QUERIES] WHERE application_name = 'waiter'";
     let cancelled = async {
-        until(&operator, &format!("SELECT query {theirs}"), &["UPDATE t SET b = $1"]).await;
+        until_rows(&operator, &format!("SELECT query {theirs}"), &["UPDATE t SET b = $1"]).await;
         let id = column(&operator, &format!("SELECT query_id {theirs}")).await.remove(0);
         operator.simple_query(&format!("CANCEL QUERY '{id}'")).await.unwrap();
         id
@@ -652,15 +624,15 @@ async fn sessions_are_closed_whether_busy_or_idle() {
         |name: &str| format!("SELECT session_id {sessions} AND application_name = '{name}'");
     let closed = async {
         let running = format!("SELECT active_queries {sessions} AND application_name = 'busy'");
-        until(&operator, &running, &["UPDATE t SET b = 3"]).await;
+        until_rows(&operator, &running, &["UPDATE t SET b = 3"]).await;
         operator.simple_query(&format!("CANCEL SESSIONS {}", close("busy"))).await.unwrap();
     };
     let (error, ()) = tokio::join!(busy.simple_query("UPDATE t SET b = 3"), closed);
     assert_eq!(error.unwrap_err().code(), Some(&SqlState::ADMIN_SHUTDOWN));
-    until(&operator, &format!("SELECT application_name {sessions}"), &["idle"]).await;
+    until_rows(&operator, &format!("SELECT application_name {sessions}"), &["idle"]).await;
     operator.simple_query(&format!("CANCEL SESSIONS {}", close("idle"))).await.unwrap();
     // The session's transaction is rolled back.
-    until(&operator, &format!("SELECT application_name {sessions}"), &[]).await;
+    until_rows(&operator, &format!("SELECT application_name {sessions}"), &[]).await;
     assert!(idle.simple_query("COMMIT").await.is_err());
     operator.simple_query("UPDATE t SET b = b + 10").await.unwrap();
     assert_eq!(column(&operator, "SELECT b FROM t").await, ["11"]);
@@ -676,14 +648,14 @@ async fn a_copy_is_one_statement_until_it_is_cancelled() {
     operator.batch_execute("CREATE TABLE t (a INT PRIMARY KEY)").await.unwrap();
     let sink = copier.copy_in::<_, bytes::Bytes>("COPY t FROM STDIN").await.unwrap();
     let copies = "FROM crdb_internal.node_queries WHERE query LIKE 'COPY%'";
-    until(&operator, &format!("SELECT query {copies}"), &["COPY t FROM STDIN"]).await;
+    until_rows(&operator, &format!("SELECT query {copies}"), &["COPY t FROM STDIN"]).await;
     assert_eq!(node.sql.activity_counts().0, 1);
     operator.simple_query(&format!("CANCEL QUERIES SELECT query_id {copies}")).await.unwrap();
     let mut sink = Box::pin(sink);
     let error = sink.as_mut().finish().await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
     drop((copier, sink));
-    until(&operator, "SELECT count(*) FROM crdb_internal.node_sessions", &["1"]).await;
+    until_rows(&operator, "SELECT count(*) FROM crdb_internal.node_sessions", &["1"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

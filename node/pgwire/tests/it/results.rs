@@ -1,40 +1,27 @@
 //! Tests of results that far exceed a connection's buffers. They are streamed, and a client that
 //! stops reading neither exhausts memory nor keeps its locks.
 
-#![expect(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    reason = "a failed step fails the test, and so does one that is out of bounds"
-)]
-
-mod support;
-
 use std::time::Duration;
 
 use crdb_pgwire::Config;
+use crdb_testkit::Timeout;
 use futures::StreamExt as _;
-use support::{Node, V3, connect, message, node, startup};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
-use tokio_util::task::TaskTracker;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+use crate::fixture::{self, Node, V3, client, connect, message, node, startup, until};
 
 /// The number of 8 KiB rows in `t`, which together exceed the socket buffers.
 const ROWS: usize = 4_000;
 /// The memory that a streamed result may use, including one batch of slack.
-const HELD: usize = 2 << 20;
-
-async fn client(port: u16) -> Client {
-    let url = format!("host=127.0.0.1 port={port} user=root dbname=defaultdb");
-    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("it connects");
-    TaskTracker::new().spawn(async move { drop(connection.await) });
-    client
-}
+const MEMORY_MAX: usize = 2 << 20;
 
 /// Starts a node and fills the table `t`.
 async fn started() -> (Node, u16, Client) {
-    let node = node(Config { startup_timeout: Duration::from_secs(60), ..support::drawn() }).await;
+    let node =
+        node(Config { startup_timeout: Duration::from_secs(60), ..fixture::random_config() }).await;
     let port = node.listen().await;
     let client = client(port).await;
     client.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT, s STRING)").await.unwrap();
@@ -53,23 +40,13 @@ async fn started() -> (Node, u16, Client) {
 }
 
 /// Connects a client that selects all of `t` FOR UPDATE and never reads the result.
-async fn deaf(port: u16, settings: &[(&str, &str)]) -> TcpStream {
+async fn stalled(port: u16, settings: &[(&str, &str)]) -> TcpStream {
     let mut stream = connect(port).await;
-    let who = [("user", "root"), ("application_name", "deaf")];
+    let who = [("user", "root"), ("application_name", "stalled")];
     let settings: Vec<(&str, &str)> = who.iter().chain(settings).copied().collect();
     stream.write_all(&startup(V3, &settings)).await.unwrap();
     stream.write_all(&message(b'Q', b"SELECT * FROM t FOR UPDATE\0")).await.unwrap();
     stream
-}
-
-/// Waits until a condition holds.
-async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let reached = async {
-        while !holds().await {
-            tokio::task::yield_now().await;
-        }
-    };
-    tokio::time::timeout(Duration::from_secs(30), reached).await.expect(what);
 }
 
 /// Waits until the stalled client's statement has locked its first rows.
@@ -87,8 +64,8 @@ async fn locked(client: &Client) {
 /// Updates the first row, which waits for its lock.
 async fn unlocked(client: &Client) {
     let update = client.batch_execute("UPDATE t SET v = 1 WHERE k = 1");
-    let updated = tokio::time::timeout(Duration::from_secs(30), update).await;
-    updated.expect("the locks are given up").unwrap();
+    let updated = tokio::time::timeout(Timeout::Short.duration(), update).await;
+    updated.expect("the locks are released").unwrap();
 }
 
 /// Reads up to an error and the ReadyForQuery after it, and returns the last bytes as text.
@@ -105,7 +82,7 @@ async fn error_of(stream: &mut TcpStream) -> String {
             }
         }
     };
-    tokio::time::timeout(Duration::from_secs(30), found).await.expect("an answer")
+    tokio::time::timeout(Timeout::Short.duration(), found).await.expect("an answer")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -162,29 +139,29 @@ async fn results_of_any_size_take_little_memory() {
         watch();
     }
     assert_eq!(count, ROWS);
-    assert!(most <= HELD, "{most} bytes were held");
-    until("all is given back", async || node.sql.memory_used() == 0).await;
+    assert!(most <= MEMORY_MAX, "{most} bytes were held");
+    until("all memory is released", async || node.sql.memory_used() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_does_not_read_loses_its_locks_when_its_time_is_over() {
+async fn statement_timeout_releases_the_locks_of_a_stalled_client() {
     let (node, port, client) = started().await;
-    let mut stream = deaf(port, &[("statement_timeout", "2s")]).await;
+    let mut stream = stalled(port, &[("statement_timeout", "2s")]).await;
     locked(&client).await;
     // This waits for the lock, which only the statement timeout releases.
     unlocked(&client).await;
-    assert!(node.sql.memory_used() <= HELD);
+    assert!(node.sql.memory_used() <= MEMORY_MAX);
     let error = error_of(&mut stream).await;
     assert!(error.contains("canceling statement due to statement timeout"), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_does_not_read_is_cancelled_all_the_same() {
+async fn the_query_of_a_stalled_client_can_be_cancelled() {
     let (_node, port, client) = started().await;
-    let mut stream = deaf(port, &[]).await;
+    let mut stream = stalled(port, &[]).await;
     locked(&client).await;
     let cancel =
-        "CANCEL QUERIES SELECT query_id FROM [SHOW QUERIES] WHERE application_name = 'deaf'";
+        "CANCEL QUERIES SELECT query_id FROM [SHOW QUERIES] WHERE application_name = 'stalled'";
     client.batch_execute(cancel).await.unwrap();
     unlocked(&client).await;
     let error = error_of(&mut stream).await;
@@ -196,21 +173,21 @@ async fn a_client_that_does_not_read_is_cancelled_all_the_same() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_client_that_leaves_in_the_middle_leaves_nothing() {
+async fn a_disconnect_during_a_result_releases_locks_and_memory() {
     let (node, port, client) = started().await;
-    let stream = deaf(port, &[]).await;
+    let stream = stalled(port, &[]).await;
     locked(&client).await;
     drop(stream);
     unlocked(&client).await;
-    until("it has left", async || node.server.connections() == 1).await;
+    until("the session ends", async || node.server.connections() == 1).await;
     assert_eq!(node.sql.memory_used(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_stops_waits_for_no_reader() {
+async fn stop_does_not_wait_for_a_stalled_client() {
     let (node, port, client) = started().await;
-    let _stream = deaf(port, &[]).await;
+    let _stream = stalled(port, &[]).await;
     locked(&client).await;
-    let stopped = tokio::time::timeout(Duration::from_secs(20), node.server.stop()).await;
+    let stopped = tokio::time::timeout(Timeout::Short.duration(), node.server.stop()).await;
     stopped.expect("all sessions end");
 }
