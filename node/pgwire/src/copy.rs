@@ -39,7 +39,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         if let Some(header) = header {
             self.output.copy_data(&header);
         }
-        let sent = self.send(&mut rows, &RowEncoding::Lines(&lines), usize::MAX).await?;
+        let sent = self.send(&mut rows, &RowEncoding::CopyData(&lines), usize::MAX).await?;
         drop(listed);
         self.output.copy_done();
         Ok(format!("COPY {sent}"))
@@ -58,8 +58,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 queued = inbox.next() => queued.ok_or(WorkerError::Disconnected)?,
             };
             match queued.message {
-                Ok(Message::CopyData(piece)) => {
-                    self.interrupts.run(self.session.copy_data(&mut rows, &piece, &flag)).await?;
+                Ok(Message::CopyData(chunk)) => {
+                    self.interrupts.run(self.session.copy_data(&mut rows, &chunk, &flag)).await?;
                 }
                 Ok(Message::CopyDone) => break,
                 Ok(Message::CopyFail(why)) => {

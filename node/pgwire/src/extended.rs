@@ -37,9 +37,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             let message = format!("prepared statement \"{name}\" already exists");
             return Err(SqlError::new(SqlState("42P05"), message).into());
         }
-        let most = self.server.config.statements_max;
-        if self.statements.len() >= most {
-            let message = format!("a session can have at most {most} prepared statements");
+        let max = self.server.config.statements_max;
+        if self.statements.len() >= max {
+            let message = format!("a session can have at most {max} prepared statements");
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
             return Err(error.with_hint("Close or DEALLOCATE unused statements.").into());
         }
@@ -73,9 +73,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             let message = format!("portal \"{}\" already exists", bind.portal);
             return Err(SqlError::new(SqlState("42P03"), message).into());
         }
-        let most = self.server.config.portals_max;
-        if self.portals.len() >= most {
-            let message = format!("a session can have at most {most} open portals");
+        let max = self.server.config.portals_max;
+        if self.portals.len() >= max {
+            let message = format!("a session can have at most {max} open portals");
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
             return Err(error.with_hint("Close unused portals, or end the transaction.").into());
         }
@@ -197,8 +197,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             self.output.complete(&result.tag);
             return Ok(PortalState::Done);
         };
-        let most = if max_rows == 0 { usize::MAX } else { max_rows };
-        let sent = self.send(&mut rows, &RowEncoding::Data(columns, formats), most).await?;
+        let max = if max_rows == 0 { usize::MAX } else { max_rows };
+        let sent = self.send(&mut rows, &RowEncoding::DataRow(columns, formats), max).await?;
         // A portal that returned exactly `max_rows` rows is suspended, even if none are left.
         if !rows.is_exhausted() || sent == max_rows && max_rows > 0 {
             rows.pause();

@@ -126,11 +126,11 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
                 }
             }
             // Skip to the next frame, so that the session survives the error.
-            Err(FrameError::TooLong(bytes, most)) if bytes <= config.skipped_bytes_max => {
+            Err(FrameError::TooLong(bytes, max)) if bytes <= config.skipped_bytes_max => {
                 if !skip(reader, &mut buffer, bytes + 1, config.read_bytes).await {
                     return ReadEnd::HungUp;
                 }
-                let message = Err(FrameError::Skipped(bytes, most));
+                let message = Err(FrameError::Skipped(bytes, max));
                 let queued = QueuedMessage { kind, message, before_sync: false, _share: None };
                 if queue.send(queued).await.is_err() {
                     return ReadEnd::WorkerExited;

@@ -18,9 +18,9 @@ pub(crate) struct PendingRows {
 /// The wire encoding of rows.
 pub(crate) enum RowEncoding<'a> {
     /// DataRow messages.
-    Data(&'a [Column], &'a Formats),
+    DataRow(&'a [Column], &'a Formats),
     /// CopyData messages.
-    Lines(&'a CopyLines),
+    CopyData(&'a CopyLines),
 }
 
 impl PendingRows {

@@ -52,16 +52,16 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let (columns, row) = self.latencies.result(wanted);
         self.output.row_description(&columns, &Formats::Text);
         let mut rows = PendingRows::from_rows(vec![row]);
-        self.send(&mut rows, &RowEncoding::Data(&columns, &Formats::Text), usize::MAX).await?;
+        self.send(&mut rows, &RowEncoding::DataRow(&columns, &Formats::Text), usize::MAX).await?;
         self.output.complete("SHOW LAST QUERY STATISTICS");
         Ok(())
     }
 
     async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> WorkerResult {
-        let recalled = self.session.cached(text, &[]);
-        let recalled = recalled.filter(|one| one.param_types.is_empty());
-        let recalled = recalled.map(|prepared| (prepared, Vec::new()));
-        if let Some((prepared, params)) = recalled.or_else(|| self.session.cached_template(text)) {
+        let cached = self.session.cached(text, &[]);
+        let cached = cached.filter(|one| one.param_types.is_empty());
+        let cached = cached.map(|prepared| (prepared, Vec::new()));
+        if let Some((prepared, params)) = cached.or_else(|| self.session.cached_template(text)) {
             let statement = SimpleStatement::Prepared(prepared, params);
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
@@ -126,7 +126,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let mut sent = 0;
         if let Some(columns) = &result.columns {
             self.output.row_description(columns, &Formats::Text);
-            let encoding = RowEncoding::Data(columns, &Formats::Text);
+            let encoding = RowEncoding::DataRow(columns, &Formats::Text);
             sent = self.send(&mut rows, &encoding, usize::MAX).await?;
         }
         self.output.complete(&tag(&result, sent));

@@ -12,26 +12,26 @@ use crate::rows::{PendingRows, RowEncoding};
 use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// Sends at most `most` rows, flushing as the buffer fills, and returns their number.
+    /// Sends at most `max` rows, flushing as the buffer fills, and returns their number.
     /// Afterwards [`PendingRows::is_exhausted`] is accurate.
     pub(crate) async fn send(
         &mut self,
         rows: &mut PendingRows,
         encoding: &RowEncoding<'_>,
-        most: usize,
+        max: usize,
     ) -> WorkerResult<usize> {
         let mut sent = 0;
         let mut line = Vec::new();
         loop {
-            while sent < most
+            while sent < max
                 && let Some(row) = rows.buffered.next()
             {
                 let settings = self.session.format_settings();
                 match encoding {
-                    RowEncoding::Data(columns, formats) => {
+                    RowEncoding::DataRow(columns, formats) => {
                         self.output.row(columns, &row, formats, settings);
                     }
-                    RowEncoding::Lines(lines) => {
+                    RowEncoding::CopyData(lines) => {
                         line.clear();
                         lines.write(&mut line, &row, settings);
                         self.output.copy_data(&line);

@@ -252,8 +252,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     ) -> WorkerResult<(ExecResult, PendingRows)> {
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
-        let answer =
-            self.interrupts.run(self.session.execute_streaming(prepared, params, &flag, last)).await?;
+        let answer = self
+            .interrupts
+            .run(self.session.execute_streaming(prepared, params, &flag, last))
+            .await?;
         let (result, rows) = PendingRows::of(answer);
         self.result_offset = Some(self.output.buffer.len());
         self.send_notices(&result.notices, &result.parameters);

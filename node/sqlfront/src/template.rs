@@ -19,8 +19,8 @@ pub struct Template {
     pub numbers: Vec<i64>,
 }
 
-fn is_among(piece: &str, words: &[&str]) -> bool {
-    words.iter().any(|word| piece.eq_ignore_ascii_case(word))
+fn is_among(token: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| token.eq_ignore_ascii_case(word))
 }
 
 /// The scanner's state after the tokens so far. Only a number that is compared with a column is
@@ -39,13 +39,13 @@ enum ScanState {
 }
 
 impl ScanState {
-    fn next(self, piece: &str) -> Self {
+    fn next(self, token: &str) -> Self {
         match self {
-            Self::Name | Self::Comparison if is_among(piece, &["=", "<", ">"]) => Self::Comparison,
-            Self::Name if is_among(piece, &["BETWEEN"]) => Self::Between,
+            Self::Name | Self::Comparison if is_among(token, &["=", "<", ">"]) => Self::Comparison,
+            Self::Name if is_among(token, &["BETWEEN"]) => Self::Between,
             Self::Between => Self::LowerBound,
-            Self::LowerBound if is_among(piece, &["AND"]) => Self::Comparison,
-            _ if piece.starts_with(|it: char| it.is_alphabetic() || matches!(it, '_' | '"')) => {
+            Self::LowerBound if is_among(token, &["AND"]) => Self::Comparison,
+            _ if token.starts_with(|it: char| it.is_alphabetic() || matches!(it, '_' | '"')) => {
                 Self::Name
             }
             _ => Self::Other,
@@ -58,7 +58,7 @@ impl Template {
     /// WHERE.
     #[must_use]
     pub fn of(text: &str) -> Option<Self> {
-        // Only escapes and dollar quotes can make `token_ranges` take a part of a string for a number.
+        // Only escapes and dollar quotes can make the scanner take part of a string for a number.
         if text.contains(['\\', '$']) {
             return None;
         }
@@ -69,12 +69,12 @@ impl Template {
         let mut template = Self { text: String::new(), numbers: Vec::new() };
         let (mut copied, mut is_condition, mut state) = (0, false, ScanState::Other);
         while let Some(at) = token_ranges.next() {
-            let piece = text.get(at.clone())?;
-            is_condition |= is_among(piece, &["WHERE"]);
+            let token = text.get(at.clone())?;
+            is_condition |= is_among(token, &["WHERE"]);
             let is_operand =
                 is_condition && matches!(state, ScanState::Comparison | ScanState::Between);
-            state = state.next(piece);
-            let Some(number) = piece.parse().ok().filter(|_| is_operand) else { continue };
+            state = state.next(token);
+            let Some(number) = token.parse().ok().filter(|_| is_operand) else { continue };
             let next = token_ranges.peek().and_then(|next| text.as_bytes().get(next.start));
             if next.is_none_or(|next| next.is_ascii_alphabetic() || b";),".contains(next)) {
                 template.numbers.push(number);

@@ -75,7 +75,7 @@ states! {
     INVALID_STATEMENT_NAME = "26000", "No such prepared statement.";
     INVALID_CATALOG_NAME = "3D000", "No such database.";
     INVALID_SCHEMA_NAME = "3F000", "No such schema.";
-    SERIALIZATION_FAILURE = "40001", "The statement conflicted with a concurrent change and can be retried.";
+    SERIALIZATION_FAILURE = "40001", "A concurrent change conflicted; retry the statement.";
     COMPLETION_UNKNOWN = "40003", "It is unknown whether the statement took effect.";
     SYNTAX_ERROR = "42601", "The statement does not parse.";
     INSUFFICIENT_PRIVILEGE = "42501", "The user may not do this.";

@@ -88,8 +88,8 @@ async fn error_of(stream: &mut TcpStream) -> String {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn results_of_any_size_take_little_memory() {
     let (node, _, mut client) = started().await;
-    let mut most = 0;
-    let mut watch = || most = node.sql.memory_used().max(most);
+    let mut max = 0;
+    let mut watch = || max = node.sql.memory_used().max(max);
 
     let rows = client.query_raw("SELECT k, s FROM t", std::iter::empty::<i32>()).await.unwrap();
     let mut rows = std::pin::pin!(rows);
@@ -139,7 +139,7 @@ async fn results_of_any_size_take_little_memory() {
         watch();
     }
     assert_eq!(count, ROWS);
-    assert!(most <= MEMORY_MAX, "{most} bytes were held");
+    assert!(max <= MEMORY_MAX, "{max} bytes were held");
     until("all memory is released", async || node.sql.memory_used() == 0).await;
 }
 

@@ -297,11 +297,11 @@ fn literal(value: &Datum, ty: SqlType) -> String {
     }
 }
 
-fn check_limit(count: usize, most: usize, what: &str) -> Result<()> {
-    if count <= most {
+fn check_limit(count: usize, max: usize, what: &str) -> Result<()> {
+    if count <= max {
         return Ok(());
     }
-    let message = format!("{count} {what} are more than the limit of {most}");
+    let message = format!("{count} {what} are more than the limit of {max}");
     Err(SqlError::new(SqlState::PROGRAM_LIMIT, message))
 }
 

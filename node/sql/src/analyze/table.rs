@@ -57,11 +57,11 @@ pub(crate) fn new_table(
         return Err(SqlError::unsupported("CREATE TABLE AS")
             .with_hint("Create the table, then INSERT INTO .. SELECT."));
     }
-    let most = info.node.limits.columns;
-    if create.columns.len() > most {
+    let max = info.node.limits.columns;
+    if create.columns.len() > max {
         return Err(SqlError::new(
             SqlState::TOO_MANY_COLUMNS,
-            format!("tables can have at most {most} columns"),
+            format!("tables can have at most {max} columns"),
         ));
     }
     let name = table_name(info, snapshot, &create.name)?;

@@ -10,27 +10,27 @@ use super::{CmpOp, EvalCtx, Expr, SlotRows, SlotValue};
 
 /// Fails if the operands together exceed the size limit.
 fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
-    let most = ctx.env.node.limits.operand_bytes;
+    let max = ctx.env.node.limits.operand_bytes;
     let mut bytes = 0usize;
     for operand in operands {
         bytes = bytes.saturating_add(operand.memory());
     }
-    if bytes <= most {
+    if bytes <= max {
         return Ok(());
     }
     Err(SqlError::new(
         SqlState::PROGRAM_LIMIT,
-        format!("the operands of an expression exceed the limit of {most} bytes"),
+        format!("the operands of an expression exceed the limit of {max} bytes"),
     ))
 }
 
 fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
     check_size(ctx, &record.values)?;
-    let most = ctx.env.node.limits.record_depth;
-    if record.depth() > most {
+    let max = ctx.env.node.limits.record_depth;
+    if record.depth() > max {
         return Err(SqlError::new(
             SqlState::PROGRAM_LIMIT,
-            format!("records are nested more than {most} deep"),
+            format!("records are nested more than {max} deep"),
         ));
     }
     Ok(Datum::Record(Arc::new(record)))

@@ -85,10 +85,10 @@ pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
 
 /// Compiles a regular expression. Fails if it needs backtracking and `text` is too long for that.
 pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
-    let most = limits.backtracking_bytes;
-    if text.len() > most && posix::translate(pattern, flags).backtracks {
+    let max = limits.backtracking_bytes;
+    if text.len() > max && posix::translate(pattern, flags).backtracks {
         let message = format!(
-            "patterns with look-around or back references are limited to input of {most} bytes"
+            "patterns with look-around or back references are limited to input of {max} bytes"
         );
         return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
     }
@@ -209,11 +209,11 @@ mod tests {
         assert_eq!(like("A#b", "a#%", Some('\\'), true), Ok(true));
     }
 
-    /// Returns all strings of up to `most` letters.
-    fn strings(letters: &str, most: usize) -> Vec<String> {
+    /// Returns all strings of up to `max` letters.
+    fn strings(letters: &str, max: usize) -> Vec<String> {
         let mut all = vec![String::new()];
         let mut from = 0;
-        for _ in 0..most {
+        for _ in 0..max {
             let longer: Vec<String> = all[from..]
                 .iter()
                 .flat_map(|s| letters.chars().map(move |c| format!("{s}{c}")))

@@ -192,11 +192,11 @@ fn regexp_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 /// Returns the rows of `regexp_matches`: the first match, or all with the flag `g`.
 pub(crate) fn regexp_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datum>> {
     let (source, flags) = (str_at(args, 0), str_at(args, 2));
-    let most = if flags.contains('g') { usize::MAX } else { 1 };
+    let max = if flags.contains('g') { usize::MAX } else { 1 };
     let flags = Flags::parse(&flags.replace('g', ""))?;
     let regex = like::regex(&ctx.env.node.limits, source, str_at(args, 1), flags)?;
     let (mut rows, mut bytes) = (Vec::new(), 0);
-    for captures in regex.captures_iter(source).take(most) {
+    for captures in regex.captures_iter(source).take(max) {
         let row = groups(&captures.map_err(like::failure)?);
         // Groups may overlap, so the rows can be far larger than the source.
         bytes += row.memory();

@@ -157,11 +157,11 @@ fn types_of(arg: Arg) -> Vec<S> {
     }
 }
 
-/// Returns up to `most` argument lists, sampled evenly from all combinations.
-fn argument_lists(choices: &[Vec<Datum>], most: usize) -> Vec<Vec<Datum>> {
+/// Returns up to `max` argument lists, sampled evenly from all combinations.
+fn argument_lists(choices: &[Vec<Datum>], max: usize) -> Vec<Vec<Datum>> {
     let total = choices.iter().map(Vec::len).product::<usize>();
     // An odd step reaches all values of each argument.
-    let step = total.div_ceil(most) | 1;
+    let step = total.div_ceil(max) | 1;
     (0..total)
         .step_by(step)
         .map(|number| {

@@ -90,16 +90,16 @@ fn column_condition(condition: &Expr, column: usize) -> Option<ColumnCondition> 
 impl Constraint {
     /// Builds a constraint, and removes the conditions that it fully covers from `conditions`.
     ///
-    /// An IN list that would give more than `most` keys stays a filter. Conditions on a subquery's
+    /// An IN list that would give more than `max` keys stays a filter. Conditions on a subquery's
     /// rows and on later key columns also stay, because [`Constraint::spans`] ignores them if the
     /// subquery returns too many rows.
-    pub(crate) fn extract(table: &TableDesc, most: usize, conditions: &mut Vec<Expr>) -> Self {
+    pub(crate) fn extract(table: &TableDesc, max: usize, conditions: &mut Vec<Expr>) -> Self {
         if !table.is_implicitly_partitioned() {
-            return Self::on_key(&table.primary.key, most, conditions);
+            return Self::on_key(&table.primary.key, max, conditions);
         }
         let mut rest = conditions.clone();
-        let direct = Self::on_key(&table.primary.key, most, conditions);
-        let each = most / table.primary.partitioning.prefixes.len().max(1);
+        let direct = Self::on_key(&table.primary.key, max, conditions);
+        let each = max / table.primary.partitioning.prefixes.len().max(1);
         let fanned = Self { fans_out: true, ..Self::on_key(table.declared_key(), each, &mut rest) };
         let narrower = if direct.is_full() {
             !fanned.is_full()
@@ -113,7 +113,7 @@ impl Constraint {
         fanned
     }
 
-    fn on_key(columns: &[KeyColumn], most: usize, conditions: &mut Vec<Expr>) -> Self {
+    fn on_key(columns: &[KeyColumn], max: usize, conditions: &mut Vec<Expr>) -> Self {
         let mut constraint = Self::default();
         let mut points = 1usize;
         let mut is_certain = true;
@@ -132,7 +132,7 @@ impl Constraint {
                     conditions.get(at).and_then(|c| column_condition(c, key.column))
                 {
                     points = points.saturating_mul(list.len());
-                    if points > most {
+                    if points > max {
                         break;
                     }
                 }
@@ -235,15 +235,15 @@ impl Constraint {
         for part in &self.parts {
             let Some(column) = key.next() else { break };
             let values = part_values(part, ctx)?;
-            let most = ctx.env.node.limits.points;
+            let max = ctx.env.node.limits.points;
             is_filtered |= matches!(part, KeyPart::Slot(_));
-            if prefixes.len().saturating_mul(values.len()) > most {
+            if prefixes.len().saturating_mul(values.len()) > max {
                 if is_filtered {
                     return Ok(ordered(prefixes.iter().map(|p| layout::prefix_span(p)), reverse));
                 }
                 return Err(SqlError::new(
                     SqlState::PROGRAM_LIMIT,
-                    format!("a condition lists more than {most} keys"),
+                    format!("a condition lists more than {max} keys"),
                 )
                 .with_hint("Split the list over several statements."));
             }

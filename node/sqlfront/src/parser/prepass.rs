@@ -8,7 +8,7 @@
 //! | `t@i`, `t@{FORCE_INDEX=i}` | `t` | `TableRef::index_hint` |
 //! | `[SHOW ...]` in FROM | `"show"` | `TableExpr::Show` |
 //! | `AS OF SYSTEM TIME e` | nothing | `Query::as_of` |
-//! | `FOR NO KEY UPDATE OF t NOWAIT` and similar | `FOR UPDATE OF "n"` | `Query::locking`, at index n |
+//! | `FOR NO KEY UPDATE OF t NOWAIT` and similar | `FOR UPDATE OF "n"` | `Query::locking[n]` |
 
 use std::collections::HashMap;
 

@@ -7,9 +7,9 @@
 
 use std::ops::Range;
 
-/// Counts the tokens of a text, up to `most`.
-pub(super) fn tokens(text: &str, most: usize) -> usize {
-    token_ranges(text).take(most).count()
+/// Counts the tokens of a text, up to `max`.
+pub(super) fn tokens(text: &str, max: usize) -> usize {
+    token_ranges(text).take(max).count()
 }
 
 /// Returns the byte range of each token.

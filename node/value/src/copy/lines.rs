@@ -66,17 +66,17 @@ impl RecordSplitter {
     }
 
     /// Appends a chunk of the stream. The caller should first take all complete records.
-    pub(super) fn push(&mut self, piece: &[u8]) -> Result<()> {
+    pub(super) fn push(&mut self, chunk: &[u8]) -> Result<()> {
         self.buffer.drain(..self.start);
         self.scanned -= self.start;
         self.start = 0;
-        let most = self.record_bytes;
-        if self.buffer.len() > most {
-            let message = format!("a line of COPY data is longer than {most} bytes");
+        let max = self.record_bytes;
+        if self.buffer.len() > max {
+            let message = format!("a line of COPY data is longer than {max} bytes");
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
             return Err(if self.state.quoted { error.with_hint(OPEN_QUOTE) } else { error });
         }
-        self.decoder.push(piece, &mut self.buffer);
+        self.decoder.push(chunk, &mut self.buffer);
         Ok(())
     }
 

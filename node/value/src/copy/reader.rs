@@ -57,11 +57,11 @@ impl Reader {
     }
 
     /// Appends the next chunk of the stream.
-    pub fn push(&mut self, piece: &[u8]) -> Result<()> {
+    pub fn push(&mut self, chunk: &[u8]) -> Result<()> {
         if self.ended {
             return Ok(());
         }
-        self.lines.push(piece).map_err(|error| error.with_context(self.here()))
+        self.lines.push(chunk).map_err(|error| error.with_context(self.here()))
     }
 
     /// Marks the end of the stream.

@@ -24,8 +24,8 @@ fn reader(format: Format) -> Reader {
     Reader::new(format, "t", columns, 16 << 20)
 }
 
-/// Reads `data` in chunks of `piece` bytes. Returns the rows up to the first error.
-fn read(format: Format, data: &[u8], piece: usize) -> (Vec<Vec<Datum>>, Option<SqlError>) {
+/// Reads `data` in chunks of `chunk` bytes. Returns the rows up to the first error.
+fn read(format: Format, data: &[u8], chunk: usize) -> (Vec<Vec<Datum>>, Option<SqlError>) {
     let settings = FormatSettings::default();
     let mut reader = reader(format);
     let mut rows = Vec::new();
@@ -39,8 +39,8 @@ fn read(format: Format, data: &[u8], piece: usize) -> (Vec<Vec<Datum>>, Option<S
             }
         }
     };
-    for piece in data.chunks(piece.max(1)) {
-        if let Err(error) = reader.push(piece) {
+    for chunk in data.chunks(chunk.max(1)) {
+        if let Err(error) = reader.push(chunk) {
             return (rows, Some(error));
         }
         if let Some(error) = take(&mut reader) {

@@ -23,7 +23,7 @@ pub enum Decimal {
     NaN,
 }
 
-/// The target number of significant digits in a quotient.
+/// The precision of a quotient: PostgreSQL's minimum of 16 significant digits, plus one group of 4.
 const MIN_SIGNIFICANT_DIGITS: i64 = 20;
 /// The maximum number of digits after the decimal point.
 const MAX_SCALE: i64 = 16_383;
