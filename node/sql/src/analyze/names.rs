@@ -18,7 +18,7 @@ pub(super) enum NamedRelation {
 }
 
 /// Splits a name into database, schema and object.
-pub(crate) fn qualify<'n>(
+fn qualify<'n>(
     info: &SessionInfo,
     snapshot: &CatalogData,
     name: &'n ast::ObjectName,

@@ -306,7 +306,7 @@ fn check_limit(count: usize, max: usize, what: &str) -> Result<()> {
 }
 
 /// Checks that no range is empty, and that no row belongs to two of the `siblings`.
-fn check_disjoint<'a>(siblings: impl Iterator<OutputItem = &'a Partition>) -> Result<()> {
+fn check_disjoint<'a>(siblings: impl Iterator<Item = &'a Partition>) -> Result<()> {
     // Bounds compare the same way under any prefix.
     let prefix = layout::index_prefix(0, 0);
     let (mut listed, mut ranges) = (HashSet::new(), Vec::new());

@@ -31,7 +31,7 @@ pub(super) fn resolve_unknown_types(
 pub(super) fn infer_param_types(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
-    wanted: impl Iterator<OutputItem = SqlType>,
+    wanted: impl Iterator<Item = SqlType>,
 ) -> Result<()> {
     for (i, (column, wanted)) in relation.columns.iter_mut().zip(wanted).enumerate() {
         if column.ty == SqlType::Unknown && is_param_column(&relation.plan, i) {

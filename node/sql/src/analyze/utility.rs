@@ -104,7 +104,7 @@ impl Analyzer<'_> {
     /// Analyzes `values` as if they were assigned to `ty`.
     fn value_params<'e>(
         &mut self,
-        values: impl IntoIterator<OutputItem = &'e ast::Expr>,
+        values: impl IntoIterator<Item = &'e ast::Expr>,
         ty: SqlType,
     ) -> Result<()> {
         for value in values {
