@@ -1,28 +1,28 @@
-//! A node as a process: sockets, clocks, cluster formation, peers, liveness, drain.
+//! The database server: it turns the crates below it into a running node.
 //!
-//! What it is: the edge. It owns every listener, connection, timer and thread of a node and feeds
-//! the crates below, which know none of these. What it is not: it decides nothing about data; the
-//! one hard decision it holds, which node makes the cluster, is the pure state machine
-//! [`formation`].
+//! This crate owns every listener, connection, timer and thread of a node; the crates below it get
+//! time and I/O as arguments. It makes no decisions about data. Its one hard decision, which node
+//! bootstraps the cluster, is the pure state machine in [`formation`].
 //!
-//! | module | concern |
+//! | module | contents |
 //! |---|---|
-//! | [`node`] | the life of a node: listening → member → serving → drained |
-//! | [`formation`] | which node bootstraps, and when |
-//! | [`peer`] | streams between nodes |
-//! | `net` | listeners, who owns an address, which protocol a connection speaks |
-//! | [`cluster_view`] | what is known of all nodes without asking |
-//! | `decommission` | the effect of removing nodes on their ranges |
-//! | `quorum` | whether a range has a majority on the nodes that are up |
-//! | [`store_file`] | the data directory: lock and identity |
+//! | [`node`] | a running node: start-up, background loops, services, drain |
+//! | [`formation`] | the choice of the node that bootstraps the cluster |
+//! | [`peer`] | streams and calls between nodes |
+//! | `net` | listeners, the dialer, and protocol detection |
+//! | [`cluster_view`] | the local view of all nodes, built from gossip and liveness records |
+//! | `clock_guard` | detection of a wall clock that disagrees with the cluster |
+//! | `decommission` | the effect that removing nodes has on ranges |
+//! | `quorum` | whether a range has a majority on live nodes |
+//! | [`store_file`] | the data directory: its lock and its identity |
 //! | [`store_keys`] | the rows in a data directory, for `crdb debug keys` |
-//! | `open_files` | the limit of open files, shared among storage, peers and clients |
-//! | `limits` | the bounds of all of it |
-//! | `http`, `admin`, `metrics` | what people and the operator look at |
+//! | `open_files` | the open-file limit, divided among storage, peers and clients |
+//! | `limits` | all limits of a node |
+//! | `http`, [`metrics`] | health checks and Prometheus metrics |
 
 pub mod address;
-mod admin;
 mod clock;
+mod clock_guard;
 pub mod cluster_view;
 mod critical_localities;
 mod decommission;
@@ -39,12 +39,13 @@ pub mod status_detail;
 pub mod store_file;
 pub mod store_keys;
 
+pub use clock_guard::{ClockOffsetError, ClockOffsets};
 pub use limits::{AllLimits, InvalidLimits, Limits};
 pub use net::bind::BindError;
 pub use net::dialer::{DialError, Dialer};
 pub use node::{
-    Advertised, ClockAstray, ClockOffsets, HttpAddress, Node, NodeConfig, NodeError, Serving,
-    StartError, StartMode, StartStatus,
+    Advertised, HttpAddress, Node, NodeConfig, NodeError, Serving, StartError, StartMode,
+    StartStatus,
 };
 pub use open_files::{OPEN_FILES_MIN, TooFewFiles, raise_open_files_limit};
 pub use store_file::{StoreDir, StoreDirError};

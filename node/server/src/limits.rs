@@ -43,9 +43,11 @@ crdb_settings::limits! {
         /// itself. Above it, batches are coalesced into fewer writes.
         pub kv_direct_max: usize = 4, min 0;
         /// Interval between checks for batches whose callers have cancelled them.
-        pub kv_cancel_check_interval: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        pub kv_cancel_check_interval: Duration =
+            Duration::from_millis(100), min Duration::from_millis(10);
         /// Time after a connection failure during which batches for that peer fail immediately.
-        pub kv_reconnect_backoff: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        pub kv_reconnect_backoff: Duration =
+            Duration::from_millis(100), min Duration::from_millis(10);
         /// Timeout at shutdown for peers to close their key-value streams.
         pub kv_close_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// In-flight batches per peer. Further ones are refused; batches that unblock other
@@ -93,12 +95,14 @@ crdb_settings::limits! {
         /// Disk space that incoming snapshots must leave free, capped at a twentieth of the disk.
         pub disk_reserve_bytes: u64 = 8 << 30, min 0;
         /// Timeout for a restarting node to ask its peers at which address they last saw it.
-        pub duplicate_probe_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        pub duplicate_probe_timeout: Duration =
+            Duration::from_secs(1), min Duration::from_millis(100);
         /// Duration from which a log write counts as a disk stall. The node is not ready during a
         /// stall.
         pub disk_stall: Duration = Duration::from_secs(1), min Duration::from_secs(1);
         /// Interval between checks for a disk stall and for a removed data directory.
-        pub disk_check_interval: Duration = Duration::from_millis(500), min Duration::from_millis(100);
+        pub disk_check_interval: Duration =
+            Duration::from_millis(500), min Duration::from_millis(100);
         /// After two disk stalls within this window, the store sheds its leases until a whole
         /// window passes without one.
         pub disk_stall_window: Duration = Duration::from_secs(30), min Duration::from_secs(1);
@@ -115,14 +119,16 @@ crdb_settings::limits! {
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
         /// Interval between counts of the ranges without a quorum. A count reads all meta entries,
         /// but only while a node is down.
-        pub quorum_check_interval: Duration = Duration::from_secs(2), min Duration::from_millis(500);
+        pub quorum_check_interval: Duration =
+            Duration::from_secs(2), min Duration::from_millis(500);
         /// Ranges listed per reason, and replicas per node, in decommission responses. The rest are
         /// only counted.
         pub decommission_listed_max: usize = 100, min 5;
         /// Time without a removed replica after which a decommission is reported as stalled.
         pub decommission_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
         /// Retention period of the cluster's event log.
-        pub events_kept: Duration = Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
+        pub events_kept: Duration =
+            Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
         /// Interval between residency checks, which record where the replicas of constrained zones
         /// are.
         pub residency_check: Duration = Duration::from_secs(10), min Duration::from_secs(1);
@@ -181,7 +187,8 @@ crdb_settings::limits! {
         /// Interval between checks for ranges to split.
         pub split_check_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Delay of the next check after a split, which gives the store time to apply the split.
-        pub split_recheck_delay: Duration = Duration::from_millis(200), min Duration::from_millis(50);
+        pub split_recheck_delay: Duration =
+            Duration::from_millis(200), min Duration::from_millis(50);
         /// Concurrent splits. Each new range has no lease for a few milliseconds.
         pub splits_at_once: usize = 2, min 1;
         /// Consecutive splits of one range before other ranges get their turn.
@@ -202,7 +209,8 @@ crdb_settings::limits! {
         pub catalog_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// Interval between checks whether the last statement on an older catalog version has
         /// ended.
-        pub catalog_release_poll: Duration = Duration::from_millis(10), min Duration::from_millis(1);
+        pub catalog_release_poll: Duration =
+            Duration::from_millis(10), min Duration::from_millis(1);
         /// Interval between checks for schema changes whose gateway has died.
         pub catalog_upkeep: Duration = Duration::from_secs(5), min Duration::from_millis(250);
         /// Interval between gossip rounds.
@@ -211,7 +219,8 @@ crdb_settings::limits! {
         pub gossip_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
         /// Interval between checks for changes in the cluster's stores, which the local allocator
         /// must learn.
-        pub store_feed_interval: Duration = Duration::from_millis(50), min Duration::from_millis(10);
+        pub store_feed_interval: Duration =
+            Duration::from_millis(50), min Duration::from_millis(10);
         /// Timeout of a call that SQL makes to another node, such as listing its sessions.
         pub sql_peer_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
         /// Interval at which a SQL connection checks its age, and whether its proxy is still

@@ -16,7 +16,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
-use crate::node::ClockOffsets;
+use crate::clock_guard::ClockOffsets;
 
 type UnsignedGauge = Gauge<u64, AtomicU64>;
 type Getter = fn(&MetricValues) -> u64;

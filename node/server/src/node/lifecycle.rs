@@ -1,50 +1,119 @@
-//! The state that a node needs only at the two ends of its life: while it finds its cluster, and
-//! while it gives its work away.
+//! The phase of a node: starting, serving SQL, or failed.
 
-use std::sync::atomic::AtomicBool;
+use std::fmt;
+use std::sync::Arc;
 
-use parking_lot::Mutex;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use crdb_keys::NodeId;
+use tokio::sync::watch;
+use tracing::error;
 
-use super::admin_drain::DrainOrder;
-use crate::formation::{Action, Formation, InitRefusal};
+use crate::node::error::NodeError;
 
-/// From the start of the process until the node is a known member of a replicated cluster.
-pub(crate) struct Forming {
-    pub(crate) machine: Mutex<Formation>,
-    /// Actions that an `init` call set off, for the task that carries them out.
-    pub(crate) actions: mpsc::Sender<Vec<Action>>,
-    pub(crate) init_waiter: Mutex<Option<oneshot::Sender<Result<(), InitRefusal>>>>,
-    /// Whether each node of `--join` has heard of this one.
-    pub(crate) announced: AtomicBool,
-    /// Told once each node of `--join` was asked, or tried, for the id of its cluster.
-    pub(crate) join_checked: Notify,
-    /// Whether the ranges of a new cluster have had their replicas, or that took too long.
-    pub(crate) settled: AtomicBool,
+/// The way in which a node became a member of its cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StartStatus {
+    /// The node bootstrapped the cluster.
+    NewCluster,
+    /// The node joined an existing cluster.
+    NewNode,
+    /// The node was already a member.
+    Restarted,
 }
 
-impl Forming {
-    pub(crate) fn new(machine: Formation, actions: mpsc::Sender<Vec<Action>>) -> Self {
-        Self {
-            machine: Mutex::new(machine),
-            actions,
-            init_waiter: Mutex::new(None),
-            announced: AtomicBool::new(false),
-            join_checked: Notify::new(),
-            settled: AtomicBool::new(false),
-        }
+impl fmt::Display for StartStatus {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NewCluster => "initialized new cluster",
+            Self::NewNode => "initialized new node, joined pre-existing cluster",
+            Self::Restarted => "restarted pre-existing node",
+        })
     }
 }
 
-/// Drains and orders to stop.
-#[derive(Default)]
-pub(crate) struct Leaving {
-    /// Whether the process is shutting down.
-    pub(crate) draining: AtomicBool,
-    /// The drain that an administrator ordered, see [`super::admin_drain`].
-    pub(crate) drain_order: watch::Sender<Option<DrainOrder>>,
-    /// Whether nothing is left to be given away under that order.
-    pub(crate) drained: AtomicBool,
-    /// Where the process listens for an order to stop, if it does.
-    pub(crate) stop_orders: watch::Sender<bool>,
+/// The identity of a node that serves SQL.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Serving {
+    /// UUID of the cluster.
+    pub cluster_id: String,
+    /// The id of the node.
+    pub node_id: NodeId,
+    /// The way in which it became a member.
+    pub status: StartStatus,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) enum Phase {
+    /// The node listens, but does not serve SQL yet.
+    #[default]
+    Starting,
+    Serving(Serving),
+    /// The node hit a fatal error. This phase is final.
+    Failed(Arc<NodeError>),
+}
+
+/// A shared handle to the node's [`Phase`].
+#[derive(Clone, Default)]
+pub(crate) struct Lifecycle(watch::Sender<Phase>);
+
+impl Lifecycle {
+    pub(crate) fn phase(&self) -> Phase {
+        self.0.borrow().clone()
+    }
+
+    pub(crate) fn is_serving(&self) -> bool {
+        matches!(*self.0.borrow(), Phase::Serving(_))
+    }
+
+    /// Marks the node as serving, unless it has failed.
+    pub(crate) fn set_serving(&self, serving: Serving) {
+        self.0.send_if_modified(|phase| {
+            let starting = matches!(phase, Phase::Starting);
+            if starting {
+                *phase = Phase::Serving(serving);
+            }
+            starting
+        });
+    }
+
+    /// Marks the node as failed. Every error is logged, but only the first is kept.
+    pub(crate) fn fail(&self, reason: NodeError) {
+        error!(%reason, "fatal error; stopping the node");
+        self.0.send_if_modified(|phase| {
+            if matches!(phase, Phase::Failed(_)) {
+                return false;
+            }
+            *phase = Phase::Failed(Arc::new(reason));
+            true
+        });
+    }
+
+    /// Waits until the node serves SQL or has failed.
+    pub(crate) async fn serving(&self) -> Result<Serving, Arc<NodeError>> {
+        self.wait_for(|phase| match phase {
+            Phase::Starting => None,
+            Phase::Serving(serving) => Some(Ok(serving.clone())),
+            Phase::Failed(error) => Some(Err(Arc::clone(error))),
+        })
+        .await
+    }
+
+    /// Waits until the node has failed.
+    pub(crate) async fn failed(&self) -> Arc<NodeError> {
+        self.wait_for(|phase| match phase {
+            Phase::Starting | Phase::Serving(_) => None,
+            Phase::Failed(error) => Some(Arc::clone(error)),
+        })
+        .await
+    }
+
+    async fn wait_for<T>(&self, select: impl Fn(&Phase) -> Option<T>) -> T {
+        let mut phases = self.0.subscribe();
+        loop {
+            if let Some(selected) = select(&phases.borrow_and_update()) {
+                return selected;
+            }
+            // This cannot fail, because `self` holds a sender.
+            drop(phases.changed().await);
+        }
+    }
 }

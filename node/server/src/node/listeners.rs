@@ -2,9 +2,9 @@
 
 use std::net::SocketAddr;
 
-use super::config::{HttpAddress, NodeConfig};
 use crate::address::{Address, DEFAULT_HTTP_PORT, DEFAULT_PORT, PartialAddress};
 use crate::net::bind::{BindError, BoundListener, Sharing, bind};
+use crate::node::config::{HttpAddress, NodeConfig};
 
 /// The number of ports tried for HTTP when the default port is in use.
 const HTTP_PORTS_TRIED: u16 = 100;

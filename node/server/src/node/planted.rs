@@ -6,16 +6,16 @@ use std::sync::OnceLock;
 use crdb_kv::PlantedTxnBug;
 use crdb_raftstore::PlantedBug;
 
-use super::NodeError;
+use crate::node::error::NodeError;
 
 const VARIABLE: &str = "CRDB_PLANTED_BUG";
 
 /// Returns the selected bug of the store or of the gateway, if any. An unknown name is an error.
-pub(super) fn from_env() -> Result<(Option<PlantedBug>, Option<PlantedTxnBug>), NodeError> {
+pub(crate) fn from_env() -> Result<(Option<PlantedBug>, Option<PlantedTxnBug>), NodeError> {
     static NAME: OnceLock<Option<String>> = OnceLock::new();
     let name = NAME.get_or_init(|| {
         let name = std::env::var_os(VARIABLE)?.to_string_lossy().into_owned();
-        tracing::warn!(bug = name, "a bug is planted: this node errs on purpose");
+        tracing::warn!(bug = name, "a bug is planted: this node misbehaves on purpose");
         Some(name)
     });
     let Some(name) = name else { return Ok((None, None)) };

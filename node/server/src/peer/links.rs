@@ -15,9 +15,9 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::kv_link::{Call, Caller, KvLink};
-use super::raft_link::RaftLink;
+use super::raft_link::{OnUnreachable, RaftLink};
 use super::streams::is_heartbeat_batch;
-use super::{AddressBook, Identity, PeerHandler, SnapshotLink, snapshot};
+use super::{AddressBook, Identity, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
 /// The largest row limit with which a scan still uses the quick lane.
@@ -28,7 +28,7 @@ pub struct PeerLinks {
     own: Identity,
     limits: Limits,
     book: Arc<dyn AddressBook>,
-    handler: Arc<dyn PeerHandler>,
+    on_unreachable: OnUnreachable,
     io: Handle,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -53,12 +53,21 @@ impl PeerLinks {
         own: Identity,
         limits: Limits,
         book: Arc<dyn AddressBook>,
-        handler: Arc<dyn PeerHandler>,
+        on_unreachable: OnUnreachable,
         io: Handle,
         tasks: TaskTracker,
         stop: CancellationToken,
     ) -> Self {
-        Self { own, limits, book, handler, io, tasks, stop, links: Mutex::new(HashMap::new()) }
+        Self {
+            own,
+            limits,
+            book,
+            on_unreachable,
+            io,
+            tasks,
+            stop,
+            links: Mutex::new(HashMap::new()),
+        }
     }
 
     /// Sends a raft batch, or drops it if the send queue is full. Callable from any thread; never
@@ -112,8 +121,8 @@ impl PeerLinks {
         let raft_lane = || {
             let lane = RaftLink::new(&self.limits);
             let (own, book) = (self.own.clone(), Arc::clone(&self.book));
-            let (handler, stop) = (Arc::clone(&self.handler), self.stop.clone());
-            let run = Arc::clone(&lane).run(to, own, book, handler, self.limits, stop);
+            let (on_unreachable, stop) = (Arc::clone(&self.on_unreachable), self.stop.clone());
+            let run = Arc::clone(&lane).run(to, own, book, on_unreachable, self.limits, stop);
             self.tasks.spawn_on(run, &self.io);
             lane
         };

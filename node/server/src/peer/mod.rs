@@ -146,7 +146,4 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// Adopts a catalog version. Returns once the liveness record shows it, or after a timeout.
     fn adopt_catalog(self: Arc<Self>, version: u64) -> BoxFuture<'static, ()>;
-
-    /// Reports that raft messages to `store` were lost.
-    fn unreachable(&self, store: StoreId);
 }

@@ -10,9 +10,12 @@ use tracing::{debug, info};
 
 use super::dial::open_stream;
 use super::framing::{FrameWriter, WriteMode};
-use super::{AddressBook, Identity, PeerHandler};
+use super::{AddressBook, Identity};
 use crate::limits::Limits;
 use crate::net::stream::NetStream;
+
+/// The callback that reports that raft messages to a store were lost.
+pub(super) type OnUnreachable = Arc<dyn Fn(StoreId) + Send + Sync>;
 
 /// One lane of raft batches.
 #[derive(Debug)]
@@ -41,7 +44,7 @@ impl RaftLink {
         node: NodeId,
         own: Identity,
         book: Arc<dyn AddressBook>,
-        handler: Arc<dyn PeerHandler>,
+        on_unreachable: OnUnreachable,
         limits: Limits,
         stop: CancellationToken,
     ) {
@@ -60,7 +63,7 @@ impl RaftLink {
                 debug!(peer = %node, %reason, "raft stream closed");
                 // Drop the queued batches, which will be stale when the stream reopens.
                 *self.writer.lock() = FrameWriter::new(limits.raft_link_bytes);
-                handler.unreachable(StoreId(node.get()));
+                on_unreachable(StoreId(node.get()));
                 tokio::time::sleep(backoff).await;
                 backoff = (backoff * 2).min(limits.raft_backoff_max);
             }

@@ -149,8 +149,6 @@ impl PeerHandler for RecordingHandler {
     fn adopt_catalog(self: Arc<Self>, _: u64) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
-
-    fn unreachable(&self, _: StoreId) {}
 }
 
 fn identity(node: u32) -> Identity {
@@ -244,8 +242,8 @@ async fn fixture_with(server: &Arc<RecordingHandler>, evaluators: Handle) -> Fix
         serving.await.unwrap();
     });
     let book = Arc::new(FixedAddress(address));
-    let own = handler(1, false);
-    let links = PeerLinks::new(identity(1), limits, book, own, here, tasks.clone(), stop.clone());
+    let lost = Arc::new(|_| ());
+    let links = PeerLinks::new(identity(1), limits, book, lost, here, tasks.clone(), stop.clone());
     Fixture { tasks, stop, server_stop, streams, links }
 }
 

@@ -1,37 +1,36 @@
-//! Finishes abandoned schema changes, and raises the version of the cluster.
+//! The catalog job: it finishes abandoned schema changes, and finalizes cluster upgrades.
+//!
+//! Without it, a table whose gateway died in the middle of a `TRUNCATE` would stay offline.
 
 use std::sync::Arc;
+use std::time::Duration;
 
+use crdb_sql::SqlNode;
+use tokio::time::MissedTickBehavior;
 use tracing::{debug, info};
 
-use crate::node::shared::Shared;
+/// The catalog job. Every node runs it.
+pub(crate) struct CatalogJob {
+    pub(crate) sql: Arc<SqlNode>,
+    pub(crate) interval: Duration,
+}
 
-/// Finishes what the gateway of a schema change left behind: without it a table whose TRUNCATE lost
-/// its gateway half-way would stay offline.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let mut ticks = tokio::time::interval(shared.limits().catalog_upkeep);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let upkeep = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            upkeep = running.sql.maintain_catalog() => upkeep,
-        };
-        if let Err(error) = upkeep {
-            debug!(%error, "the upkeep of the catalog is tried again");
-        }
-        let raised = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            raised = running.sql.finalize_version() => raised,
-        };
-        match raised {
-            Ok(Some(version)) => info!(%version, "every node can run it: raised the version"),
-            Ok(None) => {}
-            Err(error) => debug!(%error, "the version of the cluster is looked at again"),
+impl CatalogJob {
+    pub(crate) async fn run(self) {
+        let mut ticks = tokio::time::interval(self.interval);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            if let Err(error) = self.sql.maintain_catalog().await {
+                debug!(%error, "catalog maintenance failed; will retry");
+            }
+            match self.sql.finalize_version().await {
+                Ok(Some(version)) => {
+                    info!(%version, "raised the cluster version: all nodes support it")
+                }
+                Ok(None) => {}
+                Err(error) => debug!(%error, "cannot finalize the cluster version; will retry"),
+            }
         }
     }
 }

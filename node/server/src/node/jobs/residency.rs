@@ -1,35 +1,47 @@
-//! Keeps the residency histories of the zones up to date while nobody asks for them.
+//! The residency job: it keeps the zones' residency histories current between queries for them.
 //!
-//! The live member with the lowest id does it. Nodes need not agree on that: concurrent checks are
-//! safe, and a late one covers the time since the last.
+//! It runs on the live member with the lowest id. Nodes need not agree on which one that is:
+//! concurrent checks are safe, and a late one covers the time since the previous one.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_allocator::StoreStatus;
+use crdb_keys::NodeId;
+use crdb_keys::hlc::Clock;
+use crdb_sql::SqlNode;
 use tracing::debug;
 
 use crate::clock::elapsed;
-use crate::node::shared::Shared;
+use crate::cluster_view::ClusterView;
+use crate::node::span_configs::LatestSpanConfigs;
 
-/// Checks when configurations change and every `residency_check`, until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let mut configs = shared.span_configs.subscribe();
-    let checks = async {
-        loop {
-            drop(tokio::time::timeout(shared.limits().residency_check, configs.changed()).await);
-            if is_first(&shared)
-                && let Err(error) = running.sql.record_residency().await
-            {
-                debug!(%error, "the residency of the zones is checked again later");
-            }
-        }
-    };
-    shared.stop.run_until_cancelled(checks).await;
+/// The residency job. It checks every `interval`, and when the zone configurations change.
+pub(crate) struct ResidencyJob {
+    pub(crate) node_id: NodeId,
+    pub(crate) sql: Arc<SqlNode>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) view: Arc<ClusterView>,
+    pub(crate) clock: Clock,
+    pub(crate) interval: Duration,
 }
 
-fn is_first(shared: &Shared) -> bool {
-    let stores = shared.view.stores(shared.clock.now(), elapsed());
-    let live = stores.iter().filter(|it| it.status == StoreStatus::Live && !it.decommissioning);
-    live.map(|store| store.node_id).min() == Some(shared.node_id())
+impl ResidencyJob {
+    pub(crate) async fn run(self) {
+        let mut configs = self.span_configs.subscribe();
+        loop {
+            drop(tokio::time::timeout(self.interval, configs.changed()).await);
+            if self.has_lowest_id()
+                && let Err(error) = self.sql.record_residency().await
+            {
+                debug!(%error, "the residency check failed; will retry");
+            }
+        }
+    }
+
+    fn has_lowest_id(&self) -> bool {
+        let stores = self.view.stores(self.clock.now(), elapsed());
+        let live = stores.iter().filter(|it| it.status == StoreStatus::Live && !it.decommissioning);
+        live.map(|store| store.node_id).min() == Some(self.node_id)
+    }
 }

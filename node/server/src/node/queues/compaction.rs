@@ -22,59 +22,83 @@ use crdb_keys::{Span, layout};
 use crdb_raftstore::RangeStatus;
 use crdb_rocks::RocksEngine;
 use crdb_storage::{Engine as _, Error, Family, FamilySpan, mvcc};
+use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
-use self::dead_space::{DeadSpace, Usage};
+use self::dead_space::{DeadSpace, SpanUsage};
 use crate::clock::elapsed;
-use crate::node::shared::{DiskStore, Shared, available};
+use crate::limits::Limits;
+use crate::node::store::disk_space::DiskSpace;
+use crate::node::store::engine::DiskStore;
+use crate::store_file::StoreDir;
 
 /// An engine key above all others.
 const END: Bytes = Bytes::from_static(&[0xff; 8]);
 
-/// Compacts until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let (mut sizes, mut dead) = (SizeCache::default(), DeadSpace::default());
-    while shared.pause(shared.limits().compaction_scan_interval).await {
-        let (store, mut cache) = (running.store.clone(), std::mem::take(&mut sizes));
-        let measured = shared.tasks.spawn_blocking(move || (cache.measure(&store), cache)).await;
-        let usages = match measured {
-            Ok((Ok(usages), cache)) => {
-                sizes = cache;
-                usages
-            }
-            Ok((Err(error), _)) => {
-                warn!(%error, "cannot measure the files of the store");
-                continue;
-            }
-            Err(_) => continue,
-        };
-        for span in dead.plan(&usages, available(&shared.dir), elapsed(), shared.limits()) {
-            let began = elapsed();
-            if let Err(error) = compact(&shared, running.store.engine(), span).await {
-                warn!(error, "cannot compact the files of the store");
-            }
-            if !shared.pause(elapsed().saturating_sub(began)).await {
-                return;
+/// The queue that compacts deleted data.
+pub(crate) struct CompactionQueue {
+    pub(crate) store: DiskStore,
+    pub(crate) dir: Arc<StoreDir>,
+    pub(crate) tracker: TaskTracker,
+    pub(crate) limits: Limits,
+}
+
+impl CompactionQueue {
+    pub(crate) async fn run(self) {
+        let (mut sizes, mut dead) = (SizeCache::default(), DeadSpace::default());
+        loop {
+            tokio::time::sleep(self.limits.compaction_scan_interval).await;
+            let (store, mut cache) = (self.store.clone(), std::mem::take(&mut sizes));
+            let measured =
+                self.tracker.spawn_blocking(move || (cache.measure(&store), cache)).await;
+            let usages = match measured {
+                Ok((Ok(usages), cache)) => {
+                    sizes = cache;
+                    usages
+                }
+                Ok((Err(error), _)) => {
+                    warn!(%error, "cannot measure the files of the store");
+                    continue;
+                }
+                Err(_) => continue,
+            };
+            let free = DiskSpace::measure(&self.dir, &self.limits).unwrap_or_default().free;
+            for span in dead.plan(&usages, free, elapsed(), &self.limits) {
+                let began = elapsed();
+                if let Err(error) = self.compact(span).await {
+                    warn!(error, "cannot compact the files of the store");
+                }
+                tokio::time::sleep(elapsed().saturating_sub(began)).await;
             }
         }
     }
+
+    async fn compact(&self, span: FamilySpan) -> Result<(), String> {
+        let engine = self.store.engine().clone();
+        let compaction = self.tracker.spawn_blocking(move || -> Result<(), Error> {
+            let (began, family, before) = (elapsed(), span.family, engine.file_bytes(span.family)?);
+            engine.compact(&span)?;
+            let freed_bytes = before.saturating_sub(engine.file_bytes(family)?);
+            info!(%family, freed_bytes, took = ?elapsed().saturating_sub(began), "compacted files");
+            Ok(())
+        });
+        let mut running = CancelOnDrop(Some(self.store.engine()));
+        let done = compaction.await;
+        running.0.take();
+        done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
 }
 
-async fn compact(shared: &Shared, engine: &RocksEngine, span: FamilySpan) -> Result<(), String> {
-    let own = engine.clone();
-    let compaction = shared.tasks.spawn_blocking(move || -> Result<(), Error> {
-        let (began, family, before) = (elapsed(), span.family, own.file_bytes(span.family)?);
-        own.compact(&span)?;
-        let freed_bytes = before.saturating_sub(own.file_bytes(family)?);
-        info!(%family, freed_bytes, took = ?elapsed().saturating_sub(began), "compacted files");
-        Ok(())
-    });
-    let Some(done) = shared.stop.run_until_cancelled(compaction).await else {
-        engine.cancel_compactions();
-        return Ok(());
-    };
-    done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+/// A guard that cancels the running compaction if the queue is dropped, so that a node that stops
+/// does not wait for it.
+struct CancelOnDrop<'a>(Option<&'a RocksEngine>);
+
+impl Drop for CancelOnDrop<'_> {
+    fn drop(&mut self) {
+        if let Some(engine) = self.0 {
+            engine.cancel_compactions();
+        }
+    }
 }
 
 /// A cache of the on-disk size of spans in the state family. Each estimate reads index blocks, so
@@ -87,7 +111,7 @@ struct SizeCache {
 
 impl SizeCache {
     /// Measures the whole store, ordered by family and key.
-    fn measure(&mut self, store: &DiskStore) -> Result<Vec<Usage>, Error> {
+    fn measure(&mut self, store: &DiskStore) -> Result<Vec<SpanUsage>, Error> {
         let (engine, ranges) = (store.engine(), store.ranges());
         let mut known = std::mem::take(&mut self.spans);
         let file_bytes = engine.file_bytes(Family::State)?;
@@ -103,7 +127,7 @@ impl SizeCache {
                 None => engine.approximate_size(Family::State, &start, &end)?,
             };
             self.spans.insert(bounds, disk);
-            usages.push(Usage {
+            usages.push(SpanUsage {
                 span: FamilySpan { family: Family::State, start, end },
                 live,
                 disk,
@@ -113,7 +137,7 @@ impl SizeCache {
         let logs = ranges.iter().map(|range| range.log_bytes);
         for (family, live) in [(Family::Lock, intents.sum()), (Family::Raft, logs.sum())] {
             let span = FamilySpan { family, start: Bytes::new(), end: END };
-            usages.push(Usage { span, live, disk: engine.file_bytes(family)? });
+            usages.push(SpanUsage { span, live, disk: engine.file_bytes(family)? });
         }
         Ok(usages)
     }
@@ -149,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_keys_of_replicas_that_have_left_count_as_holding_nothing() {
+    fn the_keys_of_removed_replicas_count_as_dead() {
         let range = |start: &'static str, end: &'static str, estimated| {
             let (start_key, end_key) = (start.into(), end.into());
             let descriptor = Arc::new(RangeDescriptor { start_key, end_key, ..Default::default() });

@@ -35,8 +35,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_allocator::SpanConfigs;
+use crdb_keys::hlc::Clock;
 use crdb_keys::{RangeId, Span, Timestamp, layout};
-use crdb_kv::{Sender, clean_up_abandoned, contention};
+use crdb_kv::{DistSender, clean_up_abandoned};
 use crdb_proto::kv::{self, BatchHeader, BatchRequest, request, response};
 use crdb_raftstore::RangeStatus;
 use futures::StreamExt as _;
@@ -44,14 +45,19 @@ use futures::stream::FuturesUnordered;
 use tokio::time::MissedTickBehavior;
 use tracing::debug;
 
-use self::sweep::{Piece, Sweep, Turn};
+use self::sweep::{GcSpan, Sweep, Turn};
 use crate::clock::elapsed;
+use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
-use crate::node::shared::{Running, Shared};
+use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::store::engine::DiskStore;
+use crate::node::store::evaluator::Evaluator;
+use crate::node::store::stats::StatsSource;
+use crate::node::tasks::Tasks;
 
 /// The sweeps of the ranges leased by this node, and the order of their turns.
 #[derive(Default)]
-struct Queue {
+struct Schedule {
     sweeps: BTreeMap<RangeId, Sweep>,
     waiting: VecDeque<RangeId>,
     /// The ranges that are waiting or taking their turn.
@@ -60,30 +66,30 @@ struct Queue {
     protected: Timestamp,
 }
 
-impl Queue {
+impl Schedule {
     /// Enqueues every range leased by this node.
-    fn refill(&mut self, shared: &Shared, running: &Running) {
-        let ranges = running.store.ranges();
+    fn refill(&mut self, gc: &GcQueue) {
+        let ranges = gc.store.ranges();
         self.sweeps.retain(|id, _| {
             ranges.binary_search_by_key(&id.get(), |r| r.descriptor.range_id).is_ok()
         });
-        self.protected = protected(shared);
+        self.protected = gc.oldest_protected_read();
         let leased = ranges.iter().filter(|range| range.is_leaseholder);
         let ids = leased.map(|range| RangeId(range.descriptor.range_id));
         self.waiting.extend(ids.filter(|id| self.scheduled.insert(*id)));
     }
 
     /// Takes the first waiting range that has work to do.
-    fn pop(&mut self, shared: &Shared, running: &Running) -> Option<(RangeId, Turn)> {
-        let configs = shared.span_configs.borrow().clone()?;
+    fn pop(&mut self, gc: &GcQueue) -> Option<(RangeId, Turn)> {
+        let configs = gc.span_configs.get()?;
         while let Some(id) = self.waiting.pop_front() {
-            if let Some(range) = running.store.range(id).filter(|range| range.is_leaseholder) {
-                let (now, ttl) = (shared.clock.now(), kept_for(&configs, &range));
+            if let Some(range) = gc.store.range(id).filter(|range| range.is_leaseholder) {
+                let (now, ttl) = (gc.clock.now(), gc_ttl_of(&configs, &range));
                 let kept = Timestamp::new(now.wall_nanos.saturating_sub(crdb_keys::nanos(ttl)), 0);
-                let closed = running.store.closed_of(id).unwrap_or_default();
+                let closed = gc.store.closed_of(id).unwrap_or_default();
                 let threshold = kept.min(closed).min(self.protected);
                 let sweep = self.sweeps.entry(id).or_default();
-                if let Some(turn) = sweep.due(&range, threshold, (now, ttl), shared.limits()) {
+                if let Some(turn) = sweep.due(&range, threshold, (now, ttl), &gc.limits) {
                     return Some((id, turn));
                 }
             }
@@ -94,11 +100,11 @@ impl Queue {
 
     /// Records the outcome of a turn. A failed sweep continues after the next refill.
     fn finish(&mut self, id: RangeId, turn: Turn, outcome: Result<(), String>) {
-        let continues = turn.rest.is_some() && outcome.is_ok();
+        let continues = turn.remaining.is_some() && outcome.is_ok();
         let (bytes, threshold) = (turn.removed_bytes, turn.threshold);
         match outcome {
             Ok(()) => debug!(range = %id, bytes, %threshold, continues, "collected garbage"),
-            Err(error) => debug!(range = %id, error, "collects garbage later"),
+            Err(error) => debug!(range = %id, error, "garbage collection failed; will retry"),
         }
         self.sweeps.entry(id).or_default().finish(turn);
         if continues {
@@ -109,41 +115,151 @@ impl Queue {
     }
 }
 
-/// Collects garbage until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let (shared, limits) = (&shared, shared.limits());
-    let (mut queue, mut turns) = (Queue::default(), FuturesUnordered::new());
-    let mut refilled = elapsed();
-    // Tick at the shortest interval, because a TTL may be lowered between two refills.
-    let mut ticks = tokio::time::interval(limits.gc_pause_min);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            Some((id, turn, outcome)) = turns.next() => queue.finish(id, turn, outcome),
-            _ = ticks.tick() => {
-                let configs = shared.span_configs.borrow().clone();
-                if configs.is_some_and(|configs| elapsed() >= refilled + pause(limits, &configs)) {
-                    refilled = elapsed();
-                    queue.refill(shared, running);
+/// The queue that collects MVCC garbage.
+pub(crate) struct GcQueue {
+    pub(crate) store: DiskStore,
+    pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) sender: Arc<DistSender>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) stats: Arc<StatsSource>,
+    pub(crate) view: Arc<ClusterView>,
+    pub(crate) clock: Clock,
+    pub(crate) tasks: Tasks,
+    pub(crate) limits: Limits,
+    pub(crate) kv_limits: crdb_kv::Limits,
+}
+
+impl GcQueue {
+    pub(crate) async fn run(self) {
+        let (gc, limits) = (&self, &self.limits);
+        let (mut schedule, mut turns) = (Schedule::default(), FuturesUnordered::new());
+        let mut refilled = elapsed();
+        // Tick at the shortest interval, because a TTL may be lowered between two refills.
+        let mut ticks = tokio::time::interval(limits.gc_pause_min);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                Some((id, turn, outcome)) = turns.next() => schedule.finish(id, turn, outcome),
+                _ = ticks.tick() => {
+                    let configs = self.span_configs.get();
+                    let interval = configs.map(|configs| refill_interval(limits, &configs));
+                    if interval.is_some_and(|interval| elapsed() >= refilled + interval) {
+                        refilled = elapsed();
+                        schedule.refill(gc);
+                    }
+                }
+            }
+            while turns.len() < limits.gc_ranges_at_once
+                && let Some((id, mut turn)) = schedule.pop(gc)
+            {
+                let concurrent_turns = u32::try_from(turns.len() + 1).unwrap_or(u32::MAX);
+                turns.push(async move {
+                    let outcome = gc.take_turn(id, &mut turn, concurrent_turns).await;
+                    (id, turn, outcome)
+                });
+            }
+        }
+    }
+
+    /// Returns the lowest timestamp that open transactions on live nodes may read at, but no
+    /// more than `gc_open_reads` ago.
+    fn oldest_protected_read(&self) -> Timestamp {
+        let now = self.clock.now();
+        let offset = crdb_keys::nanos(self.clock.max_offset());
+        let own = self.stats.read();
+        let others = self.view.live_stats(now, elapsed());
+        let reported = std::iter::once(own).chain(others).map(|stats| {
+            let reads = stats.oldest_read.map_or(Timestamp::ZERO, Timestamp::from);
+            Timestamp { wall_nanos: reads.wall_nanos.saturating_sub(offset), logical: 0 }
+        });
+        protected_from(reported, now, self.limits.gc_open_reads)
+    }
+
+    /// Sends the commands of one turn and records their progress in `turn`.
+    async fn take_turn(
+        &self,
+        range: RangeId,
+        turn: &mut Turn,
+        concurrent_turns: u32,
+    ) -> Result<(), String> {
+        let limits = &self.limits;
+        for _ in 0..limits.gc_commands {
+            let Some(span) = turn.remaining.clone() else { break };
+            let began = elapsed();
+            let GcSpan { start, end, bare } = span.clone();
+            let threshold = Some(turn.threshold.into());
+            let base = kv::GcRequest { start, end, threshold, ..kv::GcRequest::default() };
+            let max_versions = if turn.is_behind { limits.gc_catch_up_versions } else { 0 };
+            let scan = kv::GcRequest { max_versions, bare, ..base.clone() };
+            let mut collected = self.collect(range, scan).await?;
+            turn.removed_bytes += collected.removed_bytes;
+            if !collected.dead.is_empty() {
+                let clear = kv::GcRequest { clear: std::mem::take(&mut collected.dead), ..base };
+                turn.removed_bytes += self.collect(range, clear).await?.removed_bytes;
+            }
+            let took = elapsed().saturating_sub(began);
+            let removed = self.clean_up(&collected.abandoned).await;
+            // If records were removed, the command is repeated, and the repeat reports those left.
+            turn.records_left |= collected.records_left && removed == 0;
+            turn.remaining = span.next(collected, removed);
+            if !turn.is_behind {
+                tokio::time::sleep(took.saturating_mul(concurrent_turns).min(limits.gc_pace_max))
+                    .await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Cleans up transactions whose coordinators died, and returns how many. Unreachable ones are
+    /// left for a later sweep.
+    async fn clean_up(&self, abandoned: &[kv::TxnRecord]) -> usize {
+        let mut removed = 0;
+        for record in abandoned {
+            let sender = self.sender.as_ref();
+            match clean_up_abandoned(sender, record, self.kv_limits).await {
+                Ok(true) => {
+                    removed += 1;
+                    debug!("cleaned up after a transaction whose coordinator died");
+                }
+                Ok(false) => debug!("a transaction that seemed abandoned is still running"),
+                // Each further attempt could run into a timeout and delay other ranges.
+                Err(error) => {
+                    debug!(%error, "cannot clean up a transaction; will retry");
+                    break;
                 }
             }
         }
-        while turns.len() < limits.gc_ranges_at_once
-            && let Some((id, mut turn)) = queue.pop(shared, running)
-        {
-            let sharing = u32::try_from(turns.len() + 1).unwrap_or(u32::MAX);
-            turns.push(async move {
-                let outcome = take_turn(shared, running, id, &mut turn, sharing).await;
-                (id, turn, outcome)
-            });
+        removed
+    }
+
+    /// Evaluates one command on the local store. It reads for tens of milliseconds, so it runs on a
+    /// blocking thread and not on one that serves statements.
+    async fn collect(&self, range: RangeId, gc: kv::GcRequest) -> Result<kv::GcResponse, String> {
+        let batch = BatchRequest {
+            header: Some(BatchHeader { range_id: range.get(), ..BatchHeader::default() }),
+            requests: vec![kv::Request { kind: Some(request::Kind::Gc(gc)) }],
+        };
+        let (evaluator, tasks) = (Arc::clone(&self.evaluator), self.tasks.clone());
+        let timeout = self.limits.gc_command_timeout;
+        let served = self.tasks.tracker.spawn_blocking(move || {
+            let evaluate = async { tokio::time::timeout(timeout, evaluator.evaluate(batch)).await };
+            tasks.main.block_on(tasks.stop.run_until_cancelled(evaluate))
+        });
+        let served =
+            served.await.map_err(|error| error.to_string())?.ok_or("the node is stopping")?;
+        let response = served.map_err(|_| "the command timed out")?;
+        if let Some(error) = response.error {
+            return Err(error.message);
+        }
+        match response.responses.into_iter().next().and_then(|response| response.kind) {
+            Some(response::Kind::Gc(collected)) => Ok(collected),
+            _ => Err("unexpected response type".into()),
         }
     }
 }
 
 /// Returns the interval between refills of the queue: a tenth of the shortest TTL of any zone.
-fn pause(limits: &Limits, configs: &SpanConfigs) -> Duration {
+fn refill_interval(limits: &Limits, configs: &SpanConfigs) -> Duration {
     let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
     let shortest = configs.within(&all).map(|config| config.gc_ttl).min().unwrap_or_default();
     (shortest / 10).min(limits.gc_pause_max).max(limits.gc_pause_min)
@@ -151,24 +267,10 @@ fn pause(limits: &Limits, configs: &SpanConfigs) -> Duration {
 
 /// Returns the GC TTL of `range`. Until it is split at a configuration boundary, a range may span
 /// several configurations; the longest TTL wins, so that no key loses a version early.
-fn kept_for(configs: &SpanConfigs, range: &RangeStatus) -> Duration {
+fn gc_ttl_of(configs: &SpanConfigs, range: &RangeStatus) -> Duration {
     let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
     let span = Span::new(start.clone(), end.clone());
     configs.within(&span).map(|config| config.gc_ttl).max().unwrap_or(Duration::MAX)
-}
-
-/// Returns the lowest timestamp that open transactions on live nodes may read at, ignoring the part
-/// beyond `gc_open_reads`.
-fn protected(shared: &Shared) -> Timestamp {
-    let now = shared.clock.now();
-    let offset = crdb_keys::nanos(shared.clock.max_offset());
-    let own = shared.own_stats();
-    let others = shared.view.live_stats(now, elapsed());
-    let reported = own.into_iter().chain(others).map(|stats| {
-        let reads = stats.oldest_read.map_or(Timestamp::ZERO, Timestamp::from);
-        Timestamp { wall_nanos: reads.wall_nanos.saturating_sub(offset), logical: 0 }
-    });
-    protected_from(reported, now, shared.limits().gc_open_reads)
 }
 
 /// Returns the lowest of the reported timestamps, but no more than `most` before `now`.
@@ -180,94 +282,6 @@ fn protected_from(
     let most = crdb_keys::nanos(most);
     let oldest = Timestamp { wall_nanos: now.wall_nanos.saturating_sub(most), logical: 0 };
     reported.min().map_or(Timestamp::ZERO, |reads| reads.max(oldest))
-}
-
-/// Sends the commands of one turn and records their progress in `turn`. `sharing` is the number of
-/// concurrent turns.
-async fn take_turn(
-    shared: &Arc<Shared>,
-    running: &Running,
-    range: RangeId,
-    turn: &mut Turn,
-    sharing: u32,
-) -> Result<(), String> {
-    let limits = shared.limits();
-    for _ in 0..limits.gc_commands {
-        let Some(piece) = turn.rest.clone() else { break };
-        let began = elapsed();
-        let Piece { start, end, bare } = piece.clone();
-        let threshold = Some(turn.threshold.into());
-        let base = kv::GcRequest { start, end, threshold, ..kv::GcRequest::default() };
-        let max_versions = if turn.is_behind { limits.gc_catch_up_versions } else { 0 };
-        let scan = kv::GcRequest { max_versions, bare, ..base.clone() };
-        let mut collected = collect(shared, range, scan).await?;
-        turn.removed_bytes += collected.removed_bytes;
-        if !collected.dead.is_empty() {
-            let clear = kv::GcRequest { clear: std::mem::take(&mut collected.dead), ..base };
-            turn.removed_bytes += collect(shared, range, clear).await?.removed_bytes;
-        }
-        let took = elapsed().saturating_sub(began);
-        let gone = clean_up(running, &collected.abandoned).await;
-        // If records were removed, the command is repeated, and the repeat reports those left.
-        turn.records_left |= collected.records_left && gone == 0;
-        turn.rest = piece.next(collected, gone);
-        if !turn.is_behind {
-            tokio::time::sleep(took.saturating_mul(sharing).min(limits.gc_pace_max)).await;
-        }
-    }
-    Ok(())
-}
-
-/// Cleans up transactions whose coordinators died, and returns how many. Unreachable ones are left
-/// for a later sweep.
-async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
-    let mut gone = 0;
-    for record in abandoned {
-        let sender = running.sender.as_ref() as &dyn Sender;
-        match clean_up_abandoned(sender, record, *running.txns.limits()).await {
-            Ok(true) => {
-                gone += 1;
-                debug!("cleaned up after a transaction whose coordinator is gone");
-            }
-            Ok(false) => debug!("a transaction that seemed abandoned goes on"),
-            // Each further attempt could run into a timeout and delay other ranges.
-            Err(error) => {
-                debug!(%error, "cleans up after a transaction later");
-                break;
-            }
-        }
-    }
-    gone
-}
-
-/// Evaluates one command on the local store. It reads for tens of milliseconds, so it runs on a
-/// blocking thread and not on one that serves statements.
-async fn collect(
-    shared: &Arc<Shared>,
-    range: RangeId,
-    gc: kv::GcRequest,
-) -> Result<kv::GcResponse, String> {
-    let batch = BatchRequest {
-        header: Some(BatchHeader { range_id: range.get(), ..BatchHeader::default() }),
-        requests: vec![kv::Request { kind: Some(request::Kind::Gc(gc)) }],
-    };
-    let own = Arc::clone(shared);
-    let served = shared.tasks.spawn_blocking(move || {
-        let running = own.running.get()?;
-        own.main.block_on(own.stop.run_until_cancelled(async {
-            let serve = contention::serve(&running.store, batch, &*running.site);
-            tokio::time::timeout(own.limits().gc_command_timeout, serve).await
-        }))
-    });
-    let served = served.await.map_err(|error| error.to_string())?.ok_or("the node stops")?;
-    let response = served.map_err(|_| "the command timed out")?;
-    if let Some(error) = response.error {
-        return Err(error.message);
-    }
-    match response.responses.into_iter().next().and_then(|response| response.kind) {
-        Some(response::Kind::Gc(collected)) => Ok(collected),
-        _ => Err("the answer is of another kind".into()),
-    }
 }
 
 #[cfg(test)]
@@ -287,21 +301,25 @@ mod tests {
             let mut range = range(7);
             let descriptor = Arc::make_mut(&mut range.descriptor);
             (descriptor.start_key, descriptor.end_key) = (start.into(), end.into());
-            kept_for(&configs, &range).as_secs()
+            gc_ttl_of(&configs, &range).as_secs()
         };
         assert_eq!(
             [kept("b", "c"), kept("b", "d"), kept("b", "z"), kept("e", "z")],
             [1, 60, 900, 60]
         );
-        assert_eq!(pause(&Limits::default(), &configs), Limits::default().gc_pause_min);
+        assert_eq!(refill_interval(&Limits::default(), &configs), Limits::default().gc_pause_min);
     }
 
     #[test]
-    fn an_open_transaction_protects_what_it_reads_for_so_long() {
+    fn an_open_transaction_protects_its_reads_for_a_limited_time() {
         let hour = Duration::from_secs(3600);
         let protected = |reads: &[Timestamp], now| protected_from(reads.iter().copied(), now, hour);
         assert_eq!(protected(&[at(5000), at(4000)], at(6000)), at(4000));
         assert_eq!(protected(&[at(5000), at(4000)], at(8000)), at(4400));
-        assert_eq!(protected(&[], at(8000)), Timestamp::ZERO, "nobody knows what is read");
+        assert_eq!(
+            protected(&[], at(8000)),
+            Timestamp::ZERO,
+            "without reports, everything is protected"
+        );
     }
 }

@@ -14,22 +14,24 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::encoding::next_key;
+use crdb_keys::hlc::Clock;
 use crdb_keys::{Key, RangeId, Span, Timestamp};
-use crdb_kv::{Sender, resolve_abandoned};
+use crdb_kv::{DistSender, Sender, resolve_abandoned};
 use crdb_proto::kv::{self, RangeDescriptor, TxnMeta};
 use crdb_storage::Reader;
 use crdb_storage::lock::{self, Lock};
 use crdb_storage::mvcc::Direction;
 use prost::Message as _;
+use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
 use crate::clock::elapsed;
 use crate::limits::Limits;
-use crate::node::shared::{Running, Shared};
+use crate::node::store::engine::DiskStore;
 
 /// The old transactions that have intents in a part of a range.
 #[derive(Debug, Default, PartialEq)]
-struct Page {
+struct IntentPage {
     /// Each transaction by id, with the span from its first intent to its last.
     txns: BTreeMap<Bytes, (TxnMeta, kv::Span)>,
     /// The first key of the next page; `None` at the end of the range.
@@ -42,8 +44,8 @@ fn read_page(
     span: &Span,
     before: Timestamp,
     limits: &Limits,
-) -> Result<Page, crdb_storage::Error> {
-    let (mut page, mut entries, mut bytes) = (Page::default(), 0, 0);
+) -> Result<IntentPage, crdb_storage::Error> {
+    let (mut page, mut entries, mut bytes) = (IntentPage::default(), 0, 0);
     lock::scan(reader, span, Direction::Forward, &mut |lock| {
         let (Lock::Intent(key, _) | Lock::Record { anchor: key, .. }) = &lock;
         let is_full = entries >= limits.intent_page_keys || bytes >= limits.intent_page_bytes;
@@ -65,65 +67,73 @@ fn read_page(
     Ok(page)
 }
 
-/// Resolves abandoned intents until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let mut cursors: BTreeMap<u64, Key> = BTreeMap::new();
-    while shared.pause(shared.limits().intent_scan_interval).await {
-        let mut last_round = std::mem::take(&mut cursors);
-        for range in running.store.ranges() {
-            if !range.is_leaseholder || (range.stats.intent_count == 0 && !range.estimated) {
-                continue;
-            }
-            let id = range.descriptor.range_id;
-            let scan = scan_range(&shared, running, &range.descriptor, last_round.remove(&id));
-            match shared.stop.run_until_cancelled(scan).await {
-                Some(Ok(cursor)) => cursors.extend(cursor.map(|cursor| (id, cursor))),
-                Some(Err(error)) => warn!(range = %RangeId(id), error, "cannot read intents"),
-                None => return,
-            }
-        }
-    }
+/// The queue that resolves abandoned intents.
+pub(crate) struct IntentQueue {
+    pub(crate) store: DiskStore,
+    pub(crate) sender: Arc<DistSender>,
+    pub(crate) clock: Clock,
+    pub(crate) tracker: TaskTracker,
+    pub(crate) limits: Limits,
+    pub(crate) kv_limits: crdb_kv::Limits,
 }
 
-/// Resolves pages of `range`, starting at `cursor`, until one has no abandoned intents. Returns the
-/// cursor for the next round.
-async fn scan_range(
-    shared: &Shared,
-    running: &Running,
-    range: &RangeDescriptor,
-    cursor: Option<Key>,
-) -> Result<Option<Key>, String> {
-    let limits = *shared.limits();
-    let cursor = cursor.filter(|cursor| *cursor < range.end_key);
-    let mut start = cursor.unwrap_or_else(|| range.start_key.clone());
-    loop {
-        let (began, now) = (elapsed(), shared.clock.now().wall_nanos);
-        let silence = crdb_keys::nanos(limits.intent_abandoned_after);
-        let silent_since = Timestamp::new(now.saturating_sub(silence), 0);
-        let (engine, span) =
-            (running.store.engine().clone(), Span::new(start, range.end_key.clone()));
-        let read = move || read_page(&engine, &span, silent_since, &limits);
-        let page = shared.tasks.spawn_blocking(read).await.map_err(|error| error.to_string())?;
-        let Page { txns, next } = page.map_err(|error| error.to_string())?;
-        let (sender, id) = (running.sender.as_ref() as &dyn Sender, RangeId(range.range_id));
-        let mut resolved = false;
-        for (txn, span) in txns.into_values() {
-            match resolve_abandoned(sender, &txn, span, silent_since, *running.txns.limits()).await
-            {
-                Ok(abandoned) => resolved |= abandoned,
-                // Each further attempt could run into a timeout and delay other ranges.
-                Err(error) => {
-                    debug!(range = %id, %error, "resolves old intents later");
-                    return Ok(next);
+impl IntentQueue {
+    pub(crate) async fn run(self) {
+        let mut cursors: BTreeMap<u64, Key> = BTreeMap::new();
+        loop {
+            tokio::time::sleep(self.limits.intent_scan_interval).await;
+            let mut last_round = std::mem::take(&mut cursors);
+            for range in self.store.ranges() {
+                if !range.is_leaseholder || (range.stats.intent_count == 0 && !range.estimated) {
+                    continue;
+                }
+                let id = range.descriptor.range_id;
+                match self.scan_range(&range.descriptor, last_round.remove(&id)).await {
+                    Ok(cursor) => cursors.extend(cursor.map(|cursor| (id, cursor))),
+                    Err(error) => warn!(range = %RangeId(id), error, "cannot read intents"),
                 }
             }
         }
-        match next {
-            Some(key) if resolved => start = key,
-            _ => return Ok(next),
+    }
+
+    /// Resolves pages of `range`, starting at `cursor`, until one has no abandoned intents. Returns
+    /// the cursor for the next round.
+    async fn scan_range(
+        &self,
+        range: &RangeDescriptor,
+        cursor: Option<Key>,
+    ) -> Result<Option<Key>, String> {
+        let limits = self.limits;
+        let cursor = cursor.filter(|cursor| *cursor < range.end_key);
+        let mut start = cursor.unwrap_or_else(|| range.start_key.clone());
+        loop {
+            let (began, now) = (elapsed(), self.clock.now().wall_nanos);
+            let silence = crdb_keys::nanos(limits.intent_abandoned_after);
+            let silent_since = Timestamp::new(now.saturating_sub(silence), 0);
+            let (engine, span) =
+                (self.store.engine().clone(), Span::new(start, range.end_key.clone()));
+            let read = move || read_page(&engine, &span, silent_since, &limits);
+            let page =
+                self.tracker.spawn_blocking(read).await.map_err(|error| error.to_string())?;
+            let IntentPage { txns, next } = page.map_err(|error| error.to_string())?;
+            let (sender, id) = (self.sender.as_ref() as &dyn Sender, RangeId(range.range_id));
+            let mut resolved = false;
+            for (txn, span) in txns.into_values() {
+                match resolve_abandoned(sender, &txn, span, silent_since, self.kv_limits).await {
+                    Ok(abandoned) => resolved |= abandoned,
+                    // Each further attempt could run into a timeout and delay other ranges.
+                    Err(error) => {
+                        debug!(range = %id, %error, "cannot resolve old intents; will retry");
+                        return Ok(next);
+                    }
+                }
+            }
+            match next {
+                Some(key) if resolved => start = key,
+                _ => return Ok(next),
+            }
+            tokio::time::sleep(elapsed().saturating_sub(began).min(limits.gc_pace_max)).await;
         }
-        tokio::time::sleep(elapsed().saturating_sub(began).min(limits.gc_pace_max)).await;
     }
 }
 
@@ -146,7 +156,7 @@ mod tests {
         engine.write(&batch, Durability::Synced).unwrap();
         let read = |limits: Limits| {
             let page = read_page(&engine, &Span::new("a", "z"), Timestamp::new(50, 0), &limits);
-            let Page { txns, next } = page.unwrap();
+            let IntentPage { txns, next } = page.unwrap();
             (txns.into_values().map(|(_, span)| span).collect::<Vec<_>>(), next)
         };
         let span = |start: &'static str, end: &'static str| kv::Span {

@@ -25,7 +25,7 @@ use std::time::Duration;
 use crdb_allocator::SpanConfigs;
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, RangeId, Span, layout};
-use crdb_kv::Sender;
+use crdb_kv::DistSender;
 use crdb_raftstore::RangeStatus;
 use crdb_storage::{Engine as _, SplitPoint};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -33,31 +33,34 @@ use tracing::{debug, info};
 
 use crate::clock::elapsed;
 use crate::limits::Limits;
-use crate::node::kv_client::OwnBatch;
-use crate::node::shared::{Running, Shared};
+use crate::node::drain_state::DrainState;
+use crate::node::own_batch::OwnBatch;
+use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::store::engine::DiskStore;
+use crate::node::tasks::Tasks;
 
 /// The place at which a range must be split.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Cut {
+enum SplitTarget {
     /// At these keys, in this order.
-    At(Vec<Key>),
+    Keys(Vec<Key>),
     /// At the row that has about this many bytes before it.
-    Behind(u64),
+    AfterBytes(u64),
 }
 
 /// The backoff after failed splits of one range. It resets when the range changes.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tries {
+struct SplitBackoff {
     generation: u64,
     bytes: u64,
     failed: u32,
     not_before: Duration,
 }
 
-impl Tries {
+impl SplitBackoff {
     /// Whether a range with this `generation` and size may be split at `now`. Growth by a quarter
     /// resets the backoff, because the range may have a split key by then.
-    fn may(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
+    fn allows(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
         if self.generation != generation || bytes / 5 > self.bytes / 4 {
             *self = Self { generation, bytes, ..Self::default() };
         }
@@ -84,7 +87,7 @@ fn boundaries(configs: &SpanConfigs, span: Span, most: usize) -> Vec<Key> {
 }
 
 /// Returns the place at which `range` must be split, if any.
-fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cut> {
+fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<SplitTarget> {
     let descriptor = &range.descriptor;
     let whole = !descriptor.is_changing();
     let of_tables = descriptor.start_key >= layout::tables_span().start;
@@ -93,139 +96,138 @@ fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cu
     }
     let keys = boundaries(configs, span(range), limits.splits_in_row);
     if !keys.is_empty() {
-        return Some(Cut::At(keys));
+        return Some(SplitTarget::Keys(keys));
     }
     // Intents count, so that a large load spreads over the stores before it commits.
     let (bytes, most) =
         (range.stats.total_bytes(), configs.at(&descriptor.start_key).range_max_bytes);
     // The size is only an estimate until the range has been recounted after its last split. A range
     // that is far too large loses one piece at a time, so that no search reads all of it.
-    (bytes > most && !range.estimated).then(|| Cut::Behind((bytes / 2).min(most)))
+    (bytes > most && !range.estimated).then(|| SplitTarget::AfterBytes((bytes / 2).min(most)))
 }
 
 fn span(range: &RangeStatus) -> Span {
     Span::new(range.descriptor.start_key.clone(), range.descriptor.end_key.clone())
 }
 
-/// Splits ranges until the node stops.
-pub(crate) async fn run(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let limits = shared.limits();
-    let mut known = shared.span_configs.subscribe();
-    let mut tries: BTreeMap<u64, Tries> = BTreeMap::new();
-    let mut pause = limits.split_check_interval;
-    loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            // The sender lives as long as the member.
-            _ = known.changed() => {}
-            () = tokio::time::sleep(pause) => {}
+/// The queue that splits ranges. It pauses while the node drains.
+pub(crate) struct SplitQueue {
+    pub(crate) store: DiskStore,
+    pub(crate) sender: Arc<DistSender>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) drain: Arc<DrainState>,
+    pub(crate) tasks: Tasks,
+    pub(crate) limits: Limits,
+}
+
+impl SplitQueue {
+    pub(crate) async fn run(self) {
+        let limits = &self.limits;
+        let mut known = self.span_configs.subscribe();
+        let mut backoffs: BTreeMap<u64, SplitBackoff> = BTreeMap::new();
+        let mut pause = limits.split_check_interval;
+        loop {
+            tokio::select! {
+                _ = known.changed() => {}
+                () = tokio::time::sleep(pause) => {}
+            }
+            let configs = known.borrow_and_update().clone();
+            let Some(configs) = configs.filter(|_| !self.drain.is_draining()) else { continue };
+            let ranges = self.store.ranges();
+            backoffs
+                .retain(|id, _| ranges.binary_search_by_key(id, |r| r.descriptor.range_id).is_ok());
+            let mut wanted = Vec::new();
+            for range in ranges {
+                let Some(target) = due(&range, &configs, limits) else {
+                    backoffs.remove(&range.descriptor.range_id);
+                    continue;
+                };
+                let backoff = backoffs.entry(range.descriptor.range_id).or_default();
+                if backoff.allows(range.descriptor.generation, range.stats.total_bytes(), elapsed())
+                {
+                    wanted.push((range, target));
+                }
+            }
+            let done = self.split_all(wanted, &mut backoffs).await;
+            // The ranges that were just split may need further splits.
+            pause = if done > 0 { limits.split_recheck_delay } else { limits.split_check_interval };
         }
-        let configs = known.borrow_and_update().clone();
-        let Some(configs) = configs.filter(|_| !shared.is_draining()) else { continue };
-        let ranges = running.store.ranges();
-        tries.retain(|id, _| ranges.binary_search_by_key(id, |r| r.descriptor.range_id).is_ok());
-        let mut wanted = Vec::new();
-        for range in ranges {
-            let Some(cut) = due(&range, &configs, limits) else {
-                tries.remove(&range.descriptor.range_id);
-                continue;
-            };
-            let tries = tries.entry(range.descriptor.range_id).or_default();
-            if tries.may(range.descriptor.generation, range.stats.total_bytes(), elapsed()) {
-                wanted.push((range, cut));
+    }
+
+    /// Splits ranges, a few at a time, and returns how many were split.
+    async fn split_all(
+        &self,
+        wanted: Vec<(RangeStatus, SplitTarget)>,
+        backoffs: &mut BTreeMap<u64, SplitBackoff>,
+    ) -> usize {
+        let limits = &self.limits;
+        let splits = wanted.into_iter().map(|(range, target)| {
+            let id = range.descriptor.range_id;
+            async move { (id, self.split(&range, target).await) }.boxed()
+        });
+        let mut splits = stream::iter(splits).buffer_unordered(limits.splits_at_once);
+        let mut done = 0;
+        while let Some((range, outcome)) = splits.next().await {
+            match outcome {
+                Ok(()) => done += 1,
+                Err(reason) => {
+                    debug!(range = %RangeId(range), reason, "split failed; will retry");
+                    backoffs.entry(range).or_default().fail(elapsed(), limits);
+                }
             }
         }
-        let done = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            done = split_all(&shared, running, wanted, &mut tries) => done,
+        done
+    }
+
+    async fn split(&self, range: &RangeStatus, target: SplitTarget) -> Result<(), String> {
+        let descriptor = &range.descriptor;
+        let now = self.store.descriptor_of(&descriptor.start_key);
+        if now.is_none_or(|now| now.generation != descriptor.generation) {
+            // The range changed since it was checked. The next check sees its new state.
+            return Ok(());
+        }
+        let keys = match target {
+            SplitTarget::Keys(keys) => keys,
+            SplitTarget::AfterBytes(bytes) => {
+                let row = self.find_row(SplitPoint::new(&span(range), bytes)).await?;
+                vec![row.ok_or("the range holds a single row")?]
+            }
         };
-        // The ranges that were just split may need further splits.
-        pause = if done > 0 { limits.split_recheck_delay } else { limits.split_check_interval };
+        for key in keys {
+            self.split_at(RangeId(descriptor.range_id), key).await?;
+        }
+        Ok(())
     }
-}
 
-/// Splits ranges, a few at a time, and returns how many were split.
-async fn split_all(
-    shared: &Arc<Shared>,
-    running: &Running,
-    wanted: Vec<(RangeStatus, Cut)>,
-    tries: &mut BTreeMap<u64, Tries>,
-) -> usize {
-    let limits = shared.limits();
-    let splits = wanted.into_iter().map(|(range, cut)| {
-        let id = range.descriptor.range_id;
-        async move { (id, split(shared, running, &range, cut).await) }.boxed()
-    });
-    let mut splits = stream::iter(splits).buffer_unordered(limits.splits_at_once);
-    let mut done = 0;
-    while let Some((range, outcome)) = splits.next().await {
-        match outcome {
-            Ok(()) => done += 1,
-            Err(reason) => {
-                debug!(range = %RangeId(range), reason, "not split yet");
-                tries.entry(range).or_default().fail(elapsed(), limits);
+    /// Splits `range` at `key`.
+    async fn split_at(&self, range: RangeId, key: Key) -> Result<(), String> {
+        let sender = self.sender.as_ref();
+        let counter =
+            OwnBatch::default().increment(layout::range_id_counter(), 1).send(sender).await;
+        let counter = counter.map_err(|error| error.to_string())?.counter(0);
+        let new_range =
+            counter.and_then(|id| u64::try_from(id).ok()).ok_or("cannot allocate a range id")?;
+        let split = OwnBatch::default().split(key.clone(), new_range).send(sender).await;
+        split.map_err(|error| error.to_string())?;
+        info!(%range, new_range = %RangeId(new_range), key = %Pretty(&key), "split a range");
+        Ok(())
+    }
+
+    /// Searches for the split key on a blocking thread.
+    async fn find_row(&self, mut search: SplitPoint) -> Result<Option<Key>, String> {
+        let (engine, stop) = (self.store.engine().clone(), self.tasks.stop.clone());
+        let page = self.limits.split_page;
+        let found = self.tasks.tracker.spawn_blocking(move || -> Result<_, crdb_storage::Error> {
+            let snapshot = engine.snapshot();
+            while !stop.is_cancelled() {
+                if let ControlFlow::Break(found) = search.advance(&snapshot, page)? {
+                    return Ok(found);
+                }
             }
-        }
+            Ok(None)
+        });
+        found.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
     }
-    done
-}
-
-async fn split(
-    shared: &Arc<Shared>,
-    running: &Running,
-    range: &RangeStatus,
-    cut: Cut,
-) -> Result<(), String> {
-    let descriptor = &range.descriptor;
-    let now = running.store.descriptor_of(&descriptor.start_key);
-    if now.is_none_or(|now| now.generation != descriptor.generation) {
-        // The range changed since it was checked. The next check sees its new state.
-        return Ok(());
-    }
-    let keys = match cut {
-        Cut::At(keys) => keys,
-        Cut::Behind(bytes) => {
-            let row = find_row(shared, running, SplitPoint::new(&span(range), bytes)).await?;
-            vec![row.ok_or("it is one row, which stays in one range")?]
-        }
-    };
-    for key in keys {
-        split_at(running, RangeId(descriptor.range_id), key).await?;
-    }
-    Ok(())
-}
-
-/// Splits `range` at `key`.
-async fn split_at(running: &Running, range: RangeId, key: Key) -> Result<(), String> {
-    let sender = running.sender.as_ref() as &dyn Sender;
-    let counter = OwnBatch::default().increment(layout::range_id_counter(), 1).send(sender).await;
-    let counter = counter.map_err(|error| error.to_string())?.counter(0);
-    let new_range = counter.and_then(|id| u64::try_from(id).ok()).ok_or("it gets no number")?;
-    let split = OwnBatch::default().split(key.clone(), new_range).send(sender).await;
-    split.map_err(|error| error.to_string())?;
-    info!(%range, new_range = %RangeId(new_range), key = %Pretty(&key), "split a range");
-    Ok(())
-}
-
-/// Searches for the split key on a blocking thread.
-async fn find_row(
-    shared: &Arc<Shared>,
-    running: &Running,
-    mut search: SplitPoint,
-) -> Result<Option<Key>, String> {
-    let (engine, stop) = (running.store.engine().clone(), shared.stop.clone());
-    let page = shared.limits().split_page;
-    let found = shared.tasks.spawn_blocking(move || -> Result<_, crdb_storage::Error> {
-        let snapshot = engine.snapshot();
-        while !stop.is_cancelled() {
-            if let ControlFlow::Break(found) = search.advance(&snapshot, page)? {
-                return Ok(found);
-            }
-        }
-        Ok(None)
-    });
-    found.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }
 
 #[cfg(test)]
@@ -262,13 +264,13 @@ mod tests {
         let at = |start: &Key, end: &Key, bytes| {
             due(&range(start.clone(), end.clone(), bytes), &configs, &Limits::default())
         };
-        let keys = |keys: &[&Key]| Some(Cut::At(keys.iter().copied().cloned().collect()));
+        let keys = |keys: &[&Key]| Some(SplitTarget::Keys(keys.iter().copied().cloned().collect()));
         assert_eq!(at(&tables.start, &tables.end, 0), keys(&[&end, &start]));
         assert_eq!(at(&start, &tables.end, 900), keys(&[&end]));
         assert_eq!(boundaries(&configs, tables.clone(), 1).len(), 1);
         assert_eq!(at(&start, &end, 100), None);
-        assert_eq!(at(&start, &end, 102), Some(Cut::Behind(51)));
-        assert_eq!(at(&start, &end, 900), Some(Cut::Behind(100)));
+        assert_eq!(at(&start, &end, 102), Some(SplitTarget::AfterBytes(51)));
+        assert_eq!(at(&start, &end, 900), Some(SplitTarget::AfterBytes(100)));
         assert_eq!(at(&end, &tables.end, 900), None);
         // System ranges are never split, however large.
         for (_, span) in layout::bootstrap_ranges().into_iter().take(3) {
@@ -280,7 +282,7 @@ mod tests {
             crdb_proto::kv::ReplicaType::Learner.into();
         let mut written = whole.clone();
         (written.stats.val_bytes, written.stats.intent_bytes) = (10, 100);
-        assert_eq!(due(&written, &configs, &Limits::default()), Some(Cut::Behind(55)));
+        assert_eq!(due(&written, &configs, &Limits::default()), Some(SplitTarget::AfterBytes(55)));
         for range in [
             joint,
             RangeStatus { is_leaseholder: false, ..whole.clone() },
@@ -292,23 +294,23 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_split_waits_longer_each_time_until_it_changes() {
+    fn failed_splits_back_off_until_the_range_changes() {
         let limits = Limits::default();
-        let mut tries = Tries::default();
+        let mut backoff = SplitBackoff::default();
         let mut now = Duration::from_secs(100);
         let mut pauses = Vec::new();
         for _ in 0..20 {
-            assert!(tries.may(7, 1_000, now));
-            tries.fail(now, &limits);
-            assert!(!tries.may(7, 1_200, now));
-            pauses.push((tries.not_before - now).as_secs());
-            now = tries.not_before;
+            assert!(backoff.allows(7, 1_000, now));
+            backoff.fail(now, &limits);
+            assert!(!backoff.allows(7, 1_200, now));
+            pauses.push((backoff.not_before - now).as_secs());
+            now = backoff.not_before;
         }
         assert_eq!(pauses[..4], [1, 2, 4, 8]);
         assert_eq!(pauses.last(), Some(&limits.split_retry_max.as_secs()));
-        tries.fail(now, &limits);
-        assert!(!tries.may(7, 1_200, now) && tries.may(7, 1_300, now));
-        tries.fail(now, &limits);
-        assert!(!tries.may(7, 1_300, now) && tries.may(8, 1_300, now));
+        backoff.fail(now, &limits);
+        assert!(!backoff.allows(7, 1_200, now) && backoff.allows(7, 1_300, now));
+        backoff.fail(now, &limits);
+        assert!(!backoff.allows(7, 1_300, now) && backoff.allows(8, 1_300, now));
     }
 }

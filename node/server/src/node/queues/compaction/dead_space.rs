@@ -25,7 +25,7 @@ const SETTLED_PART: u64 = 16;
 
 /// A measurement of one span.
 #[derive(Clone, Debug)]
-pub(super) struct Usage {
+pub(super) struct SpanUsage {
     pub(super) span: FamilySpan,
     /// Live bytes, before compression.
     pub(super) live: u64,
@@ -35,7 +35,7 @@ pub(super) struct Usage {
 
 /// The history of one span.
 #[derive(Clone, Copy, Debug, Default)]
-struct History {
+struct SpanHistory {
     /// The peak of the live bytes since the last compaction.
     peak: u64,
     /// The size and the dead bytes at the last measurement.
@@ -48,10 +48,10 @@ struct History {
     not_before: Duration,
 }
 
-impl History {
+impl SpanHistory {
     /// Adds a measurement, and returns whether the span may join a compaction. An empty span may,
     /// so that it does not separate its neighbours.
-    fn measure(&mut self, usage: &Usage, now: Duration, limits: &Limits) -> bool {
+    fn measure(&mut self, usage: &SpanUsage, now: Duration, limits: &Limits) -> bool {
         self.peak = self.peak.max(usage.live);
         self.size = self.peak.max(usage.disk);
         let before = std::mem::replace(&mut self.dead, self.size - usage.live);
@@ -78,7 +78,7 @@ impl History {
 /// The history of every span of a store.
 #[derive(Debug, Default)]
 pub(super) struct DeadSpace {
-    spans: BTreeMap<(Family, Bytes, Bytes), History>,
+    spans: BTreeMap<(Family, Bytes, Bytes), SpanHistory>,
 }
 
 impl DeadSpace {
@@ -86,35 +86,37 @@ impl DeadSpace {
     /// compact. Small adjacent spans are merged.
     pub(super) fn plan(
         &mut self,
-        usages: &[Usage],
+        usages: &[SpanUsage],
         free_bytes: u64,
         now: Duration,
         limits: &Limits,
     ) -> Vec<FamilySpan> {
         let name = |span: &FamilySpan| (span.family, span.start.clone(), span.end.clone());
         let mut known = std::mem::take(&mut self.spans);
-        let mut runs: Vec<Run> = Vec::new();
+        let mut groups: Vec<SpanGroup> = Vec::new();
         for usage in usages {
             let span = &usage.span;
             let mut history = known.remove(&name(span)).unwrap_or_default();
             if history.measure(usage, now, limits) {
-                match runs.last_mut().filter(|run| run.takes(span, history.size, limits)) {
-                    Some(run) => run.push(usage, &history),
-                    None => runs.push(Run::new(usage, &history)),
+                match groups.last_mut().filter(|group| group.accepts(span, history.size, limits)) {
+                    Some(group) => group.push(usage, &history),
+                    None => groups.push(SpanGroup::new(usage, &history)),
                 }
             }
             self.spans.insert(name(span), history);
         }
-        runs.retain(|run| run.dead >= limits.compaction_dead_min && run.kept <= free_bytes / 2);
-        for part in runs.iter().flat_map(|run| &run.parts) {
+        groups.retain(|group| {
+            group.dead >= limits.compaction_dead_min && group.kept <= free_bytes / 2
+        });
+        for part in groups.iter().flat_map(|group| &group.parts) {
             self.spans.entry(name(part)).or_default().compacted(now, limits);
         }
-        runs.into_iter().map(|run| run.whole).collect()
+        groups.into_iter().map(|group| group.whole).collect()
     }
 }
 
 /// Adjacent spans that are compacted together.
-struct Run {
+struct SpanGroup {
     whole: FamilySpan,
     parts: Vec<FamilySpan>,
     size: u64,
@@ -123,21 +125,21 @@ struct Run {
     kept: u64,
 }
 
-impl Run {
-    fn new(usage: &Usage, history: &History) -> Self {
+impl SpanGroup {
+    fn new(usage: &SpanUsage, history: &SpanHistory) -> Self {
         let whole = usage.span.clone();
-        let mut run = Self { whole, parts: Vec::new(), size: 0, dead: 0, kept: 0 };
-        run.push(usage, history);
-        run
+        let mut group = Self { whole, parts: Vec::new(), size: 0, dead: 0, kept: 0 };
+        group.push(usage, history);
+        group
     }
 
-    fn takes(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
+    fn accepts(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
         let is_adjacent = self.whole.family == span.family && self.whole.end == span.start;
         let is_small = self.dead < limits.compaction_dead_min;
         is_adjacent && (is_small || self.size + size <= limits.compaction_bytes_max)
     }
 
-    fn push(&mut self, usage: &Usage, history: &History) {
+    fn push(&mut self, usage: &SpanUsage, history: &SpanHistory) {
         self.whole.end = usage.span.end.clone();
         self.parts.push(usage.span.clone());
         self.kept += usage.live.min(usage.disk);
@@ -158,9 +160,9 @@ mod tests {
         let usages = (0..).zip(spans).map(|(at, (live, disk)): (u8, _)| {
             let (start, end) = (vec![at].into(), vec![at + 1].into());
             let span = FamilySpan { family: Family::State, start, end };
-            Usage { span, live: live << 20, disk: disk << 20 }
+            SpanUsage { span, live: live << 20, disk: disk << 20 }
         });
-        let usages: Vec<Usage> = usages.collect();
+        let usages: Vec<SpanUsage> = usages.collect();
         let planned =
             space.plan(&usages, FREE_MIB << 20, Duration::from_secs(second), &Limits::default());
         planned.iter().map(|span| (span.start[0], span.end[0])).collect()

@@ -11,32 +11,32 @@ use std::time::Duration;
 use crdb_keys::Timestamp;
 
 /// Samples per TTL, which sets the resolution of the age estimate.
-const LOOKS: u32 = 32;
+const SAMPLES_PER_TTL: u32 = 32;
 
 /// Samples of the amount of garbage in a range.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Garbage {
+pub(crate) struct GarbageAge {
     /// The time of each sample and its bytes that have not been removed since, oldest first.
-    looks: VecDeque<(Timestamp, u64)>,
+    samples: VecDeque<(Timestamp, u64)>,
     /// The last sample at which the garbage grew. It gives the exact age of a dropped table,
     /// however long the TTL is.
     grown: (Timestamp, u64),
 }
 
-impl Garbage {
+impl GarbageAge {
     /// Records a sample of `bytes` at `now`, for a range with the GC TTL `ttl`.
-    pub(crate) fn note(&mut self, now: Timestamp, bytes: u64, ttl: Duration) {
-        let step = u64::try_from((ttl / LOOKS).as_nanos()).unwrap_or(u64::MAX);
-        if self.looks.back().is_none_or(|(last, _)| last.add_nanos(step) <= now) {
-            self.looks.push_back((now, bytes));
+    pub(crate) fn record(&mut self, now: Timestamp, bytes: u64, ttl: Duration) {
+        let step = u64::try_from((ttl / SAMPLES_PER_TTL).as_nanos()).unwrap_or(u64::MAX);
+        if self.samples.back().is_none_or(|(last, _)| last.add_nanos(step) <= now) {
+            self.samples.push_back((now, bytes));
         }
         if bytes > self.grown.1 {
             self.grown.0 = now;
         }
         self.grown.1 = bytes;
         // Keep two TTLs of samples, because the threshold may lag.
-        while self.looks.len() > 2 * LOOKS as usize {
-            self.looks.pop_front();
+        while self.samples.len() > 2 * SAMPLES_PER_TTL as usize {
+            self.samples.pop_front();
         }
     }
 
@@ -45,14 +45,14 @@ impl Garbage {
         if self.grown.0 <= threshold {
             return self.grown.1;
         }
-        let known = self.looks.partition_point(|(at, _)| *at <= threshold);
-        let last = known.checked_sub(1).and_then(|last| self.looks.get(last));
+        let known = self.samples.partition_point(|(at, _)| *at <= threshold);
+        let last = known.checked_sub(1).and_then(|last| self.samples.get(last));
         last.map_or(0, |(_, bytes)| *bytes)
     }
 
     /// Records that the oldest `bytes` were removed.
     pub(crate) fn collected(&mut self, bytes: u64) {
-        for (_, left) in self.looks.iter_mut().chain([&mut self.grown]) {
+        for (_, left) in self.samples.iter_mut().chain([&mut self.grown]) {
             *left = left.saturating_sub(bytes);
         }
     }
@@ -67,13 +67,13 @@ mod tests {
     }
 
     #[test]
-    fn garbage_may_go_once_it_is_as_old_as_the_threshold() {
+    fn garbage_is_collectable_once_it_is_as_old_as_the_threshold() {
         let ttl = Duration::from_secs(320);
-        let mut garbage = Garbage::default();
+        let mut garbage = GarbageAge::default();
         for second in (0..1_000).step_by(5) {
-            garbage.note(at(1_000 + second), second * 10, ttl);
+            garbage.record(at(1_000 + second), second * 10, ttl);
         }
-        assert!(garbage.looks.len() <= 64);
+        assert!(garbage.samples.len() <= 64);
         assert_eq!(garbage.below(at(100)), 0);
         assert_eq!(garbage.below(at(1_500)), 5_000);
         assert_eq!(garbage.below(at(1_509)), 5_000);
@@ -86,11 +86,11 @@ mod tests {
     }
 
     #[test]
-    fn the_age_of_the_newest_garbage_is_known_to_the_look() {
+    fn the_age_of_the_newest_garbage_is_exact_to_one_sample() {
         let ttl = Duration::from_secs(14_400);
-        let mut garbage = Garbage::default();
+        let mut garbage = GarbageAge::default();
         for second in (0..15_000).step_by(10) {
-            garbage.note(at(second), if second < 20 { 0 } else { 1 << 30 }, ttl);
+            garbage.record(at(second), if second < 20 { 0 } else { 1 << 30 }, ttl);
         }
         assert_eq!((garbage.below(at(19)), garbage.below(at(20))), (0, 1 << 30));
     }

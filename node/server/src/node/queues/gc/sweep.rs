@@ -11,7 +11,7 @@ use crdb_keys::encoding::next_key;
 use crdb_proto::kv;
 use crdb_raftstore::RangeStatus;
 
-use super::garbage::Garbage;
+use super::garbage::GarbageAge;
 use crate::limits::Limits;
 
 /// The current or last sweep of a range.
@@ -19,9 +19,9 @@ use crate::limits::Limits;
 pub(super) struct Sweep {
     threshold: Timestamp,
     /// The next command; `None` when the sweep is done.
-    rest: Option<Piece>,
+    remaining: Option<GcSpan>,
     /// The age of the range's garbage.
-    garbage: Garbage,
+    garbage: GarbageAge,
     /// Bytes of garbage when the sweep began, and bytes that it has removed.
     garbage_at_start: u64,
     removed_bytes: u64,
@@ -41,7 +41,7 @@ pub(super) struct Turn {
     /// Whether the writers of the range outrun a paced sweep.
     pub(super) is_behind: bool,
     /// The next command; `None` when the sweep is done.
-    pub(super) rest: Option<Piece>,
+    pub(super) remaining: Option<GcSpan>,
     pub(super) removed_bytes: u64,
     pub(super) records_left: bool,
 }
@@ -57,7 +57,7 @@ impl Sweep {
         limits: &Limits,
     ) -> Option<Turn> {
         let garbage = range.stats.garbage_bytes();
-        self.garbage.note(now, garbage, ttl);
+        self.garbage.record(now, garbage, ttl);
         if range.applied_index != self.index {
             self.index = range.applied_index;
             self.unchanged_since = now;
@@ -67,25 +67,26 @@ impl Sweep {
         if threshold < self.threshold {
             return None;
         }
-        let may_go = self.garbage.below(threshold);
-        let much = may_go >= limits.gc_garbage_min
-            && may_go >= range.stats.total_bytes() / limits.gc_garbage_part;
+        let collectable = self.garbage.below(threshold);
+        let much = collectable >= limits.gc_garbage_min
+            && collectable >= range.stats.total_bytes() / limits.gc_garbage_part;
         let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
-        self.rest = self.rest.take().and_then(|rest| rest.before(end));
-        if self.rest.is_none() {
+        self.remaining = self.remaining.take().and_then(|remaining| remaining.before(end));
+        if self.remaining.is_none() {
             let due = self.threshold.add_nanos(crdb_keys::nanos(ttl / 10)) <= threshold;
             if self.threshold == threshold || self.clean || !(much || due) {
                 return None;
             }
-            self.rest = Some(Piece { start: start.clone(), end: end.clone(), bare: Vec::new() });
+            self.remaining =
+                Some(GcSpan { start: start.clone(), end: end.clone(), bare: Vec::new() });
             (self.threshold, self.records_left) = (threshold, false);
             (self.garbage_at_start, self.removed_bytes) = (garbage, 0);
         }
         // Collecting at twice the write rate makes each sweep at most half as long as the last.
         let written = (garbage + self.removed_bytes).saturating_sub(self.garbage_at_start);
         let is_behind = much && written > self.removed_bytes / 2;
-        let rest = self.rest.clone();
-        Some(Turn { threshold: self.threshold, is_behind, rest, ..Turn::default() })
+        let remaining = self.remaining.clone();
+        Some(Turn { threshold: self.threshold, is_behind, remaining, ..Turn::default() })
     }
 
     /// Records the progress of the turn that [`Self::due`] returned last.
@@ -93,22 +94,22 @@ impl Sweep {
         self.garbage.collected(turn.removed_bytes);
         self.removed_bytes += turn.removed_bytes;
         self.records_left |= turn.records_left;
-        self.rest = turn.rest;
+        self.remaining = turn.remaining;
         self.clean =
-            self.rest.is_none() && !self.records_left && self.unchanged_since < self.threshold;
+            self.remaining.is_none() && !self.records_left && self.unchanged_since < self.threshold;
     }
 }
 
 /// The keys that one command scans.
 #[derive(Clone, Debug, PartialEq)]
-pub(super) struct Piece {
+pub(super) struct GcSpan {
     pub(super) start: bytes::Bytes,
     pub(super) end: bytes::Bytes,
     /// Keys of which the previous command left only a tombstone.
     pub(super) bare: Vec<bytes::Bytes>,
 }
 
-impl Piece {
+impl GcSpan {
     /// Truncates the span to `end`, the current end of a range that may have been split.
     fn before(mut self, end: &bytes::Bytes) -> Option<Self> {
         self.bare.retain(|key| key < end);
@@ -116,11 +117,11 @@ impl Piece {
         (self.start < self.end).then_some(self)
     }
 
-    /// Returns the span of the next command, or `None` at the end of the sweep. `gone` is the
+    /// Returns the span of the next command, or `None` at the end of the sweep. `removed` is the
     /// number of the returned transaction records that were removed.
-    pub(super) fn next(self, collected: kv::GcResponse, gone: usize) -> Option<Self> {
+    pub(super) fn next(self, collected: kv::GcResponse, removed: usize) -> Option<Self> {
         let kv::GcResponse { resume, bare, .. } = collected;
-        if gone > 0 {
+        if removed > 0 {
             // A command returns a limited number of records, so scan the same keys again.
             return Some(Self { bare, ..self });
         }
@@ -160,9 +161,9 @@ pub(super) mod tests {
         Timestamp::new(seconds * 1_000_000_000, 0)
     }
 
-    fn piece(start: &'static str, end: &'static str, bare: &[&'static str]) -> Piece {
+    fn span(start: &'static str, end: &'static str, bare: &[&'static str]) -> GcSpan {
         let bare = bare.iter().map(|key| bytes::Bytes::from(*key)).collect();
-        Piece { start: start.into(), end: end.into(), bare }
+        GcSpan { start: start.into(), end: end.into(), bare }
     }
 
     fn holding(garbage: u64) -> RangeStatus {
@@ -183,16 +184,16 @@ pub(super) mod tests {
         now: u64,
     ) -> Option<(bytes::Bytes, Timestamp)> {
         let turn = turn(sweep, &range(index), threshold, now)?;
-        Some((turn.rest.unwrap().start, turn.threshold))
+        Some((turn.remaining.unwrap().start, turn.threshold))
     }
 
     fn swept(sweep: &mut Sweep, resume: Option<&'static str>, records_left: bool) {
-        let rest = resume.map(|start| piece(start, "d", &[]));
-        sweep.finish(Turn { rest, records_left, ..Turn::default() });
+        let remaining = resume.map(|start| span(start, "d", &[]));
+        sweep.finish(Turn { remaining, records_left, ..Turn::default() });
     }
 
     #[test]
-    fn a_range_is_swept_early_when_much_of_it_may_go() {
+    fn a_range_is_swept_early_when_much_of_it_is_collectable() {
         let mut sweep = Sweep::default();
         let mut index = 0;
         let mut due = |sweep: &mut Sweep, garbage: u64, threshold: u64, now: u64| {
@@ -212,7 +213,7 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn a_range_is_swept_piece_by_piece_and_left_alone_when_clean() {
+    fn a_range_is_swept_in_turns_and_skipped_when_clean() {
         let mut sweep = Sweep::default();
         let start = |due: Option<(bytes::Bytes, Timestamp)>| due.map(|(start, _)| start);
         assert_eq!(start(due(&mut sweep, 7, 50, 150)), Some("b".into()));
@@ -233,9 +234,9 @@ pub(super) mod tests {
 
     #[test]
     fn a_sweep_ends_where_its_range_was_split() {
-        let rest = || piece("b5", "d", &["b1", "b4"]);
-        assert_eq!(rest().before(&"c".into()), Some(piece("b5", "c", &["b1", "b4"])));
-        assert_eq!(rest().before(&"b3".into()), None);
+        let remaining = || span("b5", "d", &["b1", "b4"]);
+        assert_eq!(remaining().before(&"c".into()), Some(span("b5", "c", &["b1", "b4"])));
+        assert_eq!(remaining().before(&"b3".into()), None);
     }
 
     /// Simulates an hour of writers that create `rate` bytes of garbage a second, and a collector
@@ -252,9 +253,9 @@ pub(super) mod tests {
                 continue;
             };
             unpaced += u64::from(turn.is_behind);
-            let may_go = turn.threshold.wall_nanos / 1_000_000_000 * rate - removed;
-            turn.removed_bytes = may_go.min(if turn.is_behind { 20 << 20 } else { 1 << 20 });
-            turn.rest.take_if(|_| turn.removed_bytes == may_go);
+            let collectable = turn.threshold.wall_nanos / 1_000_000_000 * rate - removed;
+            turn.removed_bytes = collectable.min(if turn.is_behind { 20 << 20 } else { 1 << 20 });
+            turn.remaining.take_if(|_| turn.removed_bytes == collectable);
             removed += turn.removed_bytes;
             sweep.finish(turn);
         }
@@ -282,10 +283,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn more_abandoned_records_are_looked_for_where_some_were_cleaned_away() {
-        let (first, last) = (piece("b", "d", &[]), piece("c", "d", &[]));
-        let span = kv::Span { start: "c".into(), end: "d".into() };
-        let part = kv::GcResponse { resume: Some(span), ..kv::GcResponse::default() };
+    fn a_span_is_scanned_again_after_abandoned_records_were_removed() {
+        let (first, last) = (span("b", "d", &[]), span("c", "d", &[]));
+        let resume = kv::Span { start: "c".into(), end: "d".into() };
+        let part = kv::GcResponse { resume: Some(resume), ..kv::GcResponse::default() };
         let end = kv::GcResponse::default();
         assert_eq!(first.clone().next(part.clone(), 16), Some(first.clone()));
         assert_eq!(first.clone().next(part, 0), Some(last.clone()));
@@ -295,11 +296,11 @@ pub(super) mod tests {
         // The next command removes keys with only a tombstone left; at the end, an extra command
         // does.
         let deleted = kv::GcResponse { bare: vec!["c1".into(), "c2".into()], ..end };
-        assert_eq!(last.next(deleted, 0), Some(piece("c2", "c2\0", &["c1", "c2"])));
+        assert_eq!(last.next(deleted, 0), Some(span("c2", "c2\0", &["c1", "c2"])));
     }
 
     #[test]
-    fn a_range_with_records_left_is_looked_at_again() {
+    fn a_range_with_leftover_records_is_swept_again() {
         let mut sweep = Sweep::default();
         assert!(due(&mut sweep, 7, 0, 100).is_none());
         assert!(due(&mut sweep, 7, 150, 250).is_some());

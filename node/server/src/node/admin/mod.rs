@@ -1,0 +1,14 @@
+//! The admin API, `crdb.admin.v1.Admin`, which the command line and the operator call.
+//!
+//! [`service`] is the entry of every call; the other modules implement one subject each.
+
+mod decommission;
+mod drain;
+mod errors;
+mod events;
+mod init;
+mod membership;
+mod ranges;
+pub(super) mod service;
+mod settings;
+mod zones;

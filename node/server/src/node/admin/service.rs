@@ -1,0 +1,192 @@
+//! The entry of every admin call.
+//!
+//! A call validates its request and then asks for the [`Member`], so an invalid request gets the
+//! same error whether or not the node is running. `Init`, `ClusterStatus`, `Settings`, `Undrain`
+//! and forwarded drains work without a member.
+
+use std::sync::Arc;
+
+use crdb_proto::admin::admin_server::{Admin, AdminServer};
+use crdb_proto::admin::{
+    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
+    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
+    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
+    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse, EnqueueRequest,
+    EnqueueResponse, InitRequest, InitResponse, RangesRequest, RangesResponse, SetSettingRequest,
+    SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest,
+    SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest, ZoneConfigsResponse,
+};
+use parking_lot::Mutex;
+use tonic::{Request, Response, Status};
+
+use super::{decommission, drain, init, ranges, settings, zones};
+use crate::decommission::ProgressEstimator;
+use crate::node::member::{Member, MemberSlot};
+use crate::node::process::Process;
+
+/// The implementation of the gRPC service `crdb.admin.v1.Admin`.
+pub(crate) struct AdminService {
+    process: Arc<Process>,
+    slot: Arc<MemberSlot>,
+    /// The rate of each decommission, as observed by the progress calls to this node.
+    decommissions: Mutex<ProgressEstimator>,
+}
+
+impl AdminService {
+    pub(crate) fn server(process: Arc<Process>, slot: Arc<MemberSlot>) -> AdminServer<Self> {
+        AdminServer::new(Self { process, slot, decommissions: Mutex::default() })
+    }
+
+    fn member(&self) -> Result<&Member, Status> {
+        self.slot.member().ok_or_else(|| Status::unavailable("this node is starting"))
+    }
+}
+
+#[tonic::async_trait]
+impl Admin for AdminService {
+    async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
+        let cluster_id = request.into_inner().cluster_id;
+        init::init(&self.process.forming, &self.slot, &cluster_id).await.map(Response::new)
+    }
+
+    async fn cluster_status(
+        &self,
+        _request: Request<ClusterStatusRequest>,
+    ) -> Result<Response<ClusterStatusResponse>, Status> {
+        let process = &self.process;
+        if let Some(member) = self.slot.member() {
+            process.view.update_stats(member.stats.read());
+        }
+        let mut response = process.cluster_status();
+        response.answered_by_store_uuid.clone_from(&process.store_uuid);
+        response.answered_by_address = process.advertised.rpc.to_string();
+        if let Some(own) = self.slot.identity() {
+            response.cluster_id.clone_from(&own.cluster_id);
+            response.answered_by = own.node_id.get();
+            response.initialized = true;
+        }
+        Ok(Response::new(response))
+    }
+
+    async fn decommission_preflight(
+        &self,
+        request: Request<DecommissionPreflightRequest>,
+    ) -> Result<Response<DecommissionPreflightResponse>, Status> {
+        let request = request.into_inner();
+        let nodes = decommission::parse_nodes(&request.nodes)?;
+        decommission::run_preflight(self.member()?, &nodes, request.strict).await.map(Response::new)
+    }
+
+    async fn decommission(
+        &self,
+        request: Request<DecommissionRequest>,
+    ) -> Result<Response<DecommissionResponse>, Status> {
+        let request = request.into_inner();
+        let nodes = decommission::parse_nodes(&request.nodes)?;
+        let to = decommission::parse_target(request.target)?;
+        decommission::change(self.member()?, &nodes, to, request.generation)
+            .await
+            .map(Response::new)
+    }
+
+    async fn decommission_progress(
+        &self,
+        request: Request<DecommissionProgressRequest>,
+    ) -> Result<Response<DecommissionProgressResponse>, Status> {
+        let request = request.into_inner();
+        let nodes = decommission::parse_nodes(&request.nodes)?;
+        decommission::progress(self.member()?, &self.decommissions, &nodes).await.map(Response::new)
+    }
+
+    async fn drain(
+        &self,
+        request: Request<DrainRequest>,
+    ) -> Result<Response<DrainResponse>, Status> {
+        let request = request.into_inner();
+        let own = self.slot.node_id();
+        if let Some(address) = drain::route(&self.process, own, request.node, request.forwarded)? {
+            return drain::forward(&self.process, &address, request).await.map(Response::new);
+        }
+        drain::drain(self.member()?, request).await.map(Response::new)
+    }
+
+    async fn undrain(
+        &self,
+        request: Request<UndrainRequest>,
+    ) -> Result<Response<UndrainResponse>, Status> {
+        let request = request.into_inner();
+        drain::undrain(&self.process, self.slot.node_id(), request).await.map(Response::new)
+    }
+
+    async fn ranges(
+        &self,
+        request: Request<RangesRequest>,
+    ) -> Result<Response<RangesResponse>, Status> {
+        let request = request.into_inner();
+        ranges::list(self.member()?, request).await.map(Response::new)
+    }
+
+    async fn enqueue(
+        &self,
+        request: Request<EnqueueRequest>,
+    ) -> Result<Response<EnqueueResponse>, Status> {
+        let request = request.into_inner();
+        ranges::enqueue(self.member()?, request).await.map(Response::new)
+    }
+
+    async fn settings(
+        &self,
+        request: Request<SettingsRequest>,
+    ) -> Result<Response<SettingsResponse>, Status> {
+        let request = request.into_inner();
+        settings::list(&self.process.settings, &request).map(Response::new)
+    }
+
+    async fn set_setting(
+        &self,
+        request: Request<SetSettingRequest>,
+    ) -> Result<Response<SetSettingResponse>, Status> {
+        let request = request.into_inner();
+        settings::set(&self.member()?.sql, request).await.map(Response::new)
+    }
+
+    async fn zone_configs(
+        &self,
+        request: Request<ZoneConfigsRequest>,
+    ) -> Result<Response<ZoneConfigsResponse>, Status> {
+        let request = request.into_inner();
+        let names = zones::parse_targets(request.targets)?;
+        zones::list(&self.member()?.sql, names).await.map(Response::new)
+    }
+
+    async fn set_zone_config(
+        &self,
+        request: Request<SetZoneConfigRequest>,
+    ) -> Result<Response<SetZoneConfigResponse>, Status> {
+        let request = request.into_inner();
+        let name = zones::parse_target(request.target)?;
+        let change = zones::parse_change(request.config, request.replace)?;
+        let author = zones::author(&request.owner, request.take_over);
+        zones::set(&self.member()?.sql, &name, &change, author).await.map(Response::new)
+    }
+
+    async fn conformance(
+        &self,
+        request: Request<ConformanceRequest>,
+    ) -> Result<Response<ConformanceResponse>, Status> {
+        let request = request.into_inner();
+        let names = zones::parse_targets(request.targets)?;
+        zones::conformance(&self.member()?.sql, &names, request.with_history)
+            .await
+            .map(Response::new)
+    }
+
+    async fn delete_zone_config(
+        &self,
+        request: Request<DeleteZoneConfigRequest>,
+    ) -> Result<Response<DeleteZoneConfigResponse>, Status> {
+        let request = request.into_inner();
+        let name = zones::parse_target(request.target)?;
+        zones::delete(&self.member()?.sql, &name, &request.owner).await.map(Response::new)
+    }
+}

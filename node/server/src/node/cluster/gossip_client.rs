@@ -1,0 +1,117 @@
+//! Outgoing gossip calls: the periodic exchange, and probes.
+//!
+//! A probe proves that a node responds right now. A liveness record stays valid for seconds after
+//! its node has crashed, so a decision that counts on a node for a quorum probes it first.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_allocator::{StoreInfo, StoreStatus};
+use crdb_keys::NodeId;
+use crdb_keys::hlc::Clock;
+use crdb_proto::kv::NodeDescriptor;
+use crdb_proto::peer::GossipMessage;
+use crdb_proto::peer::peer_client::PeerClient;
+use futures::future::join_all;
+use tonic::Status;
+use tonic::transport::Channel;
+use tracing::info;
+
+use super::gossip::Gossip;
+use crate::clock::elapsed;
+use crate::cluster_view::ClusterView;
+use crate::limits::Limits;
+use crate::node::store::stats::StatsSource;
+use crate::peer::hello::hello;
+use crate::peer::{AddressBook as _, Identity, PeerAddress, call_once, dial_any};
+
+/// Sends this member's gossip to peers.
+pub(crate) struct GossipClient {
+    pub(crate) identity: Identity,
+    pub(crate) descriptor: NodeDescriptor,
+    pub(crate) gossip: Arc<Gossip>,
+    pub(crate) stats: Arc<StatsSource>,
+    pub(crate) view: Arc<ClusterView>,
+    pub(crate) clock: Clock,
+    pub(crate) limits: Limits,
+}
+
+/// A gossip call to a peer that accepted the connection.
+pub(super) struct GossipCall {
+    /// The connection, for reuse by the next call.
+    pub(super) client: PeerClient<Channel>,
+    pub(super) response: Result<GossipMessage, Status>,
+    /// The local wall clock before and after the call, in nanoseconds.
+    pub(super) sent: u64,
+    pub(super) received: u64,
+}
+
+impl GossipClient {
+    /// Builds the message for `peer`. Its hello makes any other process at the address refuse it.
+    fn message_for(&self, peer: NodeId, address: &PeerAddress) -> GossipMessage {
+        let hello = Some(hello(&self.identity, peer, &address.store_uuid));
+        let message = self.gossip.message(self.descriptor.clone(), Some(self.stats.read()));
+        GossipMessage { hello, ..message }
+    }
+
+    /// Exchanges gossip with `peer`, over `client` or a new connection. Returns `None` if the
+    /// peer's address is unknown or unreachable.
+    pub(super) async fn exchange(
+        &self,
+        peer: NodeId,
+        client: Option<PeerClient<Channel>>,
+    ) -> Option<GossipCall> {
+        let address = self.view.peer_address(peer)?;
+        let mut client = match client {
+            Some(client) => client,
+            None => dial_any(&address.address, &self.limits).await.ok()?,
+        };
+        let message = self.message_for(peer, &address);
+        let sent = self.clock.wall_nanos();
+        let call = tokio::time::timeout(self.limits.gossip_timeout, client.gossip(message));
+        let response = match call.await {
+            Ok(response) => response.map(tonic::Response::into_inner),
+            Err(_) => Err(Status::deadline_exceeded("the gossip call timed out")),
+        };
+        Some(GossipCall { client, response, sent, received: self.clock.wall_nanos() })
+    }
+
+    /// Asks `peer` for its current descriptor.
+    pub(crate) async fn fetch_descriptor(&self, peer: NodeId) -> Result<NodeDescriptor, String> {
+        let unreachable = || format!("the address of {peer} is unknown or unreachable");
+        let call = self.exchange(peer, None).await.ok_or_else(unreachable)?;
+        let message = call.response.map_err(|status| status.message().to_owned())?;
+        let own = message.nodes.into_iter().find(|node| node.node_id == peer.get());
+        own.ok_or_else(|| format!("the response of {peer} lacks its own descriptor"))
+    }
+
+    /// Returns the cluster's stores. A live one that fails a probe within `timeout` is suspect.
+    pub(crate) async fn probe_stores(&self, timeout: Duration) -> Vec<StoreInfo> {
+        let mut stores = self.view.stores(self.clock.now(), elapsed());
+        let own = self.identity.node_id;
+        let others =
+            stores.iter_mut().filter(|it| it.status == StoreStatus::Live && it.node_id != own);
+        join_all(others.map(|store| async move {
+            let probed = tokio::time::timeout(timeout, self.probe(store.node_id)).await;
+            if let Err(reason) = probed.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
+                info!(node = %store.node_id, reason, "a node that counts as live failed a probe");
+                store.status = StoreStatus::Suspect;
+            }
+        }))
+        .await;
+        stores
+    }
+
+    /// Exchanges gossip with `node` on a new connection.
+    async fn probe(&self, node: NodeId) -> Result<(), String> {
+        let peer = self.view.peer_address(node).ok_or("its address is not known")?;
+        let message = self.message_for(node, &peer);
+        let call = call_once(&peer.address, &self.limits, |mut client| async move {
+            client.gossip(message).await
+        });
+        let response = call.await.map_err(|status| status.message().to_owned())?;
+        // A restarting node answers gossip before its store is open and can vote.
+        let has_store = response.stores.iter().any(|stats| stats.node_id == node.get());
+        if has_store { Ok(()) } else { Err("its store is not open yet".to_owned()) }
+    }
+}

@@ -1,0 +1,72 @@
+//! The loop that passes the node's view of all stores to the local store, for its allocator.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_allocator::StoreInfo;
+use crdb_keys::hlc::Clock;
+use crdb_raftstore::Input;
+use tracing::warn;
+
+use super::heartbeat::OwnLiveness;
+use crate::clock::elapsed;
+use crate::cluster_view::ClusterView;
+use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::store::engine::DiskStore;
+use crate::node::store::inbox::Inbox;
+use crate::node::store::stats::StatsSource;
+
+/// The interval at which local statistics are refreshed, and the view is passed on even unchanged.
+const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Passes changes in the cluster's stores on promptly, so that a new node gets replicas at once.
+pub(crate) struct StoreFeed {
+    pub(crate) store: DiskStore,
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) stats: Arc<StatsSource>,
+    pub(crate) liveness: Arc<OwnLiveness>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) view: Arc<ClusterView>,
+    pub(crate) clock: Clock,
+    pub(crate) interval: Duration,
+}
+
+impl StoreFeed {
+    pub(crate) async fn run(self) {
+        let mut ticks = tokio::time::interval(self.interval);
+        let mut sent: Vec<StoreInfo> = Vec::new();
+        // Timed separately from `sent`, which changes constantly with the gossip of other stores.
+        let mut refreshed: Option<Duration> = None;
+        loop {
+            ticks.tick().await;
+            let now = elapsed();
+            let due = refreshed.is_none_or(|at| now.saturating_sub(at) >= REFRESH_INTERVAL);
+            if due {
+                refreshed = Some(now);
+                self.refresh_own_stats(now);
+                if self.liveness.has_expired(&self.clock) {
+                    warn!(
+                        "the liveness record of this node lapsed: it is cut off from the cluster"
+                    );
+                }
+            }
+            // Without zone configurations the allocator would remove replicas that they require.
+            if self.span_configs.get().is_none() {
+                continue;
+            }
+            let stores = self.view.stores(self.clock.now(), now);
+            if due || sent != stores {
+                self.inbox.push(Input::Stores(stores.clone()));
+                sent = stores;
+            }
+        }
+    }
+
+    fn refresh_own_stats(&self, now: Duration) {
+        let (ranges, stores) = (self.store.ranges(), self.view.stores(self.clock.now(), now));
+        let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
+        let critical = crdb_allocator::critical_localities(led, &stores);
+        *self.stats.critical_localities.lock() = critical;
+        self.view.update_stats(self.stats.read());
+    }
+}

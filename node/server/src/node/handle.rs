@@ -1,0 +1,191 @@
+//! The public handle of a node: start it, wait for it, and stop it.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use crdb_settings::Version;
+use parking_lot::Mutex;
+use tracing::{info, warn};
+use uuid::Uuid;
+
+use crate::address::Address;
+use crate::net::bind::AddressLock;
+use crate::node::config::NodeConfig;
+use crate::node::error::{NodeError, StartError};
+use crate::node::io_runtime::IoRuntime;
+use crate::node::lifecycle::Serving;
+use crate::node::member::MemberSlot;
+use crate::node::process::Process;
+use crate::node::startup::sequence::{Startup, wait_until_settled};
+use crate::node::store::thread::StoreThread;
+use crate::node::{listeners, services};
+use crate::open_files::FileBudget;
+use crate::store_file::{LockOwner, StoreDir, StoreDirError, StoreIdent};
+
+/// The timeout at shutdown for the store thread, and again for all tasks.
+const STOP_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A node that runs in this process. Dropping it stops the node without a drain.
+pub struct Node {
+    // Fields are dropped in this order: threads end before the engine closes and the locks go.
+    store_thread: Arc<Mutex<Option<StoreThread>>>,
+    _io: IoRuntime,
+    slot: Arc<MemberSlot>,
+    process: Arc<Process>,
+    _address_locks: Vec<Option<AddressLock>>,
+    http_moved: Option<String>,
+}
+
+impl Node {
+    /// Opens the listeners and returns. The rest of the start-up continues in the background.
+    /// Must be called within a tokio runtime, which becomes the node's main runtime.
+    pub fn start(config: NodeConfig, mut dir: StoreDir) -> Result<Self, StartError> {
+        let files = FileBudget::new(config.open_files, &config.limits.server)?;
+        info!(limit = config.open_files, sql_connections = files.sql, "open files");
+        let ident = dir.load()?;
+        let io = IoRuntime::start(config.limits.server.io_threads).map_err(StartError::Serve)?;
+        let listeners = {
+            // A socket belongs to the runtime that opens it, and these must never wait for SQL.
+            let _runtime = io.handle().enter();
+            listeners::open(&config)?
+        };
+        let advertised = listeners::advertised(&config, &listeners);
+        let listen_address = config.listen.to_string();
+        dir.announce(&LockOwner { pid: std::process::id(), listen_address })?;
+        let restarted = ident.is_some();
+        let ident = ident.map_or_else(|| create_ident(&dir), Ok)?;
+        let (process, init_actions) =
+            Process::new(config, files, advertised, dir, &ident, restarted, io.handle().clone());
+        let (process, slot) = (Arc::new(process), Arc::<MemberSlot>::default());
+        let changed = process.config.limits.changed();
+        if !changed.is_empty() {
+            warn!(limits = changed, "running with non-default limits, which is meant for tests");
+        }
+        process.gossip.load_peers();
+        let http_moved = listeners.http_moved.clone();
+        let locks = services::listen::serve(&process, &slot, listeners);
+        let store_thread = Arc::default();
+        let startup = Startup {
+            process: Arc::clone(&process),
+            slot: Arc::clone(&slot),
+            store_thread: Arc::clone(&store_thread),
+        };
+        process.tasks.spawn_critical("start-up", startup.run(ident.member, init_actions));
+        Ok(Self { store_thread, _io: io, slot, process, _address_locks: locks, http_moved })
+    }
+
+    /// Waits until the node serves SQL, or has failed.
+    pub async fn serving(&self) -> Result<Serving, Arc<NodeError>> {
+        self.process.lifecycle.serving().await
+    }
+
+    /// Waits until all nodes of `--join` serve and every range is fully replicated, so that any one
+    /// node may fail. Returns earlier if that needs outside action (another node has to start, or
+    /// `init` has to be called), or if this node has failed.
+    pub async fn settled(&self) {
+        wait_until_settled(&self.process).await;
+    }
+
+    /// Waits for a fatal error of the node.
+    pub async fn failed(&self) -> Arc<NodeError> {
+        self.process.lifecycle.failed().await
+    }
+
+    /// Waits until an administrator asks the process to exit. Such requests are refused while no
+    /// caller waits here.
+    pub async fn ordered_to_stop(&self) {
+        let mut requests = self.process.drain.stop_requests.subscribe();
+        // The sender lives as long as the node.
+        drop(requests.wait_for(|stop| *stop).await);
+    }
+
+    /// Whether the node belongs to a cluster.
+    #[must_use]
+    pub fn is_member(&self) -> bool {
+        self.process.forming.has_joined()
+    }
+
+    /// A notice for the user if the default HTTP port was in use.
+    #[must_use]
+    pub fn http_moved(&self) -> Option<&str> {
+        self.http_moved.as_deref()
+    }
+
+    /// The advertised RPC address.
+    #[must_use]
+    pub fn rpc_address(&self) -> &Address {
+        &self.process.advertised.rpc
+    }
+
+    /// The advertised SQL address.
+    #[must_use]
+    pub fn sql_address(&self) -> &Address {
+        &self.process.advertised.sql
+    }
+
+    /// The advertised HTTP address.
+    #[must_use]
+    pub fn http_address(&self) -> &Address {
+        &self.process.advertised.http
+    }
+
+    /// The connection URL for SQL clients.
+    #[must_use]
+    pub fn sql_url(&self) -> String {
+        format!("postgresql://root@{}/defaultdb?sslmode=disable", self.sql_address())
+    }
+
+    /// The data directory.
+    #[must_use]
+    pub fn store_path(&self) -> &Path {
+        self.process.dir.path()
+    }
+
+    /// Stops gracefully: lets clients finish, transfers the leases, and waits for peers to close
+    /// their streams. Every wait has a timeout.
+    pub async fn drain(&self) {
+        let process = &self.process;
+        process.drain.shutting_down.store(true, Ordering::Release);
+        if let Some(member) = self.slot.member() {
+            member.drainer.drain(false).await;
+        }
+        let closed = process.kv_streams.close();
+        if tokio::time::timeout(process.limits().kv_close_wait, closed).await.is_err() {
+            warn!("timed out waiting for peers to close their key-value streams");
+        }
+        self.stop_now().await;
+    }
+
+    /// Stops immediately, without transferring leases or waiting for clients.
+    pub async fn stop_now(&self) {
+        let tasks = &self.process.tasks;
+        tasks.stop.cancel();
+        let thread = self.store_thread.lock().take();
+        if let Some(mut thread) = thread {
+            let joined = tokio::task::spawn_blocking(move || thread.join());
+            if tokio::time::timeout(STOP_TIMEOUT, joined).await.is_err() {
+                warn!("the store did not stop in time");
+            }
+        }
+        tasks.tracker.close();
+        if tokio::time::timeout(STOP_TIMEOUT, tasks.tracker.wait()).await.is_err() {
+            warn!("some tasks did not end in time");
+        }
+    }
+}
+
+impl Drop for Node {
+    fn drop(&mut self) {
+        self.process.tasks.stop.cancel();
+    }
+}
+
+/// Writes the first `STORE` file of a new store.
+fn create_ident(dir: &StoreDir) -> Result<StoreIdent, StoreDirError> {
+    let store_uuid = Uuid::new_v4().to_string();
+    let ident = StoreIdent { store_uuid, version: Version::OLDEST, member: None };
+    dir.save(&ident, || true)?;
+    Ok(ident)
+}

@@ -1,0 +1,91 @@
+//! The state of a node that has joined a cluster and opened its store.
+
+use std::sync::{Arc, OnceLock};
+
+use crdb_keys::NodeId;
+use crdb_kv::{DistSender, TxnClient};
+use crdb_sql::SqlNode;
+use parking_lot::Mutex;
+
+use crate::clock_guard::ClockOffsets;
+use crate::node::cluster::gossip_client::GossipClient;
+use crate::node::cluster::heartbeat::OwnLiveness;
+use crate::node::drain::Drainer;
+use crate::node::process::Process;
+use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::sql::connections::SqlConnections;
+use crate::node::store::disk_health::DiskHealth;
+use crate::node::store::engine::DiskStore;
+use crate::node::store::evaluator::Evaluator;
+use crate::node::store::inbox::Inbox;
+use crate::node::store::snapshot_receiver::SnapshotReceiver;
+use crate::node::store::stats::StatsSource;
+use crate::peer::Identity;
+
+/// A member of a cluster: the open store and everything built on it. All of it is running.
+pub(crate) struct Member {
+    pub(crate) process: Arc<Process>,
+    pub(crate) identity: Identity,
+
+    pub(crate) store: DiskStore,
+    pub(crate) inbox: Arc<Inbox>,
+    pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) snapshots: Arc<SnapshotReceiver>,
+    pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) stats: Arc<StatsSource>,
+
+    pub(crate) sender: Arc<DistSender>,
+    pub(crate) txns: TxnClient,
+    pub(crate) sql: Arc<SqlNode>,
+    pub(crate) connections: Arc<SqlConnections>,
+
+    pub(crate) liveness: Arc<OwnLiveness>,
+    pub(crate) gossip_client: Arc<GossipClient>,
+    /// The peers' clock offsets as of the last gossip exchange.
+    pub(crate) clock_offsets: Arc<Mutex<ClockOffsets>>,
+    pub(crate) span_configs: LatestSpanConfigs,
+    pub(crate) drainer: Arc<Drainer>,
+}
+
+impl Member {
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.identity.node_id
+    }
+}
+
+/// The slot through which the services reach the [`Member`], which is created after they start.
+///
+/// It is filled in two steps, because opening a store can take long. During that time the node
+/// already answers peers under its identity, which lets a duplicate process detect it.
+#[derive(Default)]
+pub(crate) struct MemberSlot {
+    identity: OnceLock<Identity>,
+    member: OnceLock<Member>,
+}
+
+impl MemberSlot {
+    /// Returns the node's identity, from the moment that it starts to open its store.
+    pub(crate) fn identity(&self) -> Option<&Identity> {
+        self.identity.get()
+    }
+
+    /// Returns the node's id, or 0 before it has an identity.
+    pub(crate) fn node_id(&self) -> NodeId {
+        self.identity().map_or(NodeId(0), |own| own.node_id)
+    }
+
+    /// Returns the member, once its store is open.
+    pub(crate) fn member(&self) -> Option<&Member> {
+        self.member.get()
+    }
+
+    /// Publishes the identity. Only the start-up task calls this, and only once.
+    pub(crate) fn set_identity(&self, identity: Identity) {
+        self.identity.get_or_init(|| identity);
+    }
+
+    /// Publishes the member. Only the start-up task calls this, and only once.
+    pub(crate) fn set_member(&self, member: Member) -> &Member {
+        self.member.get_or_init(|| member)
+    }
+}

@@ -1,0 +1,99 @@
+//! The node's readiness and metrics, as the HTTP server reports them.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crdb_liveness::Membership;
+use crdb_proto::peer::StoreStats;
+
+use crate::clock::elapsed;
+use crate::http::HttpSource;
+use crate::metrics::MetricValues;
+use crate::node::member::{Member, MemberSlot};
+use crate::node::process::Process;
+use crate::node::store::disk_space::DiskSpace;
+
+/// The source of the data behind the HTTP routes.
+pub(super) struct NodeHttpSource {
+    pub(super) process: Arc<Process>,
+    pub(super) slot: Arc<MemberSlot>,
+}
+
+impl HttpSource for NodeHttpSource {
+    fn is_ready(&self) -> bool {
+        let (Some(member), process) = (self.slot.member(), &self.process) else { return false };
+        let record = process.view.record(member.node_id());
+        process.lifecycle.is_serving()
+            && process.forming.settled.load(Ordering::Acquire)
+            && member.liveness.is_live(&process.clock)
+            && record.is_some_and(|own| own.membership == Membership::Active)
+            && !member.disk.is_unhealthy(elapsed(), process.limits())
+            && !process.drain.is_draining()
+    }
+
+    fn metrics(&self) -> String {
+        let process = &self.process;
+        // A node that is not a member yet reports zeros, so that scrapes do not fail.
+        let mut values = MetricValues::default();
+        if let Some(member) = self.slot.member() {
+            let stats = member.stats.read();
+            values = member_metrics(member, &stats);
+            process.metrics.set_critical_localities(stats.critical_localities);
+        }
+        let live = process.view.live_nodes(process.clock.now(), elapsed());
+        let uptime = process.clock.wall_nanos().saturating_sub(process.started_at.wall_nanos);
+        let space = DiskSpace::measure(&process.dir, process.limits()).unwrap_or_default();
+        process.metrics.encode(&MetricValues {
+            live_nodes: u64::try_from(live).unwrap_or(0),
+            ranges: process.cached_ranges(),
+            sql_connections_max: u64::try_from(process.files.sql).unwrap_or(u64::MAX),
+            resident_bytes: resident_bytes(),
+            uptime_seconds: uptime / 1_000_000_000,
+            available_bytes: space.free,
+            ..values
+        })
+    }
+}
+
+/// Returns the metrics that only a member has. The others are zero.
+fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
+    let counts = member.store.counts();
+    let (sql_statements, sql_transactions) = member.sql.activity_counts();
+    MetricValues {
+        ranges_unavailable: stats.ranges_unavailable,
+        ranges_underreplicated: stats.ranges_underreplicated,
+        ranges_overreplicated: stats.ranges_overreplicated,
+        ranges_violating: stats.ranges_violating,
+        queue_looks: counts.queue_checks,
+        replicas_added: counts.replicas_added,
+        load: counts.load,
+        replicas: stats.replicas,
+        leaders: stats.leaders,
+        leases: stats.leases,
+        log_bytes: counts.log_bytes,
+        log_bytes_longest: counts.log_bytes_longest,
+        proposals: counts.proposals,
+        log_syncs: counts.log_syncs,
+        sql_connections: member.connections.count(),
+        sql_connections_aged_out: member.connections.aged_out(),
+        sql_statements,
+        sql_transactions,
+        sql_memory_bytes: u64::try_from(member.sql.memory_used()).unwrap_or(u64::MAX),
+        engine: member.store.engine().memory().unwrap_or_default(),
+        capacity_bytes: stats.capacity_bytes,
+        used_bytes: stats.used_bytes,
+        clock_offsets: *member.clock_offsets.lock(),
+        txns: member.txns.counts(),
+        contention: member.evaluator.contention(),
+        auto_retries: member.sql.auto_retries(),
+        ..MetricValues::default()
+    }
+}
+
+/// Returns the resident set size of this process on Linux, and 0 elsewhere.
+fn resident_bytes() -> u64 {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
+    let kib = line.and_then(|line| line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok());
+    kib.map_or(0, |kib| kib * 1024)
+}

@@ -1,0 +1,134 @@
+//! The entry of all calls and streams from other nodes.
+
+use std::sync::Arc;
+
+use crdb_keys::{NodeId, RangeId, StoreId};
+use crdb_liveness::Removed;
+use crdb_proto::kv::error::Kind;
+use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Unavailable};
+use crdb_proto::peer::{
+    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
+    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+};
+use crdb_raftstore::Input;
+use crdb_sql::CancelTarget;
+use futures::future::BoxFuture;
+use tokio::sync::mpsc;
+use tonic::Status;
+use tracing::info;
+
+use super::join;
+use crate::clock::{elapsed, mono};
+use crate::node::member::MemberSlot;
+use crate::node::process::Process;
+use crate::peer::{Identity, PeerHandler};
+
+/// The error message for a request that needs the store before it is open.
+const STARTING: &str = "this node is starting";
+
+/// The [`PeerHandler`] of a real node.
+pub(super) struct NodePeerHandler {
+    pub(super) process: Arc<Process>,
+    pub(super) slot: Arc<MemberSlot>,
+}
+
+impl PeerHandler for NodePeerHandler {
+    fn identity(&self) -> Option<Identity> {
+        self.slot.identity().cloned()
+    }
+
+    fn known_store(&self, node: NodeId) -> Option<String> {
+        self.process.view.store_of(node)
+    }
+
+    fn removed(&self, node: NodeId) -> Option<Removed> {
+        self.process.view.removed(node)
+    }
+
+    fn raft(&self, from: StoreId, batch: RaftBatch) {
+        if let Some(member) = self.slot.member() {
+            member.inbox.push(Input::Raft { from, batch });
+        }
+    }
+
+    fn serves(&self, range: RangeId) -> bool {
+        self.slot.member().is_some_and(|member| member.store.holds_lease(range, mono()))
+    }
+
+    fn batch(self: Arc<Self>, batch: BatchRequest) -> BoxFuture<'static, BatchResponse> {
+        Box::pin(async move {
+            let Some(member) = self.slot.member() else {
+                let message = STARTING.to_owned();
+                let kind = Some(Kind::Unavailable(Unavailable {}));
+                let error = Some(Error { message, kind });
+                return BatchResponse { error, ..BatchResponse::default() };
+            };
+            member.evaluator.evaluate(batch).await
+        })
+    }
+
+    fn has_room(&self, offer: &SnapshotOffer) -> Result<(), String> {
+        self.slot.member().ok_or(STARTING)?.snapshots.check_space(offer.bytes)
+    }
+
+    fn snapshot(
+        self: Arc<Self>,
+        from: StoreId,
+        frames: mpsc::Receiver<SnapshotFrame>,
+    ) -> BoxFuture<'static, SnapshotResult> {
+        Box::pin(async move {
+            match self.slot.member() {
+                Some(member) => Arc::clone(&member.snapshots).receive(from, frames).await,
+                None => SnapshotResult { accepted: false, message: STARTING.to_owned() },
+            }
+        })
+    }
+
+    fn join(
+        self: Arc<Self>,
+        request: JoinRequest,
+    ) -> BoxFuture<'static, Result<JoinResponse, Status>> {
+        Box::pin(async move { join::admit(&self.process, &self.slot, request).await })
+    }
+
+    fn promise(&self, request: &PromiseRequest) -> PromiseResponse {
+        let response = self.process.forming.machine.lock().on_request(request, elapsed());
+        info!(
+            from = request.from_address,
+            promised = response.promised,
+            "answered a bootstrap vote request"
+        );
+        response
+    }
+
+    fn gossip(&self, message: GossipMessage) -> Result<GossipMessage, Status> {
+        if let Some(hello) = &message.hello {
+            self.process.view.record_contact(NodeId(hello.from_node), elapsed());
+        }
+        self.process.gossip.merge(message);
+        let stats = self.slot.member().map(|member| member.stats.read());
+        Ok(self.process.gossip.message(self.process.descriptor(self.slot.node_id()), stats))
+    }
+
+    fn replicas(&self) -> Result<ListReplicasResponse, Status> {
+        let member = self.slot.member().ok_or_else(|| Status::unavailable(STARTING))?;
+        Ok(ListReplicasResponse { ranges: member.store.spans() })
+    }
+
+    fn sql_sessions(&self) -> Vec<SqlSession> {
+        self.slot.member().map(|member| member.sql.sessions()).unwrap_or_default()
+    }
+
+    fn cancel_sql(&self, target: CancelTarget) -> bool {
+        self.slot.member().is_some_and(|member| member.sql.cancel(target))
+    }
+
+    fn cancel_backend(&self, process_id: i32, secret: &[u8]) -> bool {
+        self.slot.member().is_some_and(|member| member.connections.cancel_local(process_id, secret))
+    }
+
+    fn adopt_catalog(self: Arc<Self>, version: u64) -> BoxFuture<'static, ()> {
+        let timeout = self.process.limits().catalog_poll;
+        Box::pin(async move { self.process.catalog_adoption.adopt(version, timeout).await })
+    }
+}

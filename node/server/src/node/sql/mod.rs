@@ -1,0 +1,4 @@
+//! The member's glue around the SQL layer: client connections, and calls to other nodes.
+
+pub(super) mod connections;
+pub(super) mod peers;

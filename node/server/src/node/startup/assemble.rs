@@ -1,0 +1,271 @@
+//! Opens the store and builds a [`Member`] on it, from the bottom up: transport, transactions, SQL.
+//! Nothing is spawned here.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdb_keys::{Key, NodeId, StoreId, layout};
+use crdb_kv::{DistSender, DistSenderConfig, TxnClient, TxnClientConfig};
+use crdb_raftstore::{Input, Store, StoreConfig, StoreSettings};
+use crdb_rocks::{RocksEngine, RocksOptions};
+use crdb_sql::{SqlNode, SqlNodeConfig, Timer};
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
+
+use crate::cluster_view::LinkAddressBook;
+use crate::node::cluster::gossip_client::GossipClient;
+use crate::node::cluster::heartbeat::OwnLiveness;
+use crate::node::cluster::node_ids;
+use crate::node::drain::Drainer;
+use crate::node::error::NodeError;
+use crate::node::member::Member;
+#[cfg(feature = "planted-bugs")]
+use crate::node::planted;
+use crate::node::process::Process;
+use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::sql::connections::SqlConnections;
+use crate::node::sql::peers::NodeSqlPeers;
+use crate::node::store::disk_health::DiskHealth;
+use crate::node::store::engine::{self, DiskStore};
+use crate::node::store::evaluator::Evaluator;
+use crate::node::store::inbox::Inbox;
+use crate::node::store::snapshot_receiver::SnapshotReceiver;
+use crate::node::store::stats::StatsSource;
+use crate::node::store::transport::NodeTransport;
+use crate::peer::{Identity, PeerLinks};
+use crate::store_file::StoreMembership;
+
+/// Opens the store, completes a pending bootstrap, and seeds the range cache with the local
+/// replicas of the first ranges.
+pub(super) async fn open_store(
+    process: &Process,
+    membership: &StoreMembership,
+) -> Result<Store<RocksEngine>, NodeError> {
+    let path = process.dir.db();
+    let cache_bytes = usize::try_from(process.config.cache_bytes).unwrap_or(usize::MAX);
+    let ingest_file_bytes = process.limits().snapshot_file_bytes;
+    let open_files = process.files.table_files;
+    let options =
+        RocksOptions { cache_bytes, ingest_file_bytes, open_files, ..RocksOptions::default() };
+    let (node, store) = (NodeId(membership.node_id), StoreId(membership.node_id));
+    let all = &process.config.limits;
+    let config = StoreConfig {
+        limits: all.raftstore,
+        concurrency: all.concurrency,
+        storage: all.storage,
+        settings: Arc::new(StoreSettings::new(process.version.get())),
+        ..StoreConfig::new(node, store, process.incarnation)
+    };
+    #[cfg(feature = "planted-bugs")]
+    let config = StoreConfig { planted: planted::from_env()?.0, ..config };
+    let clock = process.clock.clone();
+    let data = membership.bootstrap.as_ref().map(|_| initial_data(process, membership));
+    let open = move || engine::open(&path, &options, &clock, node, &config, data);
+    let opened = tokio::task::spawn_blocking(open).await;
+    let store = opened.map_err(|error| NodeError::Panicked(error.to_string()))??;
+    if membership.bootstrap.is_some() {
+        let done = StoreMembership { bootstrap: None, ..membership.clone() };
+        process.save_membership(&done, process.version.get(), || true)?;
+    }
+    let handle = store.handle();
+    for (_, span) in layout::bootstrap_ranges() {
+        if let Some(descriptor) = handle.descriptor_of(&span.start) {
+            process.range_cache.insert((*descriptor).clone());
+        }
+    }
+    Ok(store)
+}
+
+/// Returns the keys and values that a new cluster starts with, apart from the meta entries.
+fn initial_data(process: &Process, membership: &StoreMembership) -> Vec<(Key, Bytes)> {
+    let highest = layout::bootstrap_ranges().iter().map(|(id, _)| id.get()).max().unwrap_or(0);
+    let mut data = crdb_sql::catalog::bootstrap();
+    data.push((layout::range_id_counter(), highest.to_string().into()));
+    data.push((layout::setting_key("version"), process.version.get().to_string().into()));
+    data.extend(node_ids::initial_data(membership, &process.store_uuid));
+    data
+}
+
+/// Builds the member. Also returns its links to peers, which the store thread sends on.
+pub(super) fn member(
+    process: &Arc<Process>,
+    identity: Identity,
+    store: DiskStore,
+) -> Result<(Member, Arc<PeerLinks>), NodeError> {
+    let (node_id, limits) = (identity.node_id, *process.limits());
+    let small_bytes = process.config.limits.raftstore.small_command_bytes_max;
+    let inbox = Arc::new(Inbox::new(&limits, small_bytes));
+    let evaluator = Arc::new(Evaluator::new(store.clone(), Arc::clone(&inbox), &limits));
+    let links = peer_links(process, &identity, &inbox);
+    let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links)?;
+    let (sql, connections) = sql_layer(process, &identity, &store, &txns);
+    let (disk, liveness) = (Arc::<DiskHealth>::default(), Arc::<OwnLiveness>::default());
+    let snapshots = Arc::new(SnapshotReceiver {
+        store: store.clone(),
+        inbox: Arc::clone(&inbox),
+        dir: Arc::clone(&process.dir),
+        tasks: process.tasks.clone(),
+        limits,
+    });
+    let stats = Arc::new(StatsSource {
+        node_id,
+        store: store.clone(),
+        txns: txns.clone(),
+        disk: Arc::clone(&disk),
+        dir: Arc::clone(&process.dir),
+        clock: process.clock.clone(),
+        limits,
+        ranges_without_quorum: AtomicU64::new(0),
+        critical_localities: Mutex::default(),
+    });
+    let gossip_client = Arc::new(GossipClient {
+        identity: identity.clone(),
+        descriptor: process.descriptor(node_id),
+        gossip: Arc::clone(&process.gossip),
+        stats: Arc::clone(&stats),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        limits,
+    });
+    let drainer = Arc::new(Drainer {
+        node_id,
+        store: store.clone(),
+        inbox: Arc::clone(&inbox),
+        connections: Arc::clone(&connections),
+        liveness: Arc::clone(&liveness),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        settings: Arc::clone(&process.settings),
+    });
+    let member = Member {
+        process: Arc::clone(process),
+        identity,
+        store,
+        inbox,
+        evaluator,
+        snapshots,
+        disk,
+        stats,
+        sender,
+        txns,
+        sql,
+        connections,
+        liveness,
+        gossip_client,
+        clock_offsets: Arc::default(),
+        span_configs: LatestSpanConfigs::default(),
+        drainer,
+    };
+    Ok((member, links))
+}
+
+fn peer_links(process: &Process, own: &Identity, inbox: &Arc<Inbox>) -> Arc<PeerLinks> {
+    let book = LinkAddressBook { view: Arc::clone(&process.view), clock: process.clock.clone() };
+    let (inbox, tasks) = (Arc::clone(inbox), &process.tasks);
+    Arc::new(PeerLinks::new(
+        own.clone(),
+        *process.limits(),
+        Arc::new(book),
+        Arc::new(move |store| inbox.push(Input::Unreachable(store))),
+        tasks.io.clone(),
+        tasks.tracker.clone(),
+        tasks.stop.clone(),
+    ))
+}
+
+/// Builds the sender that routes batches to leaseholders, and the transaction client on top of it.
+fn kv_layer(
+    process: &Process,
+    node_id: NodeId,
+    store: &DiskStore,
+    evaluator: &Arc<Evaluator>,
+    links: &Arc<PeerLinks>,
+) -> Result<(Arc<DistSender>, TxnClient), NodeError> {
+    let transport = Arc::new(NodeTransport {
+        node: node_id,
+        store: store.clone(),
+        evaluator: Arc::clone(evaluator),
+        links: Arc::clone(links),
+        clock: process.clock.clone(),
+        view: Arc::clone(&process.view),
+        keepalive_interval: process.limits().keepalive_interval,
+        sent: process.metrics.batches_sent.clone(),
+    });
+    let cache = Arc::clone(&process.range_cache);
+    let limits = process.config.limits.kv;
+    let config = DistSenderConfig {
+        max_offset: process.clock.max_offset(),
+        limits,
+        #[cfg(feature = "planted-bugs")]
+        planted: planted::from_env()?.1,
+        ..DistSenderConfig::default()
+    };
+    let sender = Arc::new(DistSender::new(transport, cache, config));
+    evaluator.connect(&sender);
+    let config = TxnClientConfig {
+        sender: Arc::<DistSender>::clone(&sender),
+        clock: process.clock.clone(),
+        node_id,
+        seed: rand::random(),
+        limits,
+    };
+    #[cfg(not(feature = "planted-bugs"))]
+    let txns = TxnClient::new(config);
+    #[cfg(feature = "planted-bugs")]
+    let txns = TxnClient::with_bug(config, planted::from_env()?.1);
+    Ok((sender, txns))
+}
+
+fn sql_layer(
+    process: &Process,
+    identity: &Identity,
+    store: &DiskStore,
+    txns: &TxnClient,
+) -> (Arc<SqlNode>, Arc<SqlConnections>) {
+    let node_id = identity.node_id;
+    let sql = SqlNode::new(SqlNodeConfig {
+        node_id,
+        cluster_id: identity.cluster_id.clone(),
+        txns: txns.clone(),
+        timer: Arc::new(TokioTimer),
+        seed: process.incarnation,
+        build_tag: process.config.build_tag.clone(),
+        memory_bytes: usize::try_from(process.config.sql_memory_bytes).unwrap_or(usize::MAX),
+        limits: process.config.limits.sql,
+        settings: Arc::clone(&process.settings),
+    });
+    sql.connect_peers(Arc::new(NodeSqlPeers {
+        own: identity.clone(),
+        store: store.clone(),
+        view: Arc::clone(&process.view),
+        catalog_adoption: Arc::clone(&process.catalog_adoption),
+        clock: process.clock.clone(),
+        limits: *process.limits(),
+        calls: Semaphore::new(process.files.sql_peer_calls),
+    }));
+    let connections = SqlConnections::new(
+        Arc::clone(&sql),
+        node_id,
+        process.config.limits.pgwire,
+        Arc::clone(&process.settings),
+        process.limits().retirement_interval,
+    );
+    (sql, Arc::new(connections))
+}
+
+/// The SQL layer's timer, implemented with tokio.
+struct TokioTimer;
+
+impl Timer for TokioTimer {
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn yield_now(&self) -> BoxFuture<'static, ()> {
+        // Tokio polls its sockets and timers before it resumes a task that yielded.
+        Box::pin(tokio::task::yield_now())
+    }
+}

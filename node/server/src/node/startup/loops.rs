@@ -1,0 +1,258 @@
+//! The list of a member's background loops, each with the handles it uses.
+//!
+//! All are critical tasks: a panic in one fails the node, and each is dropped when the node stops.
+
+use std::sync::Arc;
+
+use crdb_kv::TxnClient;
+use crdb_raftstore::Store;
+use crdb_rocks::RocksEngine;
+
+use super::announce::Announcer;
+use crate::node::cluster::catalog_watch::CatalogWatch;
+use crate::node::cluster::descriptor::DescriptorPublisher;
+use crate::node::cluster::gossip_loop::GossipLoop;
+use crate::node::cluster::heartbeat::Heartbeater;
+use crate::node::cluster::quorum_watch::QuorumWatch;
+use crate::node::cluster::store_feed::StoreFeed;
+use crate::node::drain::DrainOrderLoop;
+use crate::node::error::NodeError;
+use crate::node::jobs::catalog::CatalogJob;
+use crate::node::jobs::residency::ResidencyJob;
+use crate::node::member::Member;
+use crate::node::queues::compaction::CompactionQueue;
+use crate::node::queues::gc::GcQueue;
+use crate::node::queues::intents::IntentQueue;
+use crate::node::queues::split::SplitQueue;
+use crate::node::store::disk_health::{DirectoryCheck, StallReporter};
+use crate::node::store::range_work::{LookupBacklog, MetaBacklog, MetaWriter, RemovedReplicaCheck};
+use crate::node::store::snapshot_sender::SnapshotSender;
+use crate::node::store::thread::{StoreDriver, StoreThread};
+use crate::peer::PeerLinks;
+
+/// Spawns the loops that heartbeat this node's transactions and clean up after them.
+pub(super) fn spawn_transaction_loops(member: &Member) {
+    let (tasks, txns) = (&member.process.tasks, member.txns.clone());
+    tasks.spawn_critical_on_io("transaction heartbeats", async move {
+        txns.run_heartbeats(Arc::new(|duration| Box::pin(tokio::time::sleep(duration)))).await;
+    });
+    let txns = CloseOnDrop(member.txns.clone());
+    tasks.spawn_critical("transaction cleanup", async move { txns.0.run_cleanup().await });
+}
+
+/// A guard that closes the transaction client when the node stops. Pending cleanups cannot run
+/// without the store; other nodes resolve those intents when they meet them.
+struct CloseOnDrop(TxnClient);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+/// Starts the store thread, and the loops that serve its requests.
+pub(super) fn spawn_store_thread(
+    member: &Member,
+    store: Store<RocksEngine>,
+    links: Arc<PeerLinks>,
+) -> Result<StoreThread, NodeError> {
+    let process = &member.process;
+    let (meta, lookups) = (Arc::<MetaBacklog>::default(), Arc::<LookupBacklog>::default());
+    let writer = MetaWriter {
+        backlog: Arc::clone(&meta),
+        sender: Arc::clone(&member.sender),
+        retry_delay: process.limits().own_write_retry,
+    };
+    process.tasks.spawn_critical("meta writer", writer.run());
+    let check = RemovedReplicaCheck {
+        backlog: Arc::clone(&lookups),
+        sender: Arc::clone(&member.sender),
+        inbox: Arc::clone(&member.inbox),
+    };
+    process.tasks.spawn_critical("removed replica check", check.run());
+    let snapshots = Arc::new(SnapshotSender::new(
+        member.store.clone(),
+        Arc::clone(&member.inbox),
+        Arc::clone(&links),
+        Arc::clone(&process.settings),
+        process.tasks.clone(),
+        *process.limits(),
+    ));
+    let driver = StoreDriver {
+        inbox: Arc::clone(&member.inbox),
+        links,
+        snapshots,
+        meta,
+        lookups,
+        range_cache: Arc::clone(&process.range_cache),
+        disk: Arc::clone(&member.disk),
+        tasks: process.tasks.clone(),
+        limits: *process.limits(),
+    };
+    StoreThread::spawn(store, driver, process.lifecycle.clone())
+}
+
+/// Spawns all other loops, once the store thread runs.
+pub(super) fn spawn_member_loops(member: &Member) {
+    spawn_cluster_loops(member);
+    spawn_queues(member);
+    spawn_jobs(member);
+    spawn_monitors(member);
+    let process = &member.process;
+    let drains =
+        DrainOrderLoop { drainer: Arc::clone(&member.drainer), state: Arc::clone(&process.drain) };
+    process.tasks.spawn_critical("drain orders", drains.run());
+}
+
+fn spawn_cluster_loops(member: &Member) {
+    let process = &member.process;
+    let gossip = GossipLoop {
+        client: Arc::clone(&member.gossip_client),
+        clock_offsets: Arc::clone(&member.clock_offsets),
+        lifecycle: process.lifecycle.clone(),
+    };
+    process.tasks.spawn_critical_on_io("gossip", gossip.run());
+    let announcer = Announcer {
+        descriptor: process.descriptor(member.node_id()),
+        cluster_id: member.identity.cluster_id.clone(),
+        entries: process.join_peers(),
+        gossip: Arc::clone(&process.gossip),
+        forming: Arc::clone(&process.forming),
+        dir: Arc::clone(&process.dir),
+        lifecycle: process.lifecycle.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("announcer", announcer.run());
+    let heartbeater = Heartbeater {
+        identity: member.identity.clone(),
+        liveness: Arc::clone(&member.liveness),
+        sender: Arc::clone(&member.sender),
+        sql: Arc::clone(&member.sql),
+        catalog_adoption: Arc::clone(&process.catalog_adoption),
+        drain: Arc::clone(&process.drain),
+        view: Arc::clone(&process.view),
+        settings: Arc::clone(&process.settings),
+        clock: process.clock.clone(),
+        lifecycle: process.lifecycle.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical_on_io("liveness heartbeat", heartbeater.run());
+    let feed = StoreFeed {
+        store: member.store.clone(),
+        inbox: Arc::clone(&member.inbox),
+        stats: Arc::clone(&member.stats),
+        liveness: Arc::clone(&member.liveness),
+        span_configs: member.span_configs.clone(),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        interval: process.limits().store_feed_interval,
+    };
+    process.tasks.spawn_critical_on_io("store feed", feed.run());
+    let catalog = CatalogWatch {
+        sql: Arc::clone(&member.sql),
+        adoption: Arc::clone(&process.catalog_adoption),
+        liveness: Arc::clone(&member.liveness),
+        settings: Arc::clone(&process.settings),
+        lifecycle: process.lifecycle.clone(),
+        limits: *process.limits(),
+        span_configs: member.span_configs.clone(),
+        view: Arc::clone(&process.view),
+        inbox: Arc::clone(&member.inbox),
+        version: process.version.clone(),
+        store_settings: Arc::clone(&member.store.config().settings),
+        txns: member.txns.clone(),
+    };
+    process.tasks.spawn_critical("catalog watch", catalog.run());
+    let publisher = DescriptorPublisher {
+        descriptor: process.descriptor(member.node_id()),
+        sender: Arc::clone(&member.sender),
+        view: Arc::clone(&process.view),
+        retry_delay: process.limits().own_write_retry,
+    };
+    process.tasks.spawn_critical("descriptor publisher", publisher.run());
+}
+
+fn spawn_queues(member: &Member) {
+    let process = &member.process;
+    let gc = GcQueue {
+        store: member.store.clone(),
+        evaluator: Arc::clone(&member.evaluator),
+        sender: Arc::clone(&member.sender),
+        span_configs: member.span_configs.clone(),
+        stats: Arc::clone(&member.stats),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        tasks: process.tasks.clone(),
+        limits: *process.limits(),
+        kv_limits: process.config.limits.kv,
+    };
+    process.tasks.spawn_critical("GC queue", gc.run());
+    let intents = IntentQueue {
+        store: member.store.clone(),
+        sender: Arc::clone(&member.sender),
+        clock: process.clock.clone(),
+        tracker: process.tasks.tracker.clone(),
+        limits: *process.limits(),
+        kv_limits: process.config.limits.kv,
+    };
+    process.tasks.spawn_critical("intent queue", intents.run());
+    let compaction = CompactionQueue {
+        store: member.store.clone(),
+        dir: Arc::clone(&process.dir),
+        tracker: process.tasks.tracker.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("compaction queue", compaction.run());
+    let splits = SplitQueue {
+        store: member.store.clone(),
+        sender: Arc::clone(&member.sender),
+        span_configs: member.span_configs.clone(),
+        drain: Arc::clone(&process.drain),
+        tasks: process.tasks.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("split queue", splits.run());
+}
+
+fn spawn_jobs(member: &Member) {
+    let process = &member.process;
+    let catalog =
+        CatalogJob { sql: Arc::clone(&member.sql), interval: process.limits().catalog_upkeep };
+    process.tasks.spawn_critical("catalog job", catalog.run());
+    let residency = ResidencyJob {
+        node_id: member.node_id(),
+        sql: Arc::clone(&member.sql),
+        span_configs: member.span_configs.clone(),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        interval: process.limits().residency_check,
+    };
+    process.tasks.spawn_critical("residency job", residency.run());
+}
+
+fn spawn_monitors(member: &Member) {
+    let process = &member.process;
+    let stalls = StallReporter {
+        disk: Arc::clone(&member.disk),
+        dir: Arc::clone(&process.dir),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical_on_io("disk stall reporter", stalls.run());
+    let directory = DirectoryCheck {
+        dir: Arc::clone(&process.dir),
+        tracker: process.tasks.tracker.clone(),
+        lifecycle: process.lifecycle.clone(),
+        interval: process.limits().disk_check_interval,
+    };
+    process.tasks.spawn_critical("directory check", directory.run());
+    let quorums = QuorumWatch {
+        node_id: member.node_id(),
+        sql: Arc::clone(&member.sql),
+        stats: Arc::clone(&member.stats),
+        range_cache: Arc::clone(&process.range_cache),
+        view: Arc::clone(&process.view),
+        clock: process.clock.clone(),
+        interval: process.limits().quorum_check_interval,
+    };
+    process.tasks.spawn_critical("quorum watch", quorums.run());
+}

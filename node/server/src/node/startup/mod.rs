@@ -1,0 +1,9 @@
+//! The start-up of a node, from listening to serving SQL. [`sequence`] lists the steps.
+
+mod announce;
+mod assemble;
+mod duplicate_node;
+mod formation_driver;
+mod loops;
+pub(super) mod sequence;
+mod upgrade;

@@ -1,0 +1,138 @@
+//! Detection of disk stalls, and of a data directory that was removed.
+//!
+//! While a log write stalls, the store sends no messages, so its leases expire and other nodes take
+//! them. A disk that stalls repeatedly would win them back each time. So after repeated stalls the
+//! store sheds its leases and accepts no replicas, and the node reports not ready, until the disk
+//! has been healthy for a while.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use crdb_keys::nanos;
+use tokio_util::task::TaskTracker;
+use tracing::{info, warn};
+
+use crate::clock::elapsed;
+use crate::limits::Limits;
+use crate::node::error::NodeError;
+use crate::node::lifecycle::Lifecycle;
+use crate::store_file::StoreDir;
+
+/// The loop that logs disk stalls. The store thread cannot, because it is the one that is blocked.
+pub(crate) struct StallReporter {
+    pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) dir: Arc<StoreDir>,
+    pub(crate) limits: Limits,
+}
+
+impl StallReporter {
+    pub(crate) async fn run(self) {
+        let mut was_stalled = false;
+        loop {
+            tokio::time::sleep(self.limits.disk_check_interval).await;
+            let stalled = self.disk.is_stalled(elapsed(), &self.limits);
+            let store = self.dir.path().display();
+            if stalled && !was_stalled {
+                warn!(%store, "the disk stalls: this node is not ready and loses its leases");
+            } else if was_stalled && !stalled {
+                info!(%store, "the disk takes writes again");
+            }
+            was_stalled = stalled;
+        }
+    }
+}
+
+/// The loop that fails the node when its files are removed. Writes to open files still succeed
+/// then, so the node would keep acknowledging data that a restart loses.
+pub(crate) struct DirectoryCheck {
+    pub(crate) dir: Arc<StoreDir>,
+    pub(crate) tracker: TaskTracker,
+    pub(crate) lifecycle: Lifecycle,
+    pub(crate) interval: Duration,
+}
+
+impl DirectoryCheck {
+    pub(crate) async fn run(self) {
+        loop {
+            tokio::time::sleep(self.interval).await;
+            let current = self.dir.db().join("CURRENT");
+            if let Ok(Ok(false)) = self.tracker.spawn_blocking(move || current.try_exists()).await {
+                return self.lifecycle.fail(NodeError::Wiped(self.dir.path().to_owned()));
+            }
+        }
+    }
+}
+
+/// The health of the store's disk, derived from the duration of log writes.
+#[derive(Debug, Default)]
+pub(crate) struct DiskHealth {
+    /// Start of the current write in nanoseconds, or 0 between writes.
+    write_started: AtomicU64,
+    /// End of the last stalled write in nanoseconds, or 0 if there was none.
+    last_stall: AtomicU64,
+    /// Whether the disk has stalled twice within the stall window.
+    degraded: AtomicBool,
+}
+
+impl DiskHealth {
+    /// Records the start of a write.
+    pub(crate) fn begin(&self, now: Duration) {
+        self.write_started.store(nanos(now).max(1), Ordering::Release);
+    }
+
+    /// Records the end of a write. Returns `Some(true)` when the disk becomes degraded, so that the
+    /// store must shed its leases, and `Some(false)` when it has recovered.
+    pub(crate) fn end(&self, now: Duration, limits: &Limits) -> Option<bool> {
+        let now = nanos(now);
+        let took = now.saturating_sub(self.write_started.swap(0, Ordering::AcqRel));
+        let before = self.last_stall.load(Ordering::Acquire);
+        let recently = before > 0 && now.saturating_sub(before) < nanos(limits.disk_stall_window);
+        if took >= nanos(limits.disk_stall) {
+            self.last_stall.store(now.max(1), Ordering::Release);
+            let was_degraded = recently && self.degraded.swap(true, Ordering::AcqRel);
+            return (recently && !was_degraded).then_some(true);
+        }
+        let recovers = !recently && self.degraded.swap(false, Ordering::AcqRel);
+        recovers.then_some(false)
+    }
+
+    /// Whether a write is stalled at `now`, or the disk is degraded.
+    pub(crate) fn is_unhealthy(&self, now: Duration, limits: &Limits) -> bool {
+        self.is_stalled(now, limits) || self.degraded.load(Ordering::Acquire)
+    }
+
+    fn is_stalled(&self, now: Duration, limits: &Limits) -> bool {
+        let write_started = self.write_started.load(Ordering::Acquire);
+        write_started > 0 && nanos(now).saturating_sub(write_started) >= nanos(limits.disk_stall)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn two_stalls_degrade_the_disk_until_a_whole_window_passes_without_one() {
+        let (disk, limits) = (DiskHealth::default(), Limits::default());
+        let write = |from: u64, to: u64| {
+            disk.begin(Duration::from_millis(from));
+            disk.end(Duration::from_millis(to), &limits)
+        };
+        let unhealthy = |at: u64| disk.is_unhealthy(Duration::from_millis(at), &limits);
+        assert_eq!(write(1_000, 1_010), None);
+        // A single stall sheds no leases, but the node is unhealthy while it lasts.
+        disk.begin(Duration::from_millis(2_000));
+        assert!(!unhealthy(2_900) && unhealthy(3_100));
+        assert_eq!(disk.end(Duration::from_millis(4_000), &limits), None);
+        assert!(!unhealthy(4_000));
+        assert_eq!(write(10_000, 12_000), Some(true));
+        assert_eq!(write(12_000, 14_000), None);
+        assert_eq!(write(14_000, 14_010), None);
+        assert!(unhealthy(14_010));
+        assert_eq!(write(43_900, 43_910), None);
+        assert_eq!(write(44_100, 44_110), Some(false));
+        assert!(!unhealthy(44_110));
+        assert_eq!(write(45_000, 45_001), None);
+    }
+}

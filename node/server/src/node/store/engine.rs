@@ -1,0 +1,39 @@
+//! Opens the store on its RocksDB engine, and bootstraps the first ranges of a new cluster.
+
+use std::path::Path;
+
+use bytes::Bytes;
+use crdb_keys::hlc::Clock;
+use crdb_keys::{Key, NodeId, StoreId};
+use crdb_raftstore::{Store, StoreConfig, StoreHandle};
+use crdb_rocks::{RocksEngine, RocksOptions};
+
+use crate::clock::mono;
+use crate::node::error::NodeError;
+
+/// A handle to the store, on the engine that production uses.
+pub(crate) type DiskStore = StoreHandle<RocksEngine>;
+
+/// Opens the store of `node`, blocking on the disk. Given `initial_data`, it also bootstraps the
+/// first ranges, unless an earlier process did so before it crashed.
+pub(crate) fn open(
+    path: &Path,
+    options: &RocksOptions,
+    clock: &Clock,
+    node: NodeId,
+    config: &StoreConfig,
+    initial_data: Option<Vec<(Key, Bytes)>>,
+) -> Result<Store<RocksEngine>, NodeError> {
+    let engine = RocksEngine::open(path, options).map_err(NodeError::Engine)?;
+    let open = || Store::open(engine.clone(), clock.clone(), config.clone(), mono());
+    let store = open().map_err(NodeError::Store)?;
+    match initial_data {
+        Some(data) if store.handle().counts().replicas == 0 => {
+            drop(store);
+            let store_id = StoreId(node.get());
+            Store::bootstrap(&engine, clock, node, store_id, &data).map_err(NodeError::Store)?;
+            open().map_err(NodeError::Store)
+        }
+        _ => Ok(store),
+    }
+}

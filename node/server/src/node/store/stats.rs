@@ -1,0 +1,66 @@
+//! The statistics of the local store, as they are gossiped to other nodes.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use crdb_keys::NodeId;
+use crdb_keys::hlc::Clock;
+use crdb_kv::TxnClient;
+use crdb_proto::kv::CriticalLocality;
+use crdb_proto::peer::StoreStats;
+use parking_lot::Mutex;
+
+use super::disk_health::DiskHealth;
+use super::disk_space::DiskSpace;
+use super::engine::DiskStore;
+use crate::clock::elapsed;
+use crate::limits::Limits;
+use crate::store_file::StoreDir;
+
+/// The sources of the local [`StoreStats`].
+pub(crate) struct StatsSource {
+    pub(crate) node_id: NodeId,
+    pub(crate) store: DiskStore,
+    pub(crate) txns: TxnClient,
+    pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) dir: Arc<StoreDir>,
+    pub(crate) clock: Clock,
+    pub(crate) limits: Limits,
+    /// The cluster-wide count of ranges without a quorum of live nodes, updated by a loop.
+    pub(crate) ranges_without_quorum: AtomicU64,
+    /// The critical localities of the ranges led by this node. Computing them visits every range,
+    /// so a loop does it once a second.
+    pub(crate) critical_localities: Mutex<Vec<CriticalLocality>>,
+}
+
+impl StatsSource {
+    /// Returns the current statistics.
+    pub(crate) fn read(&self) -> StoreStats {
+        let counts = self.store.counts();
+        let used = self.store.engine().disk_bytes().unwrap_or(0);
+        let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
+        let space = DiskSpace::measure(&self.dir, &self.limits).unwrap_or_default();
+        StoreStats {
+            node_id: self.node_id.get(),
+            replicas: counts.replicas,
+            leases: counts.leases,
+            load: counts.load,
+            used_bytes: used,
+            // Space that other programs use does not count as capacity.
+            capacity_bytes: used.saturating_add(space.free),
+            reserved_bytes: space.reserve,
+            ranges_unavailable: counts.unavailable.max(without_quorum),
+            ranges_underreplicated: counts.under_replicated,
+            ranges_overreplicated: counts.over_replicated,
+            ranges_violating: counts.violating,
+            critical_localities: self.critical_localities.lock().clone(),
+            leaders: counts.leaders,
+            reported_at_nanos: self.clock.wall_nanos(),
+            // The clock is read first, so a transaction that begins later reads above this.
+            oldest_read: Some(self.txns.oldest_read(self.clock.now()).into()),
+            sums: Some(counts.stats.to_wire(false)),
+            log_bytes: counts.log_bytes,
+            ails: self.disk.is_unhealthy(elapsed(), &self.limits),
+        }
+    }
+}

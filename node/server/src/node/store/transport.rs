@@ -1,0 +1,173 @@
+//! The key-value transport of a member: batches for the local store are evaluated directly, and
+//! others go over the peer streams.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use crdb_keys::hlc::Clock;
+use crdb_keys::{NodeId, RangeId, layout};
+use crdb_kv::{LastKeepalive, Transport, TransportError};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{BatchRequest, BatchResponse};
+use futures::future::BoxFuture;
+use tracing::warn;
+
+use super::engine::DiskStore;
+use super::evaluator::Evaluator;
+use crate::clock::{elapsed, mono};
+use crate::cluster_view::ClusterView;
+use crate::metrics::{BatchesSent, Destination};
+use crate::peer::PeerLinks;
+
+/// The [`Transport`] of a node.
+pub(crate) struct NodeTransport {
+    pub(crate) node: NodeId,
+    pub(crate) store: DiskStore,
+    pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) links: Arc<PeerLinks>,
+    pub(crate) clock: Clock,
+    pub(crate) view: Arc<ClusterView>,
+    /// The interval of keepalives for batches on the local store.
+    pub(crate) keepalive_interval: Duration,
+    pub(crate) sent: BatchesSent,
+}
+
+impl NodeTransport {
+    /// Evaluates a batch locally, with the keepalives that a remote node would send.
+    async fn serve(&self, batch: BatchRequest, last_keepalive: &LastKeepalive) -> BatchResponse {
+        let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
+        let served = self.evaluator.evaluate(batch);
+        with_keepalives(served, self.keepalive_interval, || {
+            if self.store.holds_lease(range, mono()) {
+                last_keepalive.record(elapsed());
+            }
+        })
+        .await
+    }
+}
+
+/// Awaits `served`, and calls `keepalive` whenever it is pending, at least once per `every`.
+async fn with_keepalives<T>(
+    served: impl Future<Output = T>,
+    every: Duration,
+    mut keepalive: impl FnMut(),
+) -> T {
+    let mut served = pin!(served);
+    // Most batches finish on the first poll and need no timer.
+    let mut ticks = None;
+    // Poll once per wake-up: a second poll would resume a batch that has just yielded.
+    poll_fn(|cx| {
+        if let Poll::Ready(response) = served.as_mut().poll(cx) {
+            return Poll::Ready(response);
+        }
+        let ticks = ticks.get_or_insert_with(|| tokio::time::interval(every));
+        while ticks.poll_tick(cx).is_ready() {}
+        // Call it on every poll, not only on ticks: busy threads fire their timers seconds late.
+        keepalive();
+        Poll::Pending
+    })
+    .await
+}
+
+/// Whether a batch reads or writes rows of tables.
+fn has_rows(batch: &BatchRequest) -> bool {
+    let mut keys = batch.requests.iter().filter_map(|request| match request.kind.as_ref()? {
+        Kind::Get(get) => Some(&get.key),
+        Kind::Scan(scan) => Some(&scan.start),
+        Kind::Put(put) => Some(&put.key),
+        Kind::ConditionalPut(put) => Some(&put.key),
+        Kind::Delete(delete) => Some(&delete.key),
+        Kind::DeleteRange(delete) => Some(&delete.start),
+        _ => None,
+    });
+    keys.any(|key| key.first() == Some(&layout::TABLE_PREFIX))
+}
+
+impl Transport for NodeTransport {
+    fn local_node(&self) -> NodeId {
+        self.node
+    }
+
+    fn shared_tiers(&self, node: NodeId) -> usize {
+        self.view.shared_tiers(self.node, node)
+    }
+
+    fn send(
+        &self,
+        node: NodeId,
+        mut batch: BatchRequest,
+        last_keepalive: LastKeepalive,
+    ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
+        Box::pin(async move {
+            if node == self.node {
+                return Ok(self.serve(batch, &last_keepalive).await);
+            }
+            if let Some(header) = &mut batch.header {
+                header.now = Some(self.clock.now().into());
+            }
+            let kind = if has_rows(&batch) { "rows" } else { "other" };
+            self.sent.get_or_create(&Destination { node: node.get(), kind }).inc();
+            let keepalive = move || last_keepalive.record(elapsed());
+            let response = self.links.send_batch(node, batch, keepalive).await?;
+            if let Some(now) = response.now
+                && let Err(error) = self.clock.update(now.into())
+            {
+                warn!(peer = %node, %error, "the clock of a peer is too far ahead");
+            }
+            Ok(response)
+        })
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn elapsed(&self) -> Duration {
+        elapsed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::time::Duration;
+
+    use tokio::task::yield_now;
+    use tokio_util::task::TaskTracker;
+
+    use super::with_keepalives;
+
+    #[tokio::test]
+    async fn a_batch_sends_a_keepalive_on_each_poll_although_no_timer_fires() {
+        let mut keepalives = 0;
+        let turns = async {
+            for _ in 0..5 {
+                yield_now().await;
+            }
+        };
+        with_keepalives(turns, Duration::from_secs(3600), || keepalives += 1).await;
+        assert!(keepalives >= 5, "{keepalives}");
+    }
+
+    /// A statement whose data is all local sends batch after batch without ever blocking.
+    #[tokio::test]
+    async fn batches_that_yield_let_other_tasks_run() {
+        let turns = Arc::new(AtomicU32::new(0));
+        let counter = Arc::clone(&turns);
+        let other = TaskTracker::new().spawn(async move {
+            loop {
+                counter.fetch_add(1, Ordering::Relaxed);
+                yield_now().await;
+            }
+        });
+        for batch in 1..=100 {
+            with_keepalives(yield_now(), Duration::from_secs(3600), || ()).await;
+            assert!(turns.load(Ordering::Relaxed) >= batch, "{turns:?} after {batch}");
+        }
+        other.abort();
+    }
+}
