@@ -40,7 +40,7 @@ pub(crate) fn run(workspace: &Workspace, what: Freeze) -> Result<()> {
 }
 
 fn formats(workspace: &Workspace) -> Result<()> {
-    passed(workspace.cargo("test --workspace --test formats").env("CRDB_FREEZE_FORMATS", 1))
+    passed(workspace.cargo("test --workspace --test it formats::").env("CRDB_FREEZE_FORMATS", 1))
 }
 
 fn store(workspace: &Workspace) -> Result<()> {

@@ -15,7 +15,7 @@ use crdb_settings::Version;
 use crdb_sql::catalog::{DatabaseDesc, DescState};
 use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
 
-use crate::rules::Form;
+use super::rules::Form;
 
 const TIME: Timestamp = Timestamp::new(0x0102_0304_0506_0708, 9);
 

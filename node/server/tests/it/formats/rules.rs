@@ -25,7 +25,7 @@ pub(crate) struct Form {
 
 impl Form {
     pub(crate) fn new(name: impl Into<String>, value: impl Into<String>) -> Self {
-        let origin = "node/server/tests/formats".to_owned();
+        let origin = "node/server/tests/it/formats".to_owned();
         Self { name: name.into(), value: value.into(), origin, ..Self::default() }
     }
 
@@ -97,7 +97,7 @@ pub(crate) fn check(
         |name| {
             format!(
                 "`{name}` was released and is gone. Restore it, or list its new name in RENAMED in \
-             node/server/tests/formats/main.rs."
+             node/server/tests/it/formats/mod.rs."
             )
         },
     ));
@@ -149,7 +149,7 @@ fn justify(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::source::proto_forms;
+    use crate::formats::source::proto_forms;
 
     const RELEASED: &str = "# A heading\np.Get = message\np.Get.1 = bytes  # a reason\n";
 

@@ -1,6 +1,4 @@
-//! Nodes in one process, over real sockets and real stores.
-
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
+//! Tests of whole nodes in one process, with real sockets and real stores.
 
 use std::fs;
 use std::path::Path;
@@ -8,24 +6,27 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use crdb_keys::{Timestamp, layout};
-use crdb_proto::admin::{ClusterStatusResponse, NodeStatus};
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::{
+    ClusterStatusRequest, ClusterStatusResponse, DecommissionPreflightRequest, DrainRequest,
+    NodeStatus, SettingsRequest, UndrainRequest,
+};
 use crdb_proto::kv::NodeDescriptor;
 use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::address::{Address, JoinList};
 use crdb_server::store_file::StoreIdent;
 use crdb_server::{
-    AllLimits, HttpAddress, Node, NodeConfig, NodeError, StartMode, StartStatus, StoreDir,
+    AllLimits, Dialer, HttpAddress, Node, NodeConfig, NodeError, StartMode, StartStatus, StoreDir,
 };
 use crdb_settings::Version;
 use crdb_storage::{Durability, Engine as _, WriteBatch, mvcc};
+use crdb_testkit::Timeout;
 use prost::Message as _;
+use tokio::net::TcpSocket;
 use tokio_util::task::TaskTracker;
+use tonic::Code;
 
-/// How long anything may take.
-const PATIENCE: Duration = Duration::from_secs(60);
-
-/// Copies the data directory of a node that was stopped: parts of it live on in this process, and
-/// with them its lock.
+/// Copies the data directory of a stopped node, which keeps it locked until the node is dropped.
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
     for entry in fs::read_dir(from).unwrap() {
@@ -45,13 +46,13 @@ fn any_port() -> Address {
     Address { host: "127.0.0.1".to_owned(), port: 0 }
 }
 
-/// Bounds drawn at random, the same for all nodes of a run; not those of what is shown of a
-/// statement, which these tests look at.
+/// Returns random limits, the same for all nodes of a run. The SQL limits keep their defaults,
+/// because they truncate the statement texts that these tests compare.
 fn limits() -> AllLimits {
     static DRAWN: OnceLock<AllLimits> = OnceLock::new();
     let limits = *DRAWN.get_or_init(|| {
         let usual = AllLimits::default();
-        AllLimits { sql: usual.sql, ..AllLimits::of_seed(rand::random()) }
+        AllLimits { sql: usual.sql, ..AllLimits::of_seed(crdb_testkit::seed()) }
     });
     #[expect(clippy::print_stderr, reason = "shown if the test fails")]
     {
@@ -85,8 +86,16 @@ fn start(store: &Path, mode: StartMode) -> Node {
     Node::start(config(store, mode), StoreDir::open(store).unwrap()).unwrap()
 }
 
-async fn in_time<T>(what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, what).await.unwrap()
+async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+    tokio::time::timeout(Timeout::Short.duration(), future).await.unwrap()
+}
+
+/// Returns an address that refuses connections, and the socket that reserves its port.
+fn refusing_address() -> (TcpSocket, Address) {
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    (socket, Address { port, ..any_port() })
 }
 
 fn join(addresses: &[&Address]) -> StartMode {
@@ -98,78 +107,131 @@ fn join(addresses: &[&Address]) -> StartMode {
 async fn a_store_of_another_cluster_never_serves() {
     let dir = tempfile::tempdir().unwrap();
     let home = start(&dir.path().join("home"), StartMode::SingleNode);
-    let home_serves = in_time(home.serving()).await.unwrap();
+    let home_serves = with_timeout(home.serving()).await.unwrap();
     let [first, second, third] = ["first", "second", "third"].map(|name| dir.path().join(name));
-    let stranger = start(&first, StartMode::SingleNode);
-    let before = in_time(stranger.serving()).await.unwrap();
-    stranger.stop_now().await;
+    let foreign = start(&first, StartMode::SingleNode);
+    let before = with_timeout(foreign.serving()).await.unwrap();
+    foreign.stop_now().await;
     copy(&first, &second);
 
-    // It has a quorum of its own, and would serve at once.
-    let stranger = start(&second, join(&[home.rpc_address()]));
-    let error = in_time(stranger.serving()).await.unwrap_err();
+    // The store has a quorum on its own, so only the check of `--join` keeps it from serving.
+    let foreign = start(&second, join(&[home.rpc_address()]));
+    let error = with_timeout(foreign.serving()).await.unwrap_err();
     let NodeError::OtherCluster { own, theirs, .. } = &*error else { panic!("{error}") };
     assert_eq!((own, theirs), (&before.cluster_id, &home_serves.cluster_id));
-    stranger.stop_now().await;
+    foreign.stop_now().await;
     copy(&second, &third);
 
-    let stranger = start(&third, StartMode::SingleNode);
-    let after = in_time(stranger.serving()).await.unwrap();
+    let foreign = start(&third, StartMode::SingleNode);
+    let after = with_timeout(foreign.serving()).await.unwrap();
     assert_eq!((after.cluster_id, after.status), (before.cluster_id, StartStatus::Restarted));
-    stranger.stop_now().await;
+    foreign.stop_now().await;
     home.stop_now().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_serves_although_nobody_of_its_join_list_answers() {
+async fn a_member_serves_although_its_whole_join_list_is_unreachable() {
     let dir = tempfile::tempdir().unwrap();
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     let node = start(&first, StartMode::SingleNode);
-    in_time(node.serving()).await.unwrap();
+    with_timeout(node.serving()).await.unwrap();
     node.stop_now().await;
     copy(&first, &second);
-    // Nobody listens there any more.
+    // The stopped node's address is not served.
     let left = node.rpc_address().clone();
     let node = start(&second, join(&[&left]));
-    assert_eq!(in_time(node.serving()).await.unwrap().status, StartStatus::Restarted);
+    assert_eq!(with_timeout(node.serving()).await.unwrap().status, StartStatus::Restarted);
     node.stop_now().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_that_starts_again_never_advises_clients_to_initialize_it() {
+async fn a_restarting_member_never_advises_clients_to_initialize_it() {
     let dir = tempfile::tempdir().unwrap();
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     let node = start(&first, StartMode::SingleNode);
-    in_time(node.serving()).await.unwrap();
+    with_timeout(node.serving()).await.unwrap();
     node.stop_now().await;
     copy(&first, &second);
-    // The node waits for the answer of this one before it opens its store.
+    // The node waits for a response from this listener before it opens its store.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
-    // On a busy machine the node may have given up waiting before the client comes.
-    let refusal = in_time(async {
-        loop {
-            let node = start(&second, join(&[&Address { port, ..any_port() }]));
-            let connected = tokio_postgres::connect(&node.sql_url(), tokio_postgres::NoTls).await;
-            node.stop_now().await;
-            if let Err(refusal) = connected {
-                return refusal;
-            }
-        }
+    // On a busy machine that wait may time out before the client connects, so retry.
+    let poll = Timeout::Short.poll("a client connects before the node serves");
+    let refusal = poll.until_async(async || {
+        let store = StoreDir::open(&second).map_err(|error| error.to_string())?;
+        let mode = join(&[&Address { port, ..any_port() }]);
+        let node = Node::start(config(&second, mode), store).unwrap();
+        let connected = tokio_postgres::connect(&node.sql_url(), tokio_postgres::NoTls).await;
+        node.stop_now().await;
+        connected.err().ok_or_else(|| "the node was already serving".to_owned())
     });
-    assert_eq!(refusal.await.as_db_error().unwrap().message(), "node is starting up");
+    assert_eq!(refusal.await.unwrap().as_db_error().unwrap().message(), "node is starting up");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_waits_for_its_cluster_drains_at_once() {
     let dir = tempfile::tempdir().unwrap();
-    let nobody = Address { host: "127.0.0.1".to_owned(), port: 1 };
-    let node = start(dir.path(), join(&[&nobody]));
+    let (_socket, unreachable) = refusing_address();
+    let node = start(dir.path(), join(&[&unreachable]));
     assert!(!node.is_member());
     tokio::time::timeout(Duration::from_secs(10), node.drain()).await.unwrap();
 }
 
-/// Gives a stopped store the traits of version 0.1: no version, and a TTL in a cluster setting.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_without_a_cluster_serves_only_the_calls_that_need_no_store() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_socket, unreachable) = refusing_address();
+    let node = start(dir.path(), join(&[&unreachable]));
+    let dialer = Dialer::for_client(Timeout::Short.duration(), Timeout::Short.duration());
+    let mut admin =
+        AdminClient::new(dialer.channel(&node.rpc_address().to_string()).await.unwrap());
+
+    assert!(!admin.cluster_status(ClusterStatusRequest {}).await.unwrap().get_ref().initialized);
+    admin.settings(SettingsRequest::default()).await.unwrap();
+    admin.undrain(UndrainRequest::default()).await.unwrap();
+    // A request is validated before the member is needed.
+    for (nodes, code) in [(vec![], Code::InvalidArgument), (vec![1], Code::Unavailable)] {
+        let request = DecommissionPreflightRequest { nodes, ..Default::default() };
+        assert_eq!(admin.decommission_preflight(request).await.unwrap_err().code(), code);
+    }
+    for (node, code) in [(0, Code::Unavailable), (2, Code::NotFound)] {
+        let request = DrainRequest { node, ttl_seconds: 60, ..Default::default() };
+        assert_eq!(admin.drain(request).await.unwrap_err().code(), code);
+    }
+    let refusal = tokio_postgres::connect(&node.sql_url(), tokio_postgres::NoTls).await.err();
+    let message = refusal.unwrap().as_db_error().unwrap().message().to_owned();
+    assert!(message.starts_with("node is not initialized"), "{message}");
+    drop(admin);
+    node.stop_now().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dropping_a_node_closes_its_engine_and_unlocks_its_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let stores = ["first", "second"].map(|name| dir.path().join(name));
+    let first = start(&stores[0], StartMode::SingleNode);
+    with_timeout(first.serving()).await.unwrap();
+    let second = start(&stores[1], join(&[first.rpc_address()]));
+    with_timeout(second.serving()).await.unwrap();
+    let (client, _connection) = client(&second).await;
+    client
+        .batch_execute("CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1)")
+        .await
+        .unwrap();
+
+    second.stop_now().await;
+    drop((first, second));
+    for store in &stores {
+        let reopen = async || {
+            let dir = StoreDir::open(store).map_err(|error| error.to_string())?;
+            RocksEngine::open(&dir.db(), &RocksOptions::default())
+                .map_err(|error| error.to_string())
+        };
+        Timeout::Short.poll("the store can be opened again").until_async(reopen).await.unwrap();
+    }
+}
+
+/// Makes a stopped store look like version 0.1: no stored version, and the TTL in a setting.
 fn turn_into_version_0_1(store: &Path) {
     let dir = StoreDir::open(store).unwrap();
     let ident = StoreIdent { version: Version::FIRST, ..dir.load().unwrap().unwrap() };
@@ -182,7 +244,7 @@ fn turn_into_version_0_1(store: &Path) {
     engine.write(&batch, Durability::Synced).unwrap();
 }
 
-/// Answers `ClusterStatus` as node 2 of version 0.1 does, whose descriptor names no versions.
+/// Serves `ClusterStatus` like node 2 of version 0.1, whose descriptor has no versions.
 async fn serve_old_peer(listener: tokio::net::TcpListener, cluster_id: String) {
     let descriptor = Some(NodeDescriptor { node_id: 2, ..Default::default() });
     let nodes = vec![NodeStatus { descriptor, ..Default::default() }];
@@ -201,7 +263,7 @@ async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its
     let dir = tempfile::tempdir().unwrap();
     let [first, second, third] = ["first", "second", "third"].map(|name| dir.path().join(name));
     let node = start(&first, StartMode::SingleNode);
-    let cluster_id = in_time(node.serving()).await.unwrap().cluster_id;
+    let cluster_id = with_timeout(node.serving()).await.unwrap().cluster_id;
     node.stop_now().await;
     copy(&first, &second);
     turn_into_version_0_1(&second);
@@ -210,11 +272,13 @@ async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let old_peer = Address { port: listener.local_addr().unwrap().port(), ..any_port() };
     let mut config = config(&second, join(&[&old_peer]));
-    config.limits.server =
-        crdb_server::Limits { duplicate_probe_timeout: PATIENCE, ..Default::default() };
+    config.limits.server = crdb_server::Limits {
+        duplicate_probe_timeout: Timeout::Short.duration(),
+        ..Default::default()
+    };
     let node = Node::start(config, StoreDir::open(&second).unwrap()).unwrap();
     let error = tokio::select! {
-        error = in_time(node.failed()) => error,
+        error = with_timeout(node.failed()) => error,
         () = serve_old_peer(listener, cluster_id) => unreachable!("it serves until dropped"),
     };
     assert!(matches!(*error, NodeError::NeedsFullStop { .. }), "{error}");
@@ -223,12 +287,11 @@ async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its
     assert_eq!(ident(&second), ident(&third));
 
     let node = start(&third, StartMode::SingleNode);
-    in_time(node.serving()).await.unwrap();
+    with_timeout(node.serving()).await.unwrap();
     assert!(ident(&third).contains(r#""format_version": 2"#), "{}", ident(&third));
     let (client, _connection) = client(&node).await;
     let zone = "SELECT raw_config_sql FROM [SHOW ZONE CONFIGURATION FOR RANGE default]";
-    let has_ttl = |rows: Vec<String>| rows.concat().contains("gc.ttlseconds = 172800,");
-    in_time(async { while !has_ttl(column(&client, zone).await) {} }).await;
+    poll_value(&client, zone, |config| config.contains("gc.ttlseconds = 172800,")).await;
     node.stop_now().await;
 }
 
@@ -236,13 +299,13 @@ async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its
 async fn client(node: &Node) -> (tokio_postgres::Client, tokio::task::JoinHandle<()>) {
     let url = node.sql_url();
     let connecting = tokio_postgres::connect(&url, tokio_postgres::NoTls);
-    let (client, connection) = in_time(connecting).await.unwrap();
+    let (client, connection) = with_timeout(connecting).await.unwrap();
     (client, TaskTracker::new().spawn(async move { drop(connection.await) }))
 }
 
-/// The first column of the rows of a query.
+/// Returns the first column of the rows of a query.
 async fn column(client: &tokio_postgres::Client, query: &str) -> Vec<String> {
-    let messages = in_time(client.simple_query(query)).await.unwrap();
+    let messages = with_timeout(client.simple_query(query)).await.unwrap();
     let rows = messages.iter().filter_map(|message| match message {
         tokio_postgres::SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
         _ => None,
@@ -250,23 +313,18 @@ async fn column(client: &tokio_postgres::Client, query: &str) -> Vec<String> {
     rows.collect()
 }
 
-/// Asks until there is one answer, and it is as wished.
-async fn until(
+/// Repeats `query` until it returns a single value that `accept` accepts.
+async fn poll_value(
     client: &tokio_postgres::Client,
     query: &str,
-    wished: impl Fn(&str) -> bool,
+    accept: impl Fn(&str) -> bool,
 ) -> String {
-    in_time(async {
-        loop {
-            if let [one] = &*column(client, query).await
-                && wished(one)
-            {
-                return one.clone();
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    })
-    .await
+    let check = async || match &*column(client, query).await {
+        [value] if accept(value) => Ok(value.clone()),
+        other => Err(format!("{other:?}")),
+    };
+    let poll = Timeout::Short.poll(format!("`{query}` returns the expected value"));
+    poll.until_async(check).await.unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -274,9 +332,9 @@ async fn a_query_that_waits_on_one_node_is_cancelled_from_another() {
     let dir = tempfile::tempdir().unwrap();
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     let first = start(&first, StartMode::SingleNode);
-    in_time(first.serving()).await.unwrap();
+    with_timeout(first.serving()).await.unwrap();
     let second = start(&second, join(&[first.rpc_address()]));
-    in_time(second.serving()).await.unwrap();
+    with_timeout(second.serving()).await.unwrap();
 
     let (owner, _owner) = client(&first).await;
     let (waiter, waiting) = client(&first).await;
@@ -286,14 +344,15 @@ async fn a_query_that_waits_on_one_node_is_cancelled_from_another() {
     waiter.batch_execute("SET application_name = 'waiter'").await.unwrap();
     let theirs = "FROM [SHOW CLUSTER QUERIES] WHERE application_name = 'waiter' AND node_id = 1";
     let cancelled = async {
-        let id = until(&operator, &format!("SELECT query_id {theirs}"), |_| true).await;
+        let id = poll_value(&operator, &format!("SELECT query_id {theirs}"), |_| true).await;
         let found = column(&operator, &format!("SELECT query {theirs}")).await;
         assert_eq!(found, ["UPDATE t SET v = 3"]);
         assert!(column(&operator, "SELECT query FROM [SHOW LOCAL QUERIES]").await.len() == 1);
         operator.simple_query(&format!("CANCEL QUERY '{id}'")).await.unwrap();
         id
     };
-    let (error, id) = tokio::join!(in_time(waiter.simple_query("UPDATE t SET v = 3")), cancelled);
+    let (error, id) =
+        tokio::join!(with_timeout(waiter.simple_query("UPDATE t SET v = 3")), cancelled);
     let error = error.unwrap_err();
     let error = error.as_db_error().unwrap();
     assert_eq!((error.code().code(), error.message()), ("57014", "query execution canceled"));
@@ -302,14 +361,14 @@ async fn a_query_that_waits_on_one_node_is_cancelled_from_another() {
 
     let session = "SELECT session_id FROM [SHOW SESSIONS] WHERE application_name = 'waiter'";
     operator.simple_query(&format!("CANCEL SESSIONS {session}")).await.unwrap();
-    in_time(waiting).await.unwrap();
+    with_timeout(waiting).await.unwrap();
     owner.batch_execute("COMMIT").await.unwrap();
     assert_eq!(column(&owner, "SELECT v FROM t").await, ["2"]);
 
-    // A node that is gone has a row that says so.
+    // An unreachable node has a row with the error.
     second.stop_now().await;
     let silent = "SELECT active_queries FROM [SHOW SESSIONS] WHERE node_id = 2";
-    until(&owner, silent, |said| said.starts_with("-- ")).await;
+    poll_value(&owner, silent, |text| text.starts_with("-- ")).await;
     let error = owner.simple_query(&format!("CANCEL QUERY '{:032x}'", 2)).await.unwrap_err();
     assert_eq!(error.code().unwrap().code(), "58000");
     first.stop_now().await;

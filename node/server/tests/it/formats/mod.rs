@@ -11,8 +11,6 @@
 //! | `node` | records what a running node stores and sends, at each released cluster version |
 //! | `rules` | decides which changes are allowed |
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
 mod node;
 mod rules;
 mod samples;
@@ -24,7 +22,7 @@ use std::path::{Path, PathBuf};
 use crdb_settings::Version;
 use sha2::{Digest as _, Sha256};
 
-use crate::rules::{Form, Released};
+use self::rules::{Form, Released};
 
 /// Items of the source that were renamed after their release, as (old, new). Their bytes are still
 /// compared.

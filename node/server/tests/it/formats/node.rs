@@ -27,7 +27,7 @@ use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::rules::Form;
+use super::rules::Form;
 
 const MAX_OFFSET: Duration = Duration::from_millis(500);
 

@@ -7,8 +7,8 @@ use std::path::Path;
 
 use crdb_settings::Version;
 
-use crate::root;
-use crate::rules::{Form, Gate};
+use super::root;
+use super::rules::{Form, Gate};
 
 /// Sources whose byte constants are tags, prefixes or format numbers.
 const ENCODERS: &[&str] = &[

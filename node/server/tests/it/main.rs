@@ -1,0 +1,6 @@
+//! The integration tests of the server, in one binary.
+
+#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod formats;
+mod nodes;
