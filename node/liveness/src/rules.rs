@@ -104,7 +104,7 @@ pub struct ProcessState<'a> {
 
 /// Returns the record that a heartbeat at `now` writes over `current`. A process's first heartbeat
 /// takes the next epoch. A decommissioned node keeps heartbeating while it can still be
-/// recommissioned; see [`ChangeContext::window`](crate::Change).
+/// recommissioned; see [`ChangeContext::window`](crate::ChangeContext).
 pub fn heartbeat(
     current: Option<&LivenessRecord>,
     process: &ProcessState<'_>,

@@ -48,7 +48,7 @@ impl Value for Duration {
     }
 }
 
-/// The bits of an unlimited [`Kind::Window`].
+/// The bits of `-1`, the unlimited value of an optional duration.
 pub(crate) const UNLIMITED: u64 = u64::MAX;
 
 impl Value for Option<Duration> {
