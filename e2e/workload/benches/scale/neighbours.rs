@@ -66,7 +66,7 @@ pub(crate) async fn run() -> Result<()> {
         let ratio = median / *alone.get_or_insert(median);
         println!("{name:<24} {median:>9.0} {max:>7} {ratio:>15.1}");
     }
-    let lapse = |node: &Node| node.log_line_with("lapsed").or(node.log_line_with("steps down"));
+    let lapse = |node: &Node| node.log_line_with("lapsed").or(node.log_line_with("stepping down"));
     let lapse = cluster.nodes.iter().find_map(lapse);
     println!("{}", lapse.as_deref().unwrap_or("no lease and no liveness record lapsed"));
     Ok(())

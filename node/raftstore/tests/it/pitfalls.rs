@@ -148,7 +148,7 @@ fn a_command_of_a_newer_version_stops_the_store_and_says_so() {
     // Field 9, a descriptor, with a replica (field 4) whose type (field 4) has the unknown value 9.
     let descriptor = vec![0x4a, 0x04, 0x22, 0x02, 0x20, 0x09];
     let error = commit_at_follower(descriptor).unwrap().to_string();
-    assert!(error.contains("the type of replica 9 is not known"), "{error}");
+    assert!(error.contains("replica type 9 is unknown to this binary"), "{error}");
 }
 
 #[test]

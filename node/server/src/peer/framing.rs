@@ -17,7 +17,7 @@
 //! 1. One thread writes at a time: the one whose frame found the queue empty, until the queue is
 //!    empty again or it has handed over to `drain`. Frames are therefore sent whole and in order.
 //! 2. [`FrameWriter::send`] never blocks, and holds no lock while it writes.
-//! 3. The reader closes a connection on which no byte arrives for `silence_max`.
+//! 3. The reader closes a connection on which no byte arrives for `stream_idle_timeout`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
