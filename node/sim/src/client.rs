@@ -258,7 +258,7 @@ impl World {
             OpOutcome::Refused => (None, WriteOutcome::Refused),
             OpOutcome::Unknown => (Some(op(current.action, true)), WriteOutcome::Unknown),
         };
-        self.count(&outcome, value.is_some(), record.is_some() || current.timed.is_some());
+        self.count(&outcome, record.is_some() || current.timed.is_some());
         if let Some(value) = value {
             self.write_outcomes.insert(value, (key, outcome));
         }
@@ -270,12 +270,12 @@ impl World {
         self.after(think, Event::Invoke { client: index });
     }
 
-    fn count(&mut self, outcome: &WriteOutcome, writes: bool, took_place: bool) {
-        let counter = match (outcome, writes) {
-            (WriteOutcome::Written(_), _) => &mut self.stats.writes,
-            (WriteOutcome::Unknown, _) => &mut self.stats.ambiguous,
-            (WriteOutcome::Refused, false) if took_place => &mut self.stats.reads,
-            (WriteOutcome::Refused, _) => &mut self.stats.refused,
+    fn count(&mut self, outcome: &WriteOutcome, took_place: bool) {
+        let counter = match outcome {
+            WriteOutcome::Written(_) => &mut self.stats.writes,
+            WriteOutcome::Unknown => &mut self.stats.ambiguous,
+            WriteOutcome::Refused if took_place => &mut self.stats.reads,
+            WriteOutcome::Refused => &mut self.stats.refused,
         };
         *counter += 1;
     }

@@ -18,7 +18,7 @@ pub struct Outcome {
 pub struct Stats {
     /// Events processed.
     pub events: u64,
-    /// Reads that returned a value or its absence.
+    /// Reads, and failed compare-and-sets, that returned a value or its absence.
     pub reads: u64,
     /// Writes acknowledged.
     pub writes: u64,
