@@ -34,7 +34,7 @@
 //!    reported its cluster id or was found unreachable.
 //! 3. Every task runs on one tracker, is cancelled by one token, and is awaited at shutdown.
 //! 4. Nothing that the member owns refers back to it, so dropping a stopped [`Node`] closes the
-//!    engine and unlocks the data directory.
+//!    engine and unlocks the data directory, once its SQL sessions have ended.
 
 mod admin;
 mod cluster;

@@ -213,11 +213,14 @@ async fn dropping_a_node_closes_its_engine_and_unlocks_its_directory() {
     with_timeout(first.serving()).await.unwrap();
     let second = start(&stores[1], join(&[first.rpc_address()]));
     with_timeout(second.serving()).await.unwrap();
-    let (client, _connection) = client(&second).await;
+    let (client, connection) = client(&second).await;
     client
         .batch_execute("CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1)")
         .await
         .unwrap();
+    // An open session keeps the member alive: only a drain closes sessions.
+    drop(client);
+    with_timeout(connection).await.unwrap();
 
     second.stop_now().await;
     drop((first, second));
