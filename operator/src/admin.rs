@@ -22,7 +22,9 @@ use crdb_proto::admin::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::cluster::observed::{Answer, ClusterView, MemberView, Progress, RangeCounts, Removal};
+use crate::cluster::observed::{
+    ClusterView, DecommissionProgress, MemberView, NodeResponse, Preflight, RangeCounts,
+};
 
 /// How long a connection may take.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -45,7 +47,7 @@ pub(crate) fn default_address_template() -> String {
 
 /// The address to dial for a slot's node, and the address that the node must advertise.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Target {
+pub(crate) struct NodeAddress {
     address: String,
     advertised: String,
 }
@@ -73,7 +75,7 @@ impl NodeAdmin {
     }
 
     /// Returns the address of the node in `slot`, whose pod has the IP address `ip`.
-    pub(crate) fn target(&self, namespace: &str, slot: &SlotName, ip: &str) -> Target {
+    pub(crate) fn target(&self, namespace: &str, slot: &SlotName, ip: &str) -> NodeAddress {
         let ip = if ip.contains(':') { format!("[{ip}]") } else { ip.to_owned() };
         let address = self
             .template
@@ -81,7 +83,7 @@ impl NodeAdmin {
             .replace("{pod}", &slot.pod())
             .replace("{cluster}", &slot.cluster)
             .replace("{namespace}", namespace);
-        Target { address, advertised: format!("{}:{RPC_PORT}", slot.host(namespace)) }
+        NodeAddress { address, advertised: format!("{}:{RPC_PORT}", slot.host(namespace)) }
     }
 
     async fn connect(
@@ -92,7 +94,7 @@ impl NodeAdmin {
         let failed = |error: &dyn std::error::Error| CallError {
             call,
             address: address.to_owned(),
-            message: chain(error),
+            message: error_chain(error),
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| failed(&error))?
@@ -101,21 +103,21 @@ impl NodeAdmin {
         let connected = tokio::time::timeout(limit, endpoint.connect()).await;
         match connected {
             Ok(channel) => Ok(AdminClient::new(channel.map_err(|error| failed(&error))?)),
-            Err(late) => Err(failed(&late)),
+            Err(elapsed) => Err(failed(&elapsed)),
         }
     }
 
     /// Requests a node's identity and its view of the cluster.
-    pub(crate) async fn ask(&self, target: &Target) -> Answer {
-        let answer = async {
-            let mut client = NodeAdmin::connect(ASK, &target.address, ASK_TIMEOUT).await?;
+    pub(crate) async fn ask(&self, target: &NodeAddress) -> NodeResponse {
+        let response = async {
+            let mut client = NodeAdmin::connect(STATUS_CALL, &target.address, ASK_TIMEOUT).await?;
             status(&mut client, target).await
         };
-        match answer.await {
-            Ok(response) => interpret(response),
+        match response.await {
+            Ok(response) => node_response(response),
             Err(error) => {
                 tracing::debug!(%error, "a node does not answer");
-                Answer::Unreachable(error.to_string())
+                NodeResponse::Unreachable(error.to_string())
             }
         }
     }
@@ -124,7 +126,7 @@ impl NodeAdmin {
     /// Repeating the call with the same cluster id succeeds.
     pub(crate) async fn init(
         &self,
-        target: &Target,
+        target: &NodeAddress,
         store_uuid: &str,
         cluster_id: &str,
     ) -> Result<(), CallError> {
@@ -136,50 +138,54 @@ impl NodeAdmin {
             let message = format!("the node has store {found}, not {store_uuid}, which was chosen");
             return Err(CallError { call, address: address.clone(), message });
         }
-        let asked = client.init(InitRequest { cluster_id: cluster_id.to_owned() });
-        match tokio::time::timeout(INIT_TIMEOUT, asked).await {
+        let request = client.init(InitRequest { cluster_id: cluster_id.to_owned() });
+        match tokio::time::timeout(INIT_TIMEOUT, request).await {
             Ok(Ok(_)) => Ok(()),
-            Ok(Err(status)) => Err(refused(call, address, &status)),
-            Err(late) => {
-                Err(CallError { call, address: address.clone(), message: late.to_string() })
+            Ok(Err(status)) => Err(call_failed(call, address, &status)),
+            Err(elapsed) => {
+                Err(CallError { call, address: address.clone(), message: elapsed.to_string() })
             }
         }
     }
 
     /// Runs the decommission preflight check for `node`.
-    pub(crate) async fn preflight(&self, target: &Target, node: u32) -> Result<Removal, CallError> {
-        let asked = DecommissionPreflightRequest { nodes: vec![node], strict: false };
+    pub(crate) async fn preflight(
+        &self,
+        target: &NodeAddress,
+        node: u32,
+    ) -> Result<Preflight, CallError> {
+        let request = DecommissionPreflightRequest { nodes: vec![node], strict: false };
         let call = |mut client: AdminClient<Channel>| async move {
-            client.decommission_preflight(asked).await
+            client.decommission_preflight(request).await
         };
-        Ok(judged(&departure_call("DecommissionPreflight", target, call).await?))
+        Ok(preflight_result(&call_verified("DecommissionPreflight", target, call).await?))
     }
 
     /// Returns the stored membership of `node` and the progress of its decommission.
     pub(crate) async fn progress(
         &self,
-        target: &Target,
+        target: &NodeAddress,
         node: u32,
-    ) -> Result<(Membership, Progress), CallError> {
+    ) -> Result<(Membership, DecommissionProgress), CallError> {
         let name = "DecommissionProgress";
-        let asked = DecommissionProgressRequest { nodes: vec![node] };
+        let request = DecommissionProgressRequest { nodes: vec![node] };
         let call = |mut client: AdminClient<Channel>| async move {
-            client.decommission_progress(asked).await
+            client.decommission_progress(request).await
         };
-        let mut found = departure_call(name, target, call).await?.nodes.into_iter();
+        let mut found = call_verified(name, target, call).await?.nodes.into_iter();
         let found = found.find(|found| found.node_id == node).ok_or_else(|| CallError {
             call: name,
             address: target.address.clone(),
             message: format!("the answer does not speak of n{node}"),
         })?;
-        Ok((membership(found.membership()), departure(&found)))
+        Ok((membership(found.membership()), decommission_progress(&found)))
     }
 
     /// Changes the membership of `node`. If `generation` is set, fails if any membership has
     /// changed since that generation.
     pub(crate) async fn change_membership(
         &self,
-        target: &Target,
+        target: &NodeAddress,
         node: u32,
         to: Membership,
         generation: Option<u64>,
@@ -189,45 +195,45 @@ impl NodeAdmin {
             Membership::Decommissioning => admin::Membership::Decommissioning,
             Membership::Decommissioned => admin::Membership::Decommissioned,
         };
-        let order = DecommissionRequest { nodes: vec![node], target: to.into(), generation };
+        let request = DecommissionRequest { nodes: vec![node], target: to.into(), generation };
         let call =
-            |mut client: AdminClient<Channel>| async move { client.decommission(order).await };
-        departure_call("Decommission", target, call).await?;
+            |mut client: AdminClient<Channel>| async move { client.decommission(request).await };
+        call_verified("Decommission", target, call).await?;
         Ok(())
     }
 
     /// Drains the leases and SQL clients of `node`. The drain expires unless it is renewed.
-    pub(crate) async fn drain(&self, target: &Target, node: u32) -> Result<(), CallError> {
-        let order = DrainRequest {
+    pub(crate) async fn drain(&self, target: &NodeAddress, node: u32) -> Result<(), CallError> {
+        let request = DrainRequest {
             node,
             ttl_seconds: DRAIN_SECONDS,
             reason: "spec.maintenance".to_owned(),
             ..DrainRequest::default()
         };
-        let call = |mut client: AdminClient<Channel>| async move { client.drain(order).await };
-        departure_call("Drain", target, call).await?;
+        let call = |mut client: AdminClient<Channel>| async move { client.drain(request).await };
+        call_verified("Drain", target, call).await?;
         Ok(())
     }
 
     /// Ends the drain of `node`.
-    pub(crate) async fn undrain(&self, target: &Target, node: u32) -> Result<(), CallError> {
-        let order = UndrainRequest { node, ..UndrainRequest::default() };
-        let call = |mut client: AdminClient<Channel>| async move { client.undrain(order).await };
-        departure_call("Undrain", target, call).await?;
+    pub(crate) async fn undrain(&self, target: &NodeAddress, node: u32) -> Result<(), CallError> {
+        let request = UndrainRequest { node, ..UndrainRequest::default() };
+        let call = |mut client: AdminClient<Channel>| async move { client.undrain(request).await };
+        call_verified("Undrain", target, call).await?;
         Ok(())
     }
 
     /// Returns all nodes that the target node currently knows.
-    pub(crate) async fn members(&self, target: &Target) -> Result<Vec<MemberView>, CallError> {
-        let mut client = NodeAdmin::connect(ASK, &target.address, ASK_TIMEOUT).await?;
+    pub(crate) async fn members(&self, target: &NodeAddress) -> Result<Vec<MemberView>, CallError> {
+        let mut client = NodeAdmin::connect(STATUS_CALL, &target.address, ASK_TIMEOUT).await?;
         Ok(members(status(&mut client, target).await?.nodes))
     }
 }
 
 /// Connects, verifies the node's identity, and makes one call with a timeout.
-async fn departure_call<T, F, A>(
+async fn call_verified<T, F, A>(
     call: &'static str,
-    target: &Target,
+    target: &NodeAddress,
     ask: F,
 ) -> Result<T, CallError>
 where
@@ -238,17 +244,17 @@ where
     status(&mut client, target).await?;
     match tokio::time::timeout(DEPARTURE_TIMEOUT, ask(client)).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(refused(call, &target.address, &status)),
-        Err(late) => {
-            Err(CallError { call, address: target.address.clone(), message: late.to_string() })
+        Ok(Err(status)) => Err(call_failed(call, &target.address, &status)),
+        Err(elapsed) => {
+            Err(CallError { call, address: target.address.clone(), message: elapsed.to_string() })
         }
     }
 }
 
-fn judged(found: &DecommissionPreflightResponse) -> Removal {
+fn preflight_result(found: &DecommissionPreflightResponse) -> Preflight {
     let blockers = found.nodes.iter().flat_map(|node| &node.blockers);
-    let blockers =
-        blockers.map(|blocker| in_words(&blocker.reason, blocker.ranges, &blocker.range_ids));
+    let blockers = blockers
+        .map(|blocker| describe_ranges(&blocker.reason, blocker.ranges, &blocker.range_ids));
     let (verdict, messages): (_, Vec<String>) = match found.verdict() {
         DecommissionVerdict::Ready => (RemovalVerdict::Ready, found.warnings.clone()),
         DecommissionVerdict::Degraded => (RemovalVerdict::Degraded, found.warnings.clone()),
@@ -259,23 +265,23 @@ fn judged(found: &DecommissionPreflightResponse) -> Removal {
         }
     };
     let messages = messages.into_iter().take(MESSAGES_MAX).collect();
-    Removal {
+    Preflight {
         status: RemovalStatus { verdict, messages },
         generation: found.generation,
         in_repair: found.ranges_in_repair,
     }
 }
 
-fn departure(found: &NodeDeparture) -> Progress {
+fn decommission_progress(found: &NodeDeparture) -> DecommissionProgress {
     let mut reasons: BTreeMap<&str, Vec<u64>> = BTreeMap::new();
     for replica in found.remaining.iter().filter(|replica| !replica.blocker.is_empty()) {
         reasons.entry(&replica.blocker).or_default().push(replica.range_id);
     }
     let blockers = reasons.into_iter().map(|(reason, ranges)| {
-        in_words(reason, u64::try_from(ranges.len()).unwrap_or(u64::MAX), &ranges)
+        describe_ranges(reason, u64::try_from(ranges.len()).unwrap_or(u64::MAX), &ranges)
     });
     let stalled = i64::try_from(found.stalled_since_nanos / 1_000_000_000).unwrap_or(i64::MAX);
-    Progress {
+    DecommissionProgress {
         replicas: found.replicas,
         leases: found.leases,
         start_replicas: found.start_replicas,
@@ -287,7 +293,7 @@ fn departure(found: &NodeDeparture) -> Progress {
 }
 
 /// Formats the reason that blocks some ranges, with the first few range ids.
-fn in_words(reason: &str, ranges: u64, some: &[u64]) -> String {
+fn describe_ranges(reason: &str, ranges: u64, some: &[u64]) -> String {
     let named: Vec<String> = some.iter().take(3).map(|range| format!("r{range}")).collect();
     let more = if ranges > 3 { ", ..." } else { "" };
     let noun = if ranges == 1 { "range" } else { "ranges" };
@@ -303,44 +309,46 @@ fn membership(membership: admin::Membership) -> Membership {
 }
 
 /// The name of the status RPC, for error messages.
-const ASK: &str = "ClusterStatus";
+const STATUS_CALL: &str = "ClusterStatus";
 
 /// Requests the cluster status over an open connection and verifies the responder's identity.
 async fn status(
     client: &mut AdminClient<Channel>,
-    target: &Target,
+    target: &NodeAddress,
 ) -> Result<ClusterStatusResponse, CallError> {
     let address = &target.address;
-    let asked = client.cluster_status(ClusterStatusRequest {});
-    match tokio::time::timeout(ASK_TIMEOUT, asked).await {
-        Ok(Ok(response)) => meant(response.into_inner(), target),
-        Ok(Err(status)) => Err(refused(ASK, address, &status)),
-        Err(late) => {
-            Err(CallError { call: ASK, address: address.clone(), message: late.to_string() })
-        }
+    let request = client.cluster_status(ClusterStatusRequest {});
+    match tokio::time::timeout(ASK_TIMEOUT, request).await {
+        Ok(Ok(response)) => verify_responder(response.into_inner(), target),
+        Ok(Err(status)) => Err(call_failed(STATUS_CALL, address, &status)),
+        Err(elapsed) => Err(CallError {
+            call: STATUS_CALL,
+            address: address.clone(),
+            message: elapsed.to_string(),
+        }),
     }
 }
 
 /// Rejects a response that does not come from the intended node.
-fn meant(
+fn verify_responder(
     response: ClusterStatusResponse,
-    target: &Target,
+    target: &NodeAddress,
 ) -> Result<ClusterStatusResponse, CallError> {
     if response.answered_by_address == target.advertised {
         return Ok(response);
     }
     let message =
         format!("{} answers in place of {}", response.answered_by_address, target.advertised);
-    Err(CallError { call: ASK, address: target.address.clone(), message })
+    Err(CallError { call: STATUS_CALL, address: target.address.clone(), message })
 }
 
-fn refused(call: &'static str, address: &str, status: &tonic::Status) -> CallError {
+fn call_failed(call: &'static str, address: &str, status: &tonic::Status) -> CallError {
     let message = format!("{:?}: {}", status.code(), status.message());
     CallError { call, address: address.to_owned(), message }
 }
 
 /// Formats an error with its chain of sources, which holds the useful part.
-fn chain(error: &dyn std::error::Error) -> String {
+fn error_chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(cause) = source {
@@ -350,14 +358,14 @@ fn chain(error: &dyn std::error::Error) -> String {
     text
 }
 
-fn interpret(response: ClusterStatusResponse) -> Answer {
+fn node_response(response: ClusterStatusResponse) -> NodeResponse {
     if !response.initialized {
-        return Answer::Uninitialized { store_uuid: response.answered_by_store_uuid };
+        return NodeResponse::Uninitialized { store_uuid: response.answered_by_store_uuid };
     }
     let ranges = response.ranges.map(|ranges| counts(&ranges, &response.nodes));
     let unread = response.nodes.iter().filter(|node| node.expires_at_nanos == 0);
     let unread = unread.filter_map(|node| Some(node.descriptor.as_ref()?.node_id)).collect();
-    Answer::Member {
+    NodeResponse::Member {
         node_id: response.answered_by,
         store_uuid: response.answered_by_store_uuid,
         view: Box::new(ClusterView {
@@ -371,17 +379,17 @@ fn interpret(response: ClusterStatusResponse) -> Answer {
 }
 
 /// Returns the range counts, ignoring the stale last reports of nodes that are not live.
-fn counts(told: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts {
+fn counts(reported: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts {
     let live = || nodes.iter().filter(|node| node.liveness() == admin::Liveness::Live);
     // If no node counts as live, the database itself has lost quorum.
     let unavailable = live().map(|node| node.ranges_unavailable).max();
     // The responding node may not know every range yet.
     let held = live().map(|node| node.replicas).max().unwrap_or(0);
     RangeCounts {
-        total: told.total.max(held),
-        unavailable: unavailable.unwrap_or(told.unavailable),
-        under_replicated: told.under_replicated,
-        constraint_violations: told.constraint_violations,
+        total: reported.total.max(held),
+        unavailable: unavailable.unwrap_or(reported.unavailable),
+        under_replicated: reported.under_replicated,
+        constraint_violations: reported.constraint_violations,
     }
 }
 
@@ -396,7 +404,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
     let (liveness, membership) = (node.liveness(), membership(node.membership()));
     let alive = liveness == admin::Liveness::Live;
     let descriptor = node.descriptor?;
-    let away = match node.expires_at_nanos {
+    let downtime = match node.expires_at_nanos {
         // The liveness record was never read, so the downtime is unknown.
         0 => Duration::ZERO,
         _ if alive => Duration::ZERO,
@@ -413,7 +421,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
             admin::Liveness::Dead => Liveness::Dead,
             admin::Liveness::Unknown => Liveness::Unknown,
         },
-        away,
+        downtime,
         membership,
         draining: node.draining,
         replicas: node.replicas,
@@ -441,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_in_the_way_is_told_by_reason() {
+    fn blockers_are_grouped_by_reason() {
         let replica = |range_id, blocker: &str| admin::RemainingReplica {
             range_id,
             replica_id: 1,
@@ -449,7 +457,7 @@ mod tests {
         };
         let remaining =
             vec![replica(7, "full"), replica(8, ""), replica(9, "full"), replica(10, "no zone")];
-        let found = departure(&NodeDeparture {
+        let found = decommission_progress(&NodeDeparture {
             replicas: 4,
             remaining,
             stalled_since_nanos: 5_000_000_000,
@@ -458,12 +466,12 @@ mod tests {
         assert_eq!(found.blockers, ["2 ranges (r7, r9): full", "1 range (r10): no zone"]);
         assert_eq!((found.replicas, found.stalled_since), (4, Some(5)));
         // A verdict that this version does not know counts as a refusal.
-        let unknown = judged(&DecommissionPreflightResponse::default());
+        let unknown = preflight_result(&DecommissionPreflightResponse::default());
         assert_eq!(unknown.status.verdict, RemovalVerdict::Refused);
     }
 
     #[test]
-    fn the_last_words_of_a_dead_node_do_not_count() {
+    fn the_last_report_of_a_down_node_is_ignored() {
         let node = |id: u32, liveness: admin::Liveness, unavailable: u64| admin::NodeStatus {
             descriptor: Some(crdb_proto::kv::NodeDescriptor { node_id: id, ..Default::default() }),
             liveness: liveness.into(),
@@ -474,7 +482,7 @@ mod tests {
             ranges_unavailable: unavailable,
             ..Default::default()
         };
-        let answer = |nodes: Vec<admin::NodeStatus>| {
+        let response = |nodes: Vec<admin::NodeStatus>| {
             let ranges = admin::RangeCounts { total: 3, unavailable: 3, ..Default::default() };
             let response = ClusterStatusResponse {
                 initialized: true,
@@ -482,35 +490,36 @@ mod tests {
                 ranges: Some(ranges),
                 ..ClusterStatusResponse::default()
             };
-            let answer = interpret(response);
-            let view = answer.view().unwrap();
-            let nodes = view.nodes.iter().map(|node| (node.leases, node.away.as_secs()));
+            let response = node_response(response);
+            let view = response.view().unwrap();
+            let nodes = view.nodes.iter().map(|node| (node.leases, node.downtime.as_secs()));
             let ranges = view.ranges.unwrap();
             (nodes.collect::<Vec<_>>(), ranges.total, ranges.unavailable)
         };
         use admin::Liveness::{Live, Suspect};
-        let found = answer(vec![node(1, Live, 0), node(2, Suspect, 3)]);
+        let found = response(vec![node(1, Live, 0), node(2, Suspect, 3)]);
         assert_eq!(found, (vec![(4, 0), (0, 3)], 4, 0));
         // Without a live node there is no current time to measure downtime against.
-        let found = answer(vec![node(1, Suspect, 1), node(2, Suspect, 3)]);
+        let found = response(vec![node(1, Suspect, 1), node(2, Suspect, 3)]);
         assert_eq!(found, (vec![(0, 0), (0, 0)], 3, 3));
     }
 
     #[test]
-    fn an_answer_of_another_node_is_none() {
+    fn a_response_from_the_wrong_node_is_rejected() {
         let admin = NodeAdmin::new(default_address_template());
         let target = admin.target("db", &SlotName::new("prod", "a", 3), "10.0.0.1");
         let from = |address: &str| ClusterStatusResponse {
             answered_by_address: address.to_owned(),
             ..ClusterStatusResponse::default()
         };
-        assert!(meant(from("prod-a-3-0.prod-peers.db.svc:26258"), &target).is_ok());
-        let error = meant(from("prod-a-1-0.prod-peers.db.svc:26258"), &target).unwrap_err();
+        assert!(verify_responder(from("prod-a-3-0.prod-peers.db.svc:26258"), &target).is_ok());
+        let error =
+            verify_responder(from("prod-a-1-0.prod-peers.db.svc:26258"), &target).unwrap_err();
         assert_eq!(
             error.to_string(),
             "ClusterStatus of 10.0.0.1:26258: prod-a-1-0.prod-peers.db.svc:26258 answers in place \
              of prod-a-3-0.prod-peers.db.svc:26258"
         );
-        assert!(meant(from(""), &target).is_err());
+        assert!(verify_responder(from(""), &target).is_err());
     }
 }

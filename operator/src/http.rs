@@ -18,7 +18,7 @@ const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=
 
 /// The state that the HTTP handlers read.
 #[derive(Clone)]
-pub(crate) struct Pages {
+pub(crate) struct HttpState {
     /// Whether the API server serves the CRDs. Readiness does not depend on leadership.
     pub(crate) ready: Arc<AtomicBool>,
     pub(crate) metrics: Metrics,
@@ -27,14 +27,14 @@ pub(crate) struct Pages {
 /// Serves until `stop`.
 pub(crate) async fn serve(
     address: SocketAddr,
-    pages: Pages,
+    state: HttpState,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
     let router = Router::new()
         .route("/livez", get(|| async { "ok" }))
         .route("/readyz", get(ready))
         .route("/metrics", get(metrics))
-        .with_state(pages);
+        .with_state(state);
     let listener = tokio::net::TcpListener::bind(address)
         .await
         .with_context(|| format!("cannot listen on {address} for health and metrics"))?;
@@ -43,8 +43,8 @@ pub(crate) async fn serve(
     Ok(())
 }
 
-async fn ready(State(pages): State<Pages>) -> Response {
-    if pages.ready.load(Ordering::Relaxed) {
+async fn ready(State(state): State<HttpState>) -> Response {
+    if state.ready.load(Ordering::Relaxed) {
         "ok".into_response()
     } else {
         let text = "waiting for the custom resource definitions of crdb.dev/v1alpha1";
@@ -52,8 +52,8 @@ async fn ready(State(pages): State<Pages>) -> Response {
     }
 }
 
-async fn metrics(State(pages): State<Pages>) -> Response {
-    match pages.metrics.encode() {
+async fn metrics(State(state): State<HttpState>) -> Response {
+    match state.metrics.encode() {
         Ok(text) => ([(header::CONTENT_TYPE, OPENMETRICS)], text).into_response(),
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
     }

@@ -30,7 +30,7 @@ const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 /// The observed state of the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Seen {
+struct LeaseRecord {
     holder: Option<String>,
     duration: Duration,
     /// The time for which this process has seen the record unchanged.
@@ -39,7 +39,7 @@ struct Seen {
 
 /// The next action in the election.
 #[derive(Debug, PartialEq, Eq)]
-enum Move {
+enum LeaseAction {
     /// Renew the Lease, which this process holds.
     Renew,
     /// Take the Lease.
@@ -49,24 +49,24 @@ enum Move {
 }
 
 /// Chooses the next action. `seen` is `None` if the Lease does not exist.
-fn step(seen: Option<&Seen>, me: &str) -> Move {
-    let Some(seen) = seen else { return Move::Acquire };
+fn next_action(seen: Option<&LeaseRecord>, me: &str) -> LeaseAction {
+    let Some(seen) = seen else { return LeaseAction::Acquire };
     match seen.holder.as_deref() {
-        Some(holder) if holder == me => Move::Renew,
-        None | Some("") => Move::Acquire,
-        Some(_) if seen.unchanged >= seen.duration => Move::Acquire,
-        Some(_) => Move::Wait,
+        Some(holder) if holder == me => LeaseAction::Renew,
+        None | Some("") => LeaseAction::Acquire,
+        Some(_) if seen.unchanged >= seen.duration => LeaseAction::Acquire,
+        Some(_) => LeaseAction::Wait,
     }
 }
 
 /// A handle for confirming leadership before an irreversible action.
-pub(crate) struct Claim {
+pub(crate) struct Leadership {
     api: Api<Lease>,
     name: String,
     me: String,
 }
 
-impl Claim {
+impl Leadership {
     /// Whether the Lease still names this process. Reads it afresh, because the process may have
     /// been paused for longer than the lease duration.
     pub(crate) async fn holds(&self) -> Result<bool, kube::Error> {
@@ -92,8 +92,8 @@ impl Election {
     }
 
     /// Returns a handle with which reconciles confirm leadership.
-    pub(crate) fn claim(&self) -> Claim {
-        Claim { api: self.api.clone(), name: self.name.clone(), me: self.me.clone() }
+    pub(crate) fn leadership(&self) -> Leadership {
+        Leadership { api: self.api.clone(), name: self.name.clone(), me: self.me.clone() }
     }
 
     /// Waits until this process is the leader. Returns false if `stop` is cancelled first.
@@ -152,14 +152,14 @@ impl Election {
     /// Tries once to acquire or renew the Lease. Returns whether this process is the leader.
     async fn attempt(&mut self) -> anyhow::Result<bool> {
         let found = self.api.get_opt(&self.name).await.context("reading the lease")?;
-        let seen = found.as_ref().map(|lease| self.look(lease));
+        let seen = found.as_ref().map(|lease| self.observe(lease));
         let now = MicroTime(jiff::Timestamp::now());
-        let turn = step(seen.as_ref(), &self.me);
-        if turn == Move::Wait {
+        let action = next_action(seen.as_ref(), &self.me);
+        if action == LeaseAction::Wait {
             return Ok(false);
         }
         let old = found.as_ref().and_then(|lease| lease.spec.clone()).unwrap_or_default();
-        let acquired = turn == Move::Acquire;
+        let acquired = action == LeaseAction::Acquire;
         let transitions = old.lease_transitions.unwrap_or(0);
         let lease = Lease {
             metadata: found.as_ref().map_or_else(
@@ -194,7 +194,7 @@ impl Election {
         }
     }
 
-    fn look(&mut self, lease: &Lease) -> Seen {
+    fn observe(&mut self, lease: &Lease) -> LeaseRecord {
         let version = lease.metadata.resource_version.clone().unwrap_or_default();
         let since = match &self.last {
             Some((last, since)) if *last == version => *since,
@@ -206,7 +206,7 @@ impl Election {
         };
         let spec = lease.spec.clone().unwrap_or_default();
         let seconds = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-        Seen {
+        LeaseRecord {
             holder: spec.holder_identity,
             duration: seconds.map_or(LEASE_DURATION, Duration::from_secs),
             unchanged: since.elapsed(),
@@ -218,8 +218,8 @@ impl Election {
 mod tests {
     use super::*;
 
-    fn seen(holder: &str, unchanged: u64) -> Seen {
-        Seen {
+    fn seen(holder: &str, unchanged: u64) -> LeaseRecord {
+        LeaseRecord {
             holder: Some(holder.to_owned()),
             duration: LEASE_DURATION,
             unchanged: Duration::from_secs(unchanged),
@@ -227,7 +227,7 @@ mod tests {
     }
 
     /// Returns a handle whose API server responds with `code` and `lease`.
-    fn claim(code: u16, lease: &serde_json::Value) -> Claim {
+    fn leadership(code: u16, lease: &serde_json::Value) -> Leadership {
         let body = lease.to_string();
         let service = tower::service_fn(move |_: http::Request<kube::client::Body>| {
             let body = kube::client::Body::from(body.clone().into_bytes());
@@ -235,38 +235,38 @@ mod tests {
             std::future::ready(response.map_err(Box::<dyn std::error::Error + Send + Sync>::from))
         });
         let client = Client::new(service, "ns");
-        Election::new(client, "ns", "lease", "me".to_owned()).claim()
+        Election::new(client, "ns", "lease", "me".to_owned()).leadership()
     }
 
     #[tokio::test]
-    async fn a_claim_holds_while_the_lease_names_this_process() {
+    async fn leadership_holds_while_the_lease_names_this_process() {
         let held_by = |holder: &str| serde_json::json!({"spec": {"holderIdentity": holder}});
-        assert!(claim(200, &held_by("me")).holds().await.unwrap());
-        assert!(!claim(200, &held_by("other")).holds().await.unwrap());
-        assert!(!claim(200, &held_by("")).holds().await.unwrap());
+        assert!(leadership(200, &held_by("me")).holds().await.unwrap());
+        assert!(!leadership(200, &held_by("other")).holds().await.unwrap());
+        assert!(!leadership(200, &held_by("")).holds().await.unwrap());
         let absent = serde_json::json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "message": "not found", "reason": "NotFound", "code": 404,
         });
-        assert!(!claim(404, &absent).holds().await.unwrap());
-        assert!(claim(500, &serde_json::json!({})).holds().await.is_err());
+        assert!(!leadership(404, &absent).holds().await.unwrap());
+        assert!(leadership(500, &serde_json::json!({})).holds().await.is_err());
     }
 
     #[test]
-    fn moves() {
-        let nobody = Seen { holder: None, ..seen("", 0) };
+    fn the_action_follows_holder_and_age() {
+        let nobody = LeaseRecord { holder: None, ..seen("", 0) };
         let cases = [
-            (None, Move::Acquire),
-            (Some(nobody), Move::Acquire),
-            (Some(seen("", 0)), Move::Acquire),
-            (Some(seen("me", 0)), Move::Renew),
-            (Some(seen("me", 60)), Move::Renew),
-            (Some(seen("other", 0)), Move::Wait),
-            (Some(seen("other", 14)), Move::Wait),
-            (Some(seen("other", 15)), Move::Acquire),
+            (None, LeaseAction::Acquire),
+            (Some(nobody), LeaseAction::Acquire),
+            (Some(seen("", 0)), LeaseAction::Acquire),
+            (Some(seen("me", 0)), LeaseAction::Renew),
+            (Some(seen("me", 60)), LeaseAction::Renew),
+            (Some(seen("other", 0)), LeaseAction::Wait),
+            (Some(seen("other", 14)), LeaseAction::Wait),
+            (Some(seen("other", 15)), LeaseAction::Acquire),
         ];
         for (seen, expected) in cases {
-            assert_eq!(step(seen.as_ref(), "me"), expected, "{seen:?}");
+            assert_eq!(next_action(seen.as_ref(), "me"), expected, "{seen:?}");
         }
     }
 }

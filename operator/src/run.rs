@@ -16,7 +16,7 @@ use crate::admin::NodeAdmin;
 use crate::args::RunOptions;
 use crate::cluster::{self, OperatorIdentity, Table};
 use crate::fault::FaultPoints;
-use crate::http::{self, Pages};
+use crate::http::{self, HttpState};
 use crate::leader::Election;
 use crate::telemetry::Metrics;
 
@@ -32,9 +32,9 @@ pub(crate) async fn run(options: RunOptions) -> anyhow::Result<()> {
     let client = Client::try_default().await.context("no access to the Kubernetes API")?;
     let metrics = Metrics::new();
     let ready = Arc::new(AtomicBool::new(false));
-    let pages = Pages { ready: ready.clone(), metrics: metrics.clone() };
+    let state = HttpState { ready: ready.clone(), metrics: metrics.clone() };
     let served = async {
-        let result = http::serve(options.http_addr, pages, stop.clone()).await;
+        let result = http::serve(options.http_addr, state, stop.clone()).await;
         // Without health checks the kubelet would soon kill the process, so shut down cleanly.
         stop.cancel();
         result
@@ -91,13 +91,13 @@ async fn lead(
         reporter,
         client,
         admin: NodeAdmin::new(options.node_address.clone()),
-        claim: election.claim(),
+        leadership: election.leadership(),
         operator,
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),
         failures: Table::new(),
         writes: Table::new(),
-        removals: Table::new(),
+        preflights: Table::new(),
         unavailable: Table::new(),
         rests: Table::new(),
         written: Table::new(),
@@ -108,13 +108,13 @@ async fn lead(
     if scopes.is_empty() {
         scopes.push(None);
     }
-    let passes =
+    let controllers =
         join_all(scopes.into_iter().map(|scope| cluster::run(ctx.clone(), scope, stop.clone())));
     // Boxed: the futures of the controllers are large.
-    let mut passes = Box::pin(passes);
+    let mut controllers = Box::pin(controllers);
     let held = tokio::select! {
         held = election.hold(&stop) => held,
-        _ = &mut passes => {
+        _ = &mut controllers => {
             metrics.set_leader(false);
             election.release().await?;
             anyhow::ensure!(stop.is_cancelled(), "the controllers ended by themselves");
@@ -123,16 +123,16 @@ async fn lead(
     };
     // After losing the Lease, exit at once without finishing the running reconciles.
     held?;
-    passes.await;
+    controllers.await;
     metrics.set_leader(false);
     election.release().await
 }
 
 /// Collects the facts about this installation that the built objects depend on.
 async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<OperatorIdentity> {
-    let asked = tokio::time::timeout(CRD_TIMEOUT, client.apiserver_version()).await;
+    let request = tokio::time::timeout(CRD_TIMEOUT, client.apiserver_version()).await;
     let unknown = "the API server does not tell its version";
-    let version = asked.context(unknown)?.context(unknown)?.git_version;
+    let version = request.context(unknown)?.context(unknown)?.git_version;
     let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
     Ok(OperatorIdentity {
         namespace: options.namespace.clone(),
@@ -145,10 +145,10 @@ async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<Opera
 /// Waits until the API server serves the CRDs. Returns false if `stop` is cancelled first.
 async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool {
     let group = format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION);
-    let mut told = false;
+    let mut logged = false;
     loop {
-        let asked = client.list_api_group_resources(&group);
-        match tokio::time::timeout(CRD_TIMEOUT, asked).await {
+        let request = client.list_api_group_resources(&group);
+        match tokio::time::timeout(CRD_TIMEOUT, request).await {
             Ok(Ok(list)) if list.resources.iter().any(|found| found.kind == "CrdbCluster") => {
                 return true;
             }
@@ -158,9 +158,9 @@ async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool
             Ok(Err(error)) => tracing::warn!(%error, "the API server does not answer"),
             Err(error) => tracing::warn!(%error, "the API server does not answer"),
         }
-        if !told {
+        if !logged {
             tracing::info!(group, "waiting for the custom resource definitions");
-            told = true;
+            logged = true;
         }
         tokio::select! {
             () = stop.cancelled() => return false,

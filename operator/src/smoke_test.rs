@@ -91,11 +91,11 @@ impl SmokeTest {
                 return Ok(());
             }
             if Instant::now() >= deadline {
-                let told: Vec<String> = list
+                let summary: Vec<String> = list
                     .iter()
                     .map(|c| format!("{}={} {}: {}", c.type_, c.status, c.reason, c.message))
                     .collect();
-                bail!("not Available within {:?}: {}", self.options.timeout, told.join("; "));
+                bail!("not Available within {:?}: {}", self.options.timeout, summary.join("; "));
             }
             tokio::time::sleep(POLL).await;
         }

@@ -51,7 +51,7 @@ struct ConditionLabels {
 #[derive(Clone)]
 pub(crate) struct Metrics {
     registry: Arc<Registry>,
-    passes: Counter<u64, AtomicU64>,
+    reconciles: Counter<u64, AtomicU64>,
     duration: Histogram,
     failures: Family<ReasonLabels, Counter<u64, AtomicU64>>,
     leader: Gauge<i64, AtomicI64>,
@@ -60,25 +60,25 @@ pub(crate) struct Metrics {
 
 impl Metrics {
     pub(crate) fn new() -> Metrics {
-        let passes = Counter::default();
+        let reconciles = Counter::default();
         let duration = Histogram::new(exponential_buckets(0.005, 2.0, 14));
         let failures = Family::default();
         let leader = Gauge::default();
         let conditions = Family::default();
         let mut registry = Registry::with_prefix("crdb_operator");
-        registry.register("reconcile", "Passes over clusters", passes.clone());
+        registry.register("reconcile", "Passes over clusters", reconciles.clone());
         let help = "Time that a pass took";
         registry.register("reconcile_duration_seconds", help, duration.clone());
         registry.register("reconcile_failures", "Passes that failed", failures.clone());
         registry.register("leader", "Whether this process is the leader", leader.clone());
         let help = "Conditions of clusters: 1 True, 0 False, -1 Unknown";
         registry.register("cluster_condition", help, conditions.clone());
-        Metrics { registry: Arc::new(registry), passes, duration, failures, leader, conditions }
+        Metrics { registry: Arc::new(registry), reconciles, duration, failures, leader, conditions }
     }
 
     /// Records a reconcile and, if it failed, the reason.
-    pub(crate) fn observe_pass(&self, took: Duration, failure: Option<&'static str>) {
-        self.passes.inc();
+    pub(crate) fn observe_reconcile(&self, took: Duration, failure: Option<&'static str>) {
+        self.reconciles.inc();
         self.duration.observe(took.as_secs_f64());
         if let Some(reason) = failure {
             self.failures.get_or_create(&ReasonLabels { reason }).inc();
@@ -129,7 +129,7 @@ mod tests {
     #[test]
     fn series_have_stable_names() {
         let metrics = Metrics::new();
-        metrics.observe_pass(Duration::from_millis(7), Some("StepFailed"));
+        metrics.observe_reconcile(Duration::from_millis(7), Some("StepFailed"));
         metrics.set_leader(true);
         let text = metrics.encode().unwrap();
         for line in [

@@ -13,14 +13,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{CallError, MESSAGES_MAX, NodeAdmin, Target, in_words, refused, status};
+use super::{
+    CallError, MESSAGES_MAX, NodeAddress, NodeAdmin, call_failed, describe_ranges, status,
+};
 
 /// How long one call may take. The report on conformance asks every range.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A zone configuration stored in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Stored {
+pub(crate) struct StoredZoneConfig {
     pub(crate) settings: ZoneSettings,
     /// Whether the configuration carries the operator's ownership marker.
     pub(crate) ours: bool,
@@ -28,21 +30,21 @@ pub(crate) struct Stored {
 
 /// The error for a zone configuration change that the database did not accept.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
+pub(crate) struct ZoneConfigError {
     /// The state to report: `Pending` unless the database definitely refused the change.
     pub(crate) state: ZoneState,
     pub(crate) message: String,
 }
 
-impl From<Status> for Refusal {
-    fn from(status: Status) -> Refusal {
+impl From<Status> for ZoneConfigError {
+    fn from(status: Status) -> ZoneConfigError {
         let state = match status.code() {
             Code::NotFound => ZoneState::TargetMissing,
             Code::InvalidArgument => ZoneState::Rejected,
             Code::FailedPrecondition => ZoneState::UserManaged,
             _ => ZoneState::Pending,
         };
-        Refusal { state, message: status.message().to_owned() }
+        ZoneConfigError { state, message: status.message().to_owned() }
     }
 }
 
@@ -53,20 +55,23 @@ pub(crate) struct ZoneAdmin {
 }
 
 impl ZoneAdmin {
-    pub(crate) async fn connect(node: &Target) -> Result<ZoneAdmin, CallError> {
+    pub(crate) async fn connect(node: &NodeAddress) -> Result<ZoneAdmin, CallError> {
         let mut client = NodeAdmin::connect("ZoneConfigs", &node.address, CALL_TIMEOUT).await?;
         status(&mut client, node).await?;
         Ok(ZoneAdmin { client, address: node.address.clone() })
     }
 
     /// Returns all stored configurations, except built-in zones that have their initial values.
-    pub(crate) async fn stored(&mut self) -> Result<BTreeMap<ZoneTarget, Stored>, CallError> {
-        let answer = self.client.zone_configs(admin::ZoneConfigsRequest::default()).await;
-        let answer = answer.map_err(|status| refused("ZoneConfigs", &self.address, &status))?;
-        let zones = answer.into_inner().zones.into_iter().filter(|zone| zone.stored);
+    pub(crate) async fn stored(
+        &mut self,
+    ) -> Result<BTreeMap<ZoneTarget, StoredZoneConfig>, CallError> {
+        let response = self.client.zone_configs(admin::ZoneConfigsRequest::default()).await;
+        let response =
+            response.map_err(|status| call_failed("ZoneConfigs", &self.address, &status))?;
+        let zones = response.into_inner().zones.into_iter().filter(|zone| zone.stored);
         let zones = zones.filter_map(|zone| {
             let (settings, ours) = (decode_settings(zone.own?), zone.owner == keys::MANAGER);
-            Some((decode_target(zone.target?)?, Stored { settings, ours }))
+            Some((decode_target(zone.target?)?, StoredZoneConfig { settings, ours }))
         });
         Ok(zones.collect())
     }
@@ -77,7 +82,7 @@ impl ZoneAdmin {
         &mut self,
         target: &ZoneTarget,
         settings: &ZoneSettings,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), ZoneConfigError> {
         let request = admin::SetZoneConfigRequest {
             target: Some(encode_target(target.clone())),
             config: Some(encode_settings(settings).map_err(Status::invalid_argument)?),
@@ -90,7 +95,7 @@ impl ZoneAdmin {
     }
 
     /// Removes a configuration if the operator owns it.
-    pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), Refusal> {
+    pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), ZoneConfigError> {
         let (target, owner) = (Some(encode_target(target.clone())), keys::MANAGER.to_owned());
         self.client.delete_zone_config(admin::DeleteZoneConfigRequest { target, owner }).await?;
         Ok(())
@@ -98,9 +103,10 @@ impl ZoneAdmin {
 
     /// Fills in how far the ranges of each row have followed their configuration.
     pub(crate) async fn measure(&mut self, rows: &mut [ZoneStatus]) -> Result<(), CallError> {
-        let answer = self.client.conformance(admin::ConformanceRequest::default()).await;
-        let answer = answer.map_err(|status| refused("Conformance", &self.address, &status))?;
-        let reports = answer.into_inner().zones.into_iter();
+        let response = self.client.conformance(admin::ConformanceRequest::default()).await;
+        let response =
+            response.map_err(|status| call_failed("Conformance", &self.address, &status))?;
+        let reports = response.into_inner().zones.into_iter();
         let mut reports: BTreeMap<String, _> = reports
             .filter_map(|mut zone| Some((decode_target(zone.target.take()?)?.to_string(), zone)))
             .collect();
@@ -119,7 +125,7 @@ fn fill(row: &mut ZoneStatus, report: admin::ZoneConformance) {
     row.ranges_to_go = Some(report.ranges_to_go);
     row.under_replicated = report.ranges.unwrap_or_default().under_replicated;
     let violations = report.violations.iter().filter(|it| it.kind.ends_with("constraint"));
-    let violations = violations.map(|it| in_words(&it.constraint, it.ranges, &it.range_ids));
+    let violations = violations.map(|it| describe_ranges(&it.constraint, it.ranges, &it.range_ids));
     row.violations = violations.take(MESSAGES_MAX).collect();
     row.unsatisfiable = report.unsatisfiable;
 }
@@ -217,7 +223,7 @@ mod tests {
 
     /// A field that did not round-trip would look like drift in every reconcile.
     #[test]
-    fn what_is_written_reads_back_unchanged() {
+    fn settings_and_targets_round_trip() {
         let text = "{numReplicas: 5, numVoters: 3, gcTTLSeconds: 9, rangeMinBytes: 1,
                      rangeMaxBytes: 2, constraints: [{all: [-region=us, +disk=ssd]}],
                      voterConstraints: [{all: [+zone=a], replicas: 2}],

@@ -30,7 +30,7 @@ use super::observed::{Kind, Observed, VolumeMark};
 use super::status::Applied;
 
 /// The kinds that pruning may delete.
-const SWEPT: [Kind; 5] = [
+const PRUNED: [Kind; 5] = [
     Kind::ConfigMap,
     Kind::Deployment,
     Kind::Service,
@@ -57,9 +57,11 @@ pub(crate) async fn apply(
     for object in &objects.apply {
         let written = match object {
             Object::ServiceAccount(object) => write(client, namespace, object.as_ref()).await,
-            Object::Service(object) => mend(client, namespace, object.as_ref()).await,
+            Object::Service(object) => write_or_replace(client, namespace, object.as_ref()).await,
             Object::NetworkPolicy(object) => write(client, namespace, object.as_ref()).await,
-            Object::PodDisruptionBudget(object) => mend(client, namespace, object.as_ref()).await,
+            Object::PodDisruptionBudget(object) => {
+                write_or_replace(client, namespace, object.as_ref()).await
+            }
             Object::ConfigMap(object) => write(client, namespace, object.as_ref()).await,
             Object::Deployment(object) => write(client, namespace, object.as_ref()).await,
             Object::StatefulSet(object) => write(client, namespace, object.as_ref()).await,
@@ -77,7 +79,7 @@ pub(crate) async fn apply(
             Err(error) => return Err(error),
         }
     }
-    sweep(client, namespace, observed, objects).await?;
+    prune(client, namespace, observed, objects).await?;
     Ok(applied)
 }
 
@@ -102,7 +104,11 @@ where
 
 /// Applies an object, or replaces it whole if another manager's fields make the apply invalid, as a
 /// second port with the same name does.
-async fn mend<K>(client: &Client, namespace: &str, object: &K) -> Result<(), kube::Error>
+async fn write_or_replace<K>(
+    client: &Client,
+    namespace: &str,
+    object: &K,
+) -> Result<(), kube::Error>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -204,14 +210,14 @@ fn describe(kind: Kind, name: &str, metadata: &ObjectMeta) -> String {
 }
 
 /// Deletes owned objects that the plan does not contain.
-async fn sweep(
+async fn prune(
     client: &Client,
     namespace: &str,
     observed: &Observed,
     objects: &Objects,
 ) -> Result<(), kube::Error> {
     for ((kind, name), uid) in &observed.owned {
-        if !SWEPT.contains(kind) || objects.keep.contains(&(*kind, name.clone())) {
+        if !PRUNED.contains(kind) || objects.keep.contains(&(*kind, name.clone())) {
             continue;
         }
         tracing::info!(%kind, name, "deleting an object that is not wanted any more");
@@ -306,7 +312,7 @@ pub(crate) async fn mark_volume(
 
 /// Sets a pod's Ready condition to False, which removes it from the Services. A working kubelet
 /// reverts this within seconds if the pod is in fact ready.
-pub(crate) async fn call_unready(
+pub(crate) async fn mark_unready(
     client: &Client,
     namespace: &str,
     pod: &str,
@@ -337,7 +343,7 @@ mod tests {
     use super::is_refusal;
 
     #[test]
-    fn what_is_told_in_the_status_and_what_is_tried_again() {
+    fn only_permanent_errors_count_as_rejections() {
         let status = |code| kube::core::Status::failure("no", "x").with_code(code);
         for (code, refused) in
             [(400, true), (403, true), (422, true), (404, true), (409, false), (429, false)]

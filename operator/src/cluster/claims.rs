@@ -32,7 +32,7 @@ pub(super) fn plan_claims(
             continue;
         };
         if differs(view.claim.as_ref(), desired.spec.storage_of(pool)) {
-            plan.remade.insert(slot.clone());
+            plan.recreated.insert(slot.clone());
             let (slot, uid) = (slot.clone(), view.uid.clone());
             steps.push(Step::RemoveSlot { slot, uid, node_id: None });
         } else if let Some(claim) = observed.volumes.get(slot)

@@ -24,12 +24,12 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::build::OperatorIdentity;
-use super::observed::Removal;
-use super::pulse::{self, Rest};
+use super::observed::Preflight;
+use super::pulse::{self, LastReconcile};
 use super::{Error, Written, pass};
 use crate::admin::NodeAdmin;
 use crate::fault::FaultPoints;
-use crate::leader::Claim;
+use crate::leader::Leadership;
 use crate::telemetry::Metrics;
 
 type Guarded = DeserializeGuard<CrdbCluster>;
@@ -59,7 +59,7 @@ pub(crate) struct Verdicts {
     pub(super) at: Instant,
     /// The nodes that it was asked about.
     pub(super) nodes: Vec<u32>,
-    pub(super) found: BTreeMap<u32, Removal>,
+    pub(super) found: BTreeMap<u32, Preflight>,
 }
 
 impl Verdicts {
@@ -75,7 +75,7 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) admin: NodeAdmin,
     /// Tells whether this process still leads.
-    pub(crate) claim: Claim,
+    pub(crate) leadership: Leadership,
     pub(crate) operator: OperatorIdentity,
     pub(crate) reporter: Reporter,
     pub(crate) metrics: Metrics,
@@ -85,11 +85,11 @@ pub(crate) struct Context {
     /// When each cluster's status was written last, or first seen; by namespace and name.
     pub(crate) writes: Table<Instant>,
     /// Whether the nodes of each cluster could leave; by namespace and name.
-    pub(crate) removals: Table<Verdicts>,
+    pub(crate) preflights: Table<Verdicts>,
     /// Since when ranges of each cluster are said to lack a quorum.
     pub(crate) unavailable: Table<Instant>,
     /// What the last pass over each cluster saw.
-    pub(crate) rests: Table<Rest>,
+    pub(crate) rests: Table<LastReconcile>,
     /// What was applied last for each cluster.
     pub(crate) written: Table<Arc<Written>>,
     /// How often objects of each cluster were touched.
@@ -102,7 +102,7 @@ impl Context {
         let key = format!("{namespace}/{name}");
         self.failures.remove(&key);
         self.writes.remove(&key);
-        self.removals.remove(&key);
+        self.preflights.remove(&key);
         self.unavailable.remove(&key);
         self.rests.remove(&key);
         self.written.remove(&key);
@@ -254,7 +254,7 @@ async fn reconcile(object: Arc<Guarded>, ctx: Arc<Context>) -> Result<Action, Er
             // Boxed: the future of a pass is large.
             let result = Box::pin(pass(&ctx, &namespace, &name));
             let result = tokio::time::timeout(PASS_LIMIT, result).await;
-            let result = result.unwrap_or(Err(Error::Late(PASS_LIMIT)));
+            let result = result.unwrap_or(Err(Error::Timeout(PASS_LIMIT)));
             if result.is_ok() {
                 ctx.failures.remove(&key);
             }
@@ -262,7 +262,7 @@ async fn reconcile(object: Arc<Guarded>, ctx: Arc<Context>) -> Result<Action, Er
         }
         Err(invalid) => Err(Error::Undecodable(invalid.error.to_string())),
     };
-    ctx.metrics.observe_pass(started.elapsed(), result.as_ref().err().map(Error::reason));
+    ctx.metrics.observe_reconcile(started.elapsed(), result.as_ref().err().map(Error::reason));
     if let (Err(Error::Undecodable(text)), Err(invalid)) = (&result, &object.0) {
         let event = Event {
             type_: EventType::Warning,
@@ -298,7 +298,7 @@ fn error_policy(object: Arc<Guarded>, error: &Error, ctx: Arc<Context>) -> Actio
             tracing::debug!(cluster = name, %error, "again soon");
             Action::requeue(Duration::from_secs(1))
         }
-        Error::Kube(_) | Error::Step(_) | Error::Late(_) => {
+        Error::Kube(_) | Error::Step(_) | Error::Timeout(_) => {
             let failures = ctx.failures.get_or_insert(&name, 0);
             ctx.failures.insert(&name, failures.saturating_add(1));
             let longest =

@@ -18,15 +18,15 @@ use kube::api::{Api, DeleteParams, EvictParams, Preconditions};
 use kube::{Client, ResourceExt as _};
 
 use super::apply::{delete, delete_if};
-use super::locks;
-use super::observe::{speaker, volume_view};
+use super::observe::{gateway, volume_view};
 use super::observed::Observed;
 use super::plan::Step;
-use crate::admin::{CallError, NodeAdmin, Target};
+use super::preconditions;
+use crate::admin::{CallError, NodeAddress, NodeAdmin};
 
 /// The error for a failed step. The next reconcile plans again.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum ExecuteError {
+pub(crate) enum StepError {
     /// A node refused the call or did not respond.
     #[error(transparent)]
     Node(#[from] CallError),
@@ -35,23 +35,23 @@ pub(crate) enum ExecuteError {
     Kube(#[from] kube::Error),
     /// No node is reachable.
     #[error("no node of the database answers")]
-    Silent,
+    NoGateway,
     /// A precondition of the planned deletion does not hold.
     #[error("nothing is deleted: {0}")]
-    Outdated(String),
+    PreconditionFailed(String),
 }
 
 /// The clients and the observation with which steps are executed.
-pub(crate) struct Hands<'a> {
+pub(crate) struct StepExecutor<'a> {
     pub(crate) client: &'a Client,
     pub(crate) admin: &'a NodeAdmin,
     pub(crate) namespace: &'a str,
     pub(crate) observed: &'a Observed,
 }
 
-impl Hands<'_> {
+impl StepExecutor<'_> {
     /// Executes a step.
-    pub(crate) async fn execute(&self, step: &Step) -> Result<(), ExecuteError> {
+    pub(crate) async fn execute(&self, step: &Step) -> Result<(), StepError> {
         let (client, admin, namespace) = (self.client, self.admin, self.namespace);
         match step {
             Step::None => Ok(()),
@@ -71,11 +71,11 @@ impl Hands<'_> {
             }
             Step::Drain { slot, node_id } => {
                 tracing::info!(%slot, node_id, "a node rests");
-                Ok(admin.drain(&self.speaker()?, *node_id).await?)
+                Ok(admin.drain(&self.gateway()?, *node_id).await?)
             }
             Step::Undrain { slot, node_id } => {
                 tracing::info!(%slot, node_id, "a node serves again");
-                Ok(admin.undrain(&self.speaker()?, *node_id).await?)
+                Ok(admin.undrain(&self.gateway()?, *node_id).await?)
             }
             Step::StartDecommission { slot, node_id, generation } => {
                 tracing::info!(%slot, node_id, "a node begins to leave");
@@ -91,7 +91,7 @@ impl Hands<'_> {
             }
             Step::RemoveSlot { slot, uid, node_id } => {
                 if let Some(node_id) = node_id {
-                    self.check_left(*node_id).await?;
+                    self.check_decommissioned(*node_id).await?;
                 }
                 self.check_vacant(slot, *node_id).await?;
                 tracing::info!(%slot, uid, "deleting the StatefulSet of a node that is no member");
@@ -107,17 +107,17 @@ impl Hands<'_> {
     }
 
     /// Renews the drain of each node, continuing after errors.
-    pub(crate) async fn renew_drains(&self, nodes: &[u32]) -> Result<(), ExecuteError> {
+    pub(crate) async fn renew_drains(&self, nodes: &[u32]) -> Result<(), StepError> {
         let mut all = Ok(());
         for node in nodes {
-            let renewed = self.admin.drain(&self.speaker()?, *node).await;
-            all = all.and(renewed.map_err(ExecuteError::from));
+            let renewed = self.admin.drain(&self.gateway()?, *node).await;
+            all = all.and(renewed.map_err(StepError::from));
         }
         all
     }
 
     /// Evicts a pod if the disruption budget allows it. Otherwise the next reconcile tries again.
-    async fn evict(&self, name: &str, uid: &str) -> Result<(), ExecuteError> {
+    async fn evict(&self, name: &str, uid: &str) -> Result<(), StepError> {
         let seen = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
         let delete = DeleteParams { preconditions: Some(seen), ..DeleteParams::default() };
         let params = EvictParams { delete_options: Some(delete), ..EvictParams::default() };
@@ -132,8 +132,8 @@ impl Hands<'_> {
         }
     }
 
-    fn speaker(&self) -> Result<Target, ExecuteError> {
-        speaker(self.admin, self.namespace, self.observed).ok_or(ExecuteError::Silent)
+    fn gateway(&self) -> Result<NodeAddress, StepError> {
+        gateway(self.admin, self.namespace, self.observed).ok_or(StepError::NoGateway)
     }
 
     async fn change(
@@ -141,26 +141,27 @@ impl Hands<'_> {
         node_id: u32,
         to: Membership,
         generation: Option<u64>,
-    ) -> Result<(), ExecuteError> {
-        let target = self.speaker()?;
+    ) -> Result<(), StepError> {
+        let target = self.gateway()?;
         Ok(self.admin.change_membership(&target, node_id, to, generation).await?)
     }
 
     /// Checks against the database's stored state that a node is decommissioned and has no
     /// replicas.
-    async fn check_left(&self, node_id: u32) -> Result<(), ExecuteError> {
-        let (membership, progress) = self.admin.progress(&self.speaker()?, node_id).await?;
-        locks::has_left(node_id, membership, progress.replicas).map_err(ExecuteError::Outdated)
+    async fn check_decommissioned(&self, node_id: u32) -> Result<(), StepError> {
+        let (membership, progress) = self.admin.progress(&self.gateway()?, node_id).await?;
+        preconditions::check_decommissioned(node_id, membership, progress.replicas)
+            .map_err(StepError::PreconditionFailed)
     }
 
     /// Checks that the slot has no member other than the node `left`. An uninitialized cluster has
     /// no members.
-    async fn check_vacant(&self, slot: &SlotName, left: Option<u32>) -> Result<(), ExecuteError> {
-        if self.observed.speaker().is_none() {
+    async fn check_vacant(&self, slot: &SlotName, left: Option<u32>) -> Result<(), StepError> {
+        if self.observed.gateway().is_none() {
             return Ok(());
         }
-        let members = self.admin.members(&self.speaker()?).await?;
-        locks::is_vacant(slot, left, &members).map_err(ExecuteError::Outdated)
+        let members = self.admin.members(&self.gateway()?).await?;
+        preconditions::check_vacant(slot, left, &members).map_err(StepError::PreconditionFailed)
     }
 
     /// Deletes a never-bound claim and its pod, so that the StatefulSet recreates both.
@@ -169,13 +170,13 @@ impl Hands<'_> {
         slot: &SlotName,
         uid: &str,
         pod_uid: Option<&str>,
-    ) -> Result<(), ExecuteError> {
+    ) -> Result<(), StepError> {
         let (client, name) = (self.client, slot.volume_claim());
         let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), self.namespace);
         let Some(claim) = claims.get_opt(&name).await? else { return Ok(()) };
         let found = volume_view(&claim);
         if found.uid != uid || !found.never_bound {
-            return Err(ExecuteError::Outdated(format!("{name} has got a volume")));
+            return Err(StepError::PreconditionFailed(format!("{name} has got a volume")));
         }
         tracing::info!(claim = name, uid, "making a claim anew that never got a volume");
         let seen =
@@ -192,7 +193,7 @@ impl Hands<'_> {
         slot: &SlotName,
         uid: &str,
         (node_id, store_uuid): (u32, &str),
-    ) -> Result<(), ExecuteError> {
+    ) -> Result<(), StepError> {
         let name = slot.volume_claim();
         let sets: Api<StatefulSet> = Api::namespaced(self.client.clone(), self.namespace);
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), self.namespace);
@@ -207,12 +208,12 @@ impl Hands<'_> {
             Api::namespaced(self.client.clone(), self.namespace);
         let Some(claim) = claims.get_opt(&name).await? else { return Ok(()) };
         let found = volume_view(&claim);
-        let members = self.admin.members(&self.speaker()?).await?;
-        locks::is_disposable(&found, uid, (node_id, store_uuid), &members)
-            .map_err(ExecuteError::Outdated)?;
+        let members = self.admin.members(&self.gateway()?).await?;
+        preconditions::check_disposable(&found, uid, (node_id, store_uuid), &members)
+            .map_err(StepError::PreconditionFailed)?;
         // Checked last: a node can be recommissioned only while its process runs, and its pod is
         // gone by now.
-        self.check_left(node_id).await?;
+        self.check_decommissioned(node_id).await?;
         tracing::info!(claim = name, uid, node_id, "deleting the volume of a node that left");
         let seen =
             Preconditions { uid: Some(found.uid), resource_version: claim.resource_version() };

@@ -21,7 +21,7 @@ use std::time::Duration;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{AutoReplace, CrdbClusterStatus, Liveness, Membership};
 
-use super::observed::{ClusterView, MemberView, Observed, TroubleKind};
+use super::observed::{ClusterView, MemberView, Observed, PodFailureKind};
 use super::validate::Desired;
 
 /// A node that is not expected to return without intervention.
@@ -33,7 +33,7 @@ pub(crate) struct Loss {
     /// Whether the node still occupies the slot.
     pub(crate) holds_slot: bool,
     /// Whether the policy says to decommission the node now.
-    pub(crate) given_up: bool,
+    pub(crate) removed_by_policy: bool,
     /// The reason for the loss and the action that follows, for the status.
     pub(crate) message: String,
 }
@@ -48,28 +48,29 @@ pub(super) fn losses(
     let members = view.nodes.iter().filter(|node| node.membership != Membership::Decommissioned);
     let loss = |node: &MemberView| {
         let slot = SlotName::from_address(&desired.name, &node.address)?;
-        let stands = observed.slots.contains_key(&slot) || observed.volumes.contains_key(&slot);
-        let holds_slot = stands && !view.has_successor(node);
+        let exists = observed.slots.contains_key(&slot) || observed.volumes.contains_key(&slot);
+        let holds_slot = exists && !view.has_successor(node);
         let node_id = node.node_id;
-        let (given_up, message) = if was_given_up(status, node)
+        let (removed_by_policy, message) = if is_decommissioning_as_lost(status, node)
             && desired.spec.node_loss.auto_replace != AutoReplace::Never
         {
             (true, "it was given up, and leaves".to_owned())
         } else {
             let (data_is_gone, why) = reason(desired, observed, node, &slot, holds_slot)?;
-            let (given_up, so) = fate(desired, view, node, holds_slot, data_is_gone);
-            (given_up, format!("{why}; {so}"))
+            let (removed_by_policy, action) =
+                apply_policy(desired, view, node, holds_slot, data_is_gone);
+            (removed_by_policy, format!("{why}; {action}"))
         };
-        Some(Loss { node_id, slot, holds_slot, given_up, message })
+        Some(Loss { node_id, slot, holds_slot, removed_by_policy, message })
     };
     members.filter_map(loss).collect()
 }
 
 /// Whether a node is already decommissioning because it was lost.
-fn was_given_up(status: &CrdbClusterStatus, node: &MemberView) -> bool {
+fn is_decommissioning_as_lost(status: &CrdbClusterStatus, node: &MemberView) -> bool {
     let rows = status.node_rows.iter().filter(|row| row.node_id == Some(node.node_id));
-    let mut told = rows.filter_map(|row| row.decommission.as_ref());
-    node.membership == Membership::Decommissioning && told.any(|found| found.lost)
+    let mut recorded = rows.filter_map(|row| row.decommission.as_ref());
+    node.membership == Membership::Decommissioning && recorded.any(|found| found.lost)
 }
 
 /// Returns whether a node's data is certainly gone and why it is lost, or `None` if it is not.
@@ -94,19 +95,19 @@ fn reason(
         return Some((true, format!("the claim {} has lost its volume", slot.volume_claim())));
     }
     let pod = observed.slots.get(slot)?.pod.as_ref()?;
-    if pod.unattended {
+    if pod.kubelet_unresponsive {
         let machine = pod.machine.as_deref().unwrap_or("unknown");
         return Some((false, format!("its machine {machine} does not answer")));
     }
     // A pod is also unschedulable while its machine is cordoned for maintenance, so wait first.
     let grace = Duration::from_secs(u64::from(desired.spec.node_loss.grace_seconds));
-    let trouble = pod.trouble.as_ref().filter(|_| node.away >= grace)?;
-    (trouble.kind == TroubleKind::Unschedulable)
-        .then(|| (false, format!("{}{})", SCHEDULER.0, trouble.message)))
+    let failure = pod.failure.as_ref().filter(|_| node.downtime >= grace)?;
+    (failure.kind == PodFailureKind::Unschedulable)
+        .then(|| (false, format!("{}{})", SCHEDULER.0, failure.message)))
 }
 
 /// Applies `spec.nodeLoss`: returns whether to decommission a lost node now, and an explanation.
-fn fate(
+fn apply_policy(
     desired: &Desired,
     view: &ClusterView,
     node: &MemberView,
@@ -137,7 +138,7 @@ fn fate(
         return (false, format!("{end} once more than half of the nodes are alive"));
     }
     let grace = policy.grace_seconds;
-    if node.away < Duration::from_secs(u64::from(grace)) {
+    if node.downtime < Duration::from_secs(u64::from(grace)) {
         return (false, format!("{end} when it has been away for {grace} s"));
     }
     (true, end.to_owned())
@@ -153,7 +154,8 @@ fn is_in_maintenance(desired: &Desired, view: &ClusterView, node: &MemberView) -
 /// `autoReplace`, because it needs no replacement.
 pub(super) fn may_return(desired: &Desired, view: &ClusterView, node: &MemberView) -> bool {
     let grace = Duration::from_secs(u64::from(desired.spec.node_loss.grace_seconds));
-    let expected = node.away < grace || view.is_outage() || is_in_maintenance(desired, view, node);
+    let expected =
+        node.downtime < grace || view.is_outage() || is_in_maintenance(desired, view, node);
     node.liveness != Liveness::Live && expected
 }
 
@@ -171,9 +173,9 @@ pub(super) fn without_scheduler(message: &str) -> String {
 
 /// Returns the slots and UIDs of pods that are Ready although the database considers their nodes
 /// not live. They are marked unready; a working kubelet reverts that within seconds.
-pub(super) fn unheard(observed: &Observed) -> Vec<(SlotName, String)> {
+pub(super) fn unready_pods(observed: &Observed) -> Vec<(SlotName, String)> {
     let Some(view) = observed.view().filter(|view| !view.is_outage()) else { return Vec::new() };
-    let silent = |slot: &SlotName| {
+    let unresponsive = |slot: &SlotName| {
         let here = view.nodes.iter().filter(|node| {
             SlotName::from_address(&slot.cluster, &node.address).as_ref() == Some(slot)
         });
@@ -181,6 +183,6 @@ pub(super) fn unheard(observed: &Observed) -> Vec<(SlotName, String)> {
         latest.is_some_and(|node| matches!(node.liveness, Liveness::Suspect | Liveness::Dead))
     };
     let pods = observed.slots.iter().filter_map(|(slot, view)| Some((slot, view.pod.as_ref()?)));
-    let led = pods.filter(|(slot, pod)| pod.steady && !pod.terminating && silent(slot));
+    let led = pods.filter(|(slot, pod)| pod.stable && !pod.terminating && unresponsive(slot));
     led.map(|(slot, pod)| (slot.clone(), pod.uid.clone())).collect()
 }

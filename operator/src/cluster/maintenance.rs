@@ -12,8 +12,8 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, at_rest, silent_slots};
-use super::slots::Departure;
+use super::plan::{Plan, Step, is_healthy, unresponsive_slots};
+use super::slots::PlannedDecommission;
 use super::validate::Desired;
 
 /// Lists the drains to renew, and chooses the next node to drain or undrain.
@@ -27,8 +27,8 @@ pub(super) fn plan_maintenance(
     let ours = |node_id: u32| {
         status.node_rows.iter().any(|row| row.node_id == Some(node_id) && row.maintenance)
     };
-    let busy = plan.departures.iter().any(Departure::is_under_way);
-    let is_whole = at_rest(observed) && silent_slots(desired, observed).is_empty();
+    let busy = plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
+    let is_whole = is_healthy(observed) && unresponsive_slots(desired, observed).is_empty();
     let mut steps = Vec::new();
     for node in nodes.iter().filter(|node| node.membership == Membership::Active) {
         let Some(slot) = SlotName::from_address(&desired.name, &node.address) else { continue };

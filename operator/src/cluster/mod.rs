@@ -22,23 +22,23 @@ mod balancer;
 mod build;
 mod claims;
 mod controller;
-mod departure;
+mod decommission;
+mod events;
 mod execute;
-mod locks;
+mod failure;
 mod loss;
 mod maintenance;
-mod notices;
 mod observe;
 pub(crate) mod observed;
 mod placement;
 mod plan;
 mod pod_template;
+mod preconditions;
 mod pulse;
 mod restart;
 mod slots;
 mod status;
 mod teardown;
-mod trouble;
 mod validate;
 
 #[cfg(test)]
@@ -59,7 +59,7 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
 use kube::runtime::events::{Event, EventType};
 use kube::{Resource as _, ResourceExt as _};
-use observe::Subject;
+use observe::ClusterRef;
 use observed::Observed;
 use plan::{Plan, Step};
 use serde_json::json;
@@ -93,10 +93,10 @@ pub(crate) enum Error {
     Kube(#[source] Box<kube::Error>),
     /// The pass did not end in time; it was dropped where it stood, as if the process had ended.
     #[error("the pass took longer than {0:?}")]
-    Late(Duration),
+    Timeout(Duration),
     /// A step failed.
     #[error(transparent)]
-    Step(#[from] execute::ExecuteError),
+    Step(#[from] execute::StepError),
 }
 
 impl Error {
@@ -107,7 +107,7 @@ impl Error {
             Error::Conflict => "Conflict",
             Error::NotLeading => "NotLeading",
             Error::Kube(_) => "KubernetesApi",
-            Error::Late(_) => "Late",
+            Error::Timeout(_) => "Late",
             Error::Step(_) => "StepFailed",
         }
     }
@@ -173,20 +173,20 @@ async fn work(
     namespace: &str,
     cluster: &mut CrdbCluster,
 ) -> Result<Action, Error> {
-    teardown::follow_policy(api, cluster).await?;
+    teardown::sync_finalizer(api, cluster).await?;
     let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
-    let subject = Subject { name: &name, namespace, uid: &uid };
+    let cluster = ClusterRef { name: &name, namespace, uid: &uid };
     let key = format!("{namespace}/{name}");
     // What is touched from now on calls for another pass.
     let touches = ctx.touches.get(&key).unwrap_or(0);
-    let mut observed = observe::observe(&ctx.client, &ctx.admin, &subject).await?;
+    let mut observed = observe::observe(&ctx.client, &ctx.admin, &cluster).await?;
     let unavailable = observed.view().and_then(|view| view.ranges).unwrap_or_default().unavailable;
     observed.unavailable_for = ctx.unavailable_for(&key, unavailable > 0);
     ctx.fault.hit(FaultPoint::Observed);
     let desired = match validate::validate(cluster) {
         Ok(desired) => desired,
-        Err(faults) => {
-            let new = status::invalid(cluster, &observed, &faults, &now());
+        Err(violations) => {
+            let new = status::invalid(cluster, &observed, &violations, &now());
             write_status(ctx, api, cluster, new).await?;
             return Ok(Action::requeue(INVALID_RECHECK));
         }
@@ -208,7 +208,7 @@ async fn work(
             failed = act(ctx, api, cluster, &desired, &observed, &plan).await?;
         } else {
             plan.step = Step::None;
-            plan.recheck_after = CONFLICT_RECHECK;
+            plan.requeue_after = CONFLICT_RECHECK;
         }
     } else {
         plan.step = Step::None;
@@ -221,8 +221,8 @@ async fn work(
     observed.zone_configs = placement::reconcile(ctx, &desired, &observed, acts).await;
     let before = cluster.status.clone().unwrap_or_default();
     let new = status::status(&desired, &before, &observed, &plan, &applied, &now());
-    if let Some(sooner) = placement::recheck_after(&new.zone_configs) {
-        plan.recheck_after = plan.recheck_after.min(sooner);
+    if let Some(sooner) = placement::requeue_after(&new.zone_configs) {
+        plan.requeue_after = plan.requeue_after.min(sooner);
     }
     write_status(ctx, api, cluster, new).await?;
     ctx.fault.hit(FaultPoint::StatusWritten);
@@ -230,7 +230,7 @@ async fn work(
         Some(error) => Err(error),
         None => {
             let version = cluster.resource_version().unwrap_or_default();
-            let next_pass = plan.recheck_after;
+            let next_pass = plan.requeue_after;
             Ok(pulse::rest(ctx, (namespace, &name), touches, version, &observed, next_pass))
         }
     }
@@ -280,17 +280,17 @@ async fn ask_departures(ctx: &Context, desired: &Desired, draft: &Plan, observed
         return;
     }
     let (admin, namespace) = (&ctx.admin, &desired.namespace);
-    let questions = observe::Questions::of(draft, observed);
+    let queries = observe::DecommissionQueries::of(draft, observed);
     let key = format!("{namespace}/{}", desired.name);
-    let nodes = questions.reported;
-    if let Some(known) = ctx.removals.get(&key).filter(|known| known.hold_for(&nodes)) {
-        observed.removals.extend(known.found);
+    let nodes = queries.reported;
+    if let Some(known) = ctx.preflights.get(&key).filter(|known| known.hold_for(&nodes)) {
+        observed.preflights.extend(known.found);
     } else {
         observe::ask_departures(admin, namespace, observed, &nodes, &[]).await;
-        let found = observed.removals.clone();
-        ctx.removals.insert(&key, Verdicts { at: Instant::now(), nodes, found });
+        let found = observed.preflights.clone();
+        ctx.preflights.insert(&key, Verdicts { at: Instant::now(), nodes, found });
     }
-    let (judged, leaving) = (&questions.judged, &questions.leaving);
+    let (judged, leaving) = (&queries.judged, &queries.leaving);
     observe::ask_departures(admin, namespace, observed, judged, leaving).await;
     let patience = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
     observed.ignore_stalls_after(now().0.as_second() - patience);
@@ -312,14 +312,14 @@ async fn act(
             apply::mark_volume(client, namespace, slot, &volume.uid, mark).await?;
         }
     }
-    for (slot, uid) in &plan.unheard {
-        apply::call_unready(&ctx.client, &desired.namespace, &slot.pod(), uid, &now()).await?;
+    for (slot, uid) in &plan.unready_pods {
+        apply::mark_unready(&ctx.client, &desired.namespace, &slot.pod(), uid, &now()).await?;
     }
     let (client, admin, namespace) = (&ctx.client, &ctx.admin, &desired.namespace);
-    let hands = execute::Hands { client, admin, namespace, observed };
+    let executor = execute::StepExecutor { client, admin, namespace, observed };
     // What fails here keeps no step from being done: it may be the repair of the very node.
-    let renewed = hands.renew_drains(&plan.drained).await;
-    let renewed = renewed.and(hands.tend_balancer(&plan.balancer).await);
+    let renewed = executor.renew_drains(&plan.drained).await;
+    let renewed = renewed.and(executor.update_balancer(&plan.balancer).await);
     if plan.step == Step::None {
         return Ok(renewed.err().map(Error::Step));
     }
@@ -334,7 +334,7 @@ async fn act(
     ctx.fault.hit(FaultPoint::Recorded);
     // The record alone does not stop a process that resumes a step after a long pause.
     check_leading(ctx).await?;
-    let done = hands.execute(&plan.step).await;
+    let done = executor.execute(&plan.step).await;
     ctx.fault.hit(FaultPoint::Executed);
     Ok(done.and(renewed).err().map(Error::Step))
 }
@@ -348,7 +348,7 @@ async fn check_unchanged(api: &Api<CrdbCluster>, cluster: &CrdbCluster) -> Resul
 
 /// Reads the Lease, and fails if another process holds it.
 async fn check_leading(ctx: &Context) -> Result<(), Error> {
-    if ctx.claim.holds().await? { Ok(()) } else { Err(Error::NotLeading) }
+    if ctx.leadership.holds().await? { Ok(()) } else { Err(Error::NotLeading) }
 }
 
 /// Writes a status if it is worth it, and tells what changed.
@@ -397,7 +397,7 @@ async fn publish(
     old: &CrdbClusterStatus,
     new: &CrdbClusterStatus,
 ) {
-    for notice in notices::notices(old, new) {
+    for notice in events::events(old, new) {
         let type_ = if notice.warning { EventType::Warning } else { EventType::Normal };
         let event = Event {
             type_,

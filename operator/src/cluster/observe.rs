@@ -18,12 +18,12 @@ use kube::{Client, Resource, ResourceExt as _};
 
 use super::balancer;
 use super::build::CONTAINER;
+use super::failure::failure_of;
 use super::observed::{
-    Answer, ClaimTemplate, Kind, Observed, PodView, SlotView, VolumeMark, VolumeView,
+    ClaimTemplate, Kind, NodeResponse, Observed, PodView, SlotView, VolumeMark, VolumeView,
 };
 use super::plan::Plan;
-use super::trouble::trouble_of;
-use crate::admin::{NodeAdmin, Target};
+use crate::admin::{NodeAddress, NodeAdmin};
 use crate::quantity;
 
 /// The maximum number of concurrent status requests.
@@ -36,7 +36,7 @@ const STEADY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(10);
 const SILENT_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(15);
 
 /// The identity of the cluster whose objects are read.
-pub(crate) struct Subject<'a> {
+pub(crate) struct ClusterRef<'a> {
     pub(crate) name: &'a str,
     pub(crate) namespace: &'a str,
     pub(crate) uid: &'a str,
@@ -46,39 +46,39 @@ pub(crate) struct Subject<'a> {
 pub(crate) async fn observe(
     client: &Client,
     admin: &NodeAdmin,
-    subject: &Subject<'_>,
+    cluster: &ClusterRef<'_>,
 ) -> Result<Observed, kube::Error> {
     let mut observed = Observed::default();
     let owned = &mut observed.owned;
     note_owned(
         owned,
-        subject,
+        cluster,
         Kind::ServiceAccount,
-        &list::<ServiceAccount>(client, subject).await?,
+        &list::<ServiceAccount>(client, cluster).await?,
     );
-    let services = list::<Service>(client, subject).await?;
-    note_owned(owned, subject, Kind::Service, &services);
-    note_owned(owned, subject, Kind::NetworkPolicy, &list::<NetworkPolicy>(client, subject).await?);
-    let budgets = list::<PodDisruptionBudget>(client, subject).await?;
-    note_owned(owned, subject, Kind::PodDisruptionBudget, &budgets);
-    note_owned(owned, subject, Kind::ConfigMap, &list::<ConfigMap>(client, subject).await?);
-    note_owned(owned, subject, Kind::Deployment, &list::<Deployment>(client, subject).await?);
+    let services = list::<Service>(client, cluster).await?;
+    note_owned(owned, cluster, Kind::Service, &services);
+    note_owned(owned, cluster, Kind::NetworkPolicy, &list::<NetworkPolicy>(client, cluster).await?);
+    let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
+    note_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
+    note_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
+    note_owned(owned, cluster, Kind::Deployment, &list::<Deployment>(client, cluster).await?);
     // Selected by owner, not by label, so that a slot whose labels were removed is still found.
-    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), subject.namespace);
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), cluster.namespace);
     let sets = sets.list(&ListParams::default()).await?.items;
-    note_owned(owned, subject, Kind::StatefulSet, &sets);
+    note_owned(owned, cluster, Kind::StatefulSet, &sets);
 
-    observed.external_address = external_address(&services, subject);
-    let pods = list::<Pod>(client, subject).await?;
+    observed.external_address = external_address(&services, cluster);
+    let pods = list::<Pod>(client, cluster).await?;
     let now = super::now();
-    observed.balancer = balancer::observe::view(subject.name, &services, &pods);
+    observed.balancer = balancer::observe::view(cluster.name, &services, &pods);
     let mut pods: BTreeMap<SlotName, Pod> = pods
         .into_iter()
-        .filter_map(|pod| Some((slot_of(&pod.metadata, subject)?, pod)))
+        .filter_map(|pod| Some((slot_of(&pod.metadata, cluster)?, pod)))
         .filter(|(slot, pod)| pod.name_any() == slot.pod())
         .collect();
-    for set in sets.iter().filter(|set| is_owned(&set.metadata, subject)) {
-        let Some(slot) = SlotName::from_stateful_set(subject.name, &set.name_any()) else {
+    for set in sets.iter().filter(|set| is_owned(&set.metadata, cluster)) {
+        let Some(slot) = SlotName::from_stateful_set(cluster.name, &set.name_any()) else {
             continue;
         };
         let template = set.spec.template.metadata.as_ref();
@@ -90,72 +90,72 @@ pub(crate) async fn observe(
         let (claim, created) = (claim_template(set), created(&set.metadata));
         observed.slots.insert(slot, SlotView { uid, revision, restart, claim, created, pod });
     }
-    observed.ending = pods.into_keys().collect();
-    for (slot, claim) in claims(client, subject).await? {
+    observed.terminating_pods = pods.into_keys().collect();
+    for (slot, claim) in claims(client, cluster).await? {
         observed.volumes.insert(slot, volume_view(&claim));
     }
     // A slot's claim is identified by name, even if its labels were removed.
-    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), subject.namespace);
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), cluster.namespace);
     for set in sets.iter().filter(|set| set.spec.volume_claim_templates.is_some()) {
-        let slot = SlotName::from_stateful_set(subject.name, &set.name_any());
+        let slot = SlotName::from_stateful_set(cluster.name, &set.name_any());
         let slot = slot.filter(|slot| observed.slots.contains_key(slot));
         let Some(slot) = slot.filter(|slot| !observed.volumes.contains_key(slot)) else { continue };
         if let Some(claim) = claims.get_opt(&slot.volume_claim()).await? {
             observed.volumes.insert(slot, volume_view(&claim));
         }
     }
-    observed.answers = ask_nodes(admin, subject, &observed.slots).await;
-    observed.recall_who_left();
+    observed.responses = ask_nodes(admin, cluster, &observed.slots).await;
+    observed.infer_decommissioned_from_marks();
     observed.balancer.settings =
-        balancer::observe::settings(admin, subject.namespace, &observed).await;
+        balancer::observe::settings(admin, cluster.namespace, &observed).await;
     Ok(observed)
 }
 
-async fn list<K>(client: &Client, subject: &Subject<'_>) -> Result<Vec<K>, kube::Error>
+async fn list<K>(client: &Client, cluster: &ClusterRef<'_>) -> Result<Vec<K>, kube::Error>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
         + std::fmt::Debug
         + serde::de::DeserializeOwned,
 {
-    let selector = keys::cluster_selector(subject.name);
+    let selector = keys::cluster_selector(cluster.name);
     let selector: Vec<String> =
         selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
     let params = ListParams::default().labels(&selector.join(","));
-    let api: Api<K> = Api::namespaced(client.clone(), subject.namespace);
+    let api: Api<K> = Api::namespaced(client.clone(), cluster.namespace);
     Ok(api.list(&params).await?.items)
 }
 
 /// Lists the volume claims that have both the labels and the name of one of the cluster's slots.
 pub(super) async fn claims(
     client: &Client,
-    subject: &Subject<'_>,
+    cluster: &ClusterRef<'_>,
 ) -> Result<Vec<(SlotName, PersistentVolumeClaim)>, kube::Error> {
-    let all = list::<PersistentVolumeClaim>(client, subject).await?.into_iter();
-    let labelled = all.filter_map(|claim| Some((slot_of(&claim.metadata, subject)?, claim)));
+    let all = list::<PersistentVolumeClaim>(client, cluster).await?.into_iter();
+    let labelled = all.filter_map(|claim| Some((slot_of(&claim.metadata, cluster)?, claim)));
     Ok(labelled.filter(|(slot, claim)| claim.name_any() == slot.volume_claim()).collect())
 }
 
-pub(super) fn is_owned(metadata: &ObjectMeta, subject: &Subject<'_>) -> bool {
+pub(super) fn is_owned(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
-    owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == subject.uid)
+    owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == cluster.uid)
 }
 
 fn note_owned<K: Resource>(
     owned: &mut BTreeMap<(Kind, String), String>,
-    subject: &Subject<'_>,
+    cluster: &ClusterRef<'_>,
     kind: Kind,
     objects: &[K],
 ) {
-    for object in objects.iter().filter(|object| is_owned(object.meta(), subject)) {
+    for object in objects.iter().filter(|object| is_owned(object.meta(), cluster)) {
         owned.insert((kind, object.name_any()), object.uid().unwrap_or_default());
     }
 }
 
-fn slot_of(metadata: &ObjectMeta, subject: &Subject<'_>) -> Option<SlotName> {
+fn slot_of(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> Option<SlotName> {
     let labels = metadata.labels.as_ref()?;
     let number = labels.get(keys::LABEL_SLOT)?.parse().ok()?;
-    Some(SlotName::new(subject.name, labels.get(keys::LABEL_POOL)?, number))
+    Some(SlotName::new(cluster.name, labels.get(keys::LABEL_POOL)?, number))
 }
 
 fn revision_of(metadata: &ObjectMeta) -> String {
@@ -167,11 +167,11 @@ fn annotation(metadata: &ObjectMeta, key: &str) -> String {
     metadata.annotations.as_ref().and_then(|all| all.get(key)).cloned().unwrap_or_default()
 }
 
-fn external_address(services: &[Service], subject: &Subject<'_>) -> Option<String> {
-    let name = names::sql_service(subject.name);
+fn external_address(services: &[Service], cluster: &ClusterRef<'_>) -> Option<String> {
+    let name = names::sql_service(cluster.name);
     let service = services
         .iter()
-        .find(|service| service.name_any() == name && is_owned(&service.metadata, subject))?;
+        .find(|service| service.name_any() == name && is_owned(&service.metadata, cluster))?;
     let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
     ingress.hostname.clone().or_else(|| ingress.ip.clone())
 }
@@ -198,10 +198,10 @@ fn pod_view(pod: &Pod, now: &Time) -> PodView {
                 || container.state.as_ref().is_some_and(|state| state.waiting.is_none())
         }),
         ready: ready.is_some(),
-        steady: since.is_some_and(|since| now.0.duration_since(since.0) >= STEADY_AFTER),
+        stable: since.is_some_and(|since| now.0.duration_since(since.0) >= STEADY_AFTER),
         terminating: pod.metadata.deletion_timestamp.is_some(),
-        unattended: is_unattended(pod, &conditions, now),
-        trouble: trouble_of(pod),
+        kubelet_unresponsive: is_kubelet_unresponsive(pod, &conditions, now),
+        failure: failure_of(pod),
     }
 }
 
@@ -222,7 +222,7 @@ fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
 /// Whether the pod's kubelet is unresponsive. A kubelet syncs its pods every ten seconds, so a
 /// working one would have reset Ready on a pod whose containers are ready, and would have finished
 /// an overdue deletion.
-fn is_unattended(pod: &Pod, conditions: &[PodCondition], now: &Time) -> bool {
+fn is_kubelet_unresponsive(pod: &Pod, conditions: &[PodCondition], now: &Time) -> bool {
     let find = |type_: &str, status: &str| {
         conditions.iter().find(|found| found.type_ == type_ && found.status == status)
     };
@@ -265,12 +265,12 @@ pub(super) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
 /// Asks every node whose process runs.
 async fn ask_nodes(
     admin: &NodeAdmin,
-    subject: &Subject<'_>,
+    cluster: &ClusterRef<'_>,
     slots: &BTreeMap<SlotName, SlotView>,
-) -> BTreeMap<SlotName, Answer> {
+) -> BTreeMap<SlotName, NodeResponse> {
     let asked = slots.iter().filter_map(|(slot, view)| {
         let pod = view.pod.as_ref().filter(|pod| pod.running)?;
-        let target = admin.target(subject.namespace, slot, pod.ip.as_deref()?);
+        let target = admin.target(cluster.namespace, slot, pod.ip.as_deref()?);
         Some(async move { (slot.clone(), admin.ask(&target).await) })
     });
     futures::stream::iter(asked.collect::<Vec<_>>()).buffer_unordered(ASKED_AT_ONCE).collect().await
@@ -281,7 +281,7 @@ async fn ask_nodes(
 const JUDGED_MAX: usize = 16;
 
 /// The nodes to ask the database about, for the departures of a first plan.
-pub(crate) struct Questions {
+pub(crate) struct DecommissionQueries {
     /// Whether they could leave; those that are to come with the answer of this moment.
     pub(crate) judged: Vec<u32>,
     /// Whether others could leave, which is only reported.
@@ -290,18 +290,18 @@ pub(crate) struct Questions {
     pub(crate) leaving: Vec<u32>,
 }
 
-impl Questions {
+impl DecommissionQueries {
     /// The questions that a plan raises.
-    pub(crate) fn of(plan: &Plan, observed: &Observed) -> Questions {
+    pub(crate) fn of(plan: &Plan, observed: &Observed) -> DecommissionQueries {
         let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
         let with = |membership: Membership| {
             let nodes = nodes.iter().filter(move |node| node.membership == membership);
             nodes.map(|node| node.node_id)
         };
-        let wanted = |id: &u32| plan.departures.iter().any(|it| it.node_id == Some(*id));
+        let wanted = |id: &u32| plan.decommissions.iter().any(|it| it.node_id == Some(*id));
         let (judged, others): (Vec<u32>, Vec<u32>) = with(Membership::Active).partition(wanted);
         let few = judged.len() + others.len() <= JUDGED_MAX;
-        Questions {
+        DecommissionQueries {
             judged,
             reported: if few { others } else { Vec::new() },
             leaving: with(Membership::Decommissioning).collect(),
@@ -318,22 +318,22 @@ pub(crate) async fn ask_departures(
     judged: &[u32],
     leaving: &[u32],
 ) {
-    let Some(target) = speaker(admin, namespace, observed) else { return };
+    let Some(target) = gateway(admin, namespace, observed) else { return };
     let target = &target;
-    let removals = judged.iter().map(|node| async move {
+    let preflights = judged.iter().map(|node| async move {
         let found = admin.preflight(target, *node).await;
         let found = found.inspect_err(|error| tracing::debug!(%error, node, "no verdict"));
         found.ok().map(|found| (*node, found))
     });
-    let removals = futures::stream::iter(removals.collect::<Vec<_>>());
-    let removals: Vec<_> = removals.buffer_unordered(JUDGED_AT_ONCE).collect().await;
+    let preflights = futures::stream::iter(preflights.collect::<Vec<_>>());
+    let preflights: Vec<_> = preflights.buffer_unordered(JUDGED_AT_ONCE).collect().await;
     let progress = leaving.iter().map(|node| async move {
         let found = admin.progress(target, *node).await;
         let found = found.inspect_err(|error| tracing::debug!(%error, node, "no progress told"));
         found.ok().map(|(_, found)| (*node, found))
     });
     let progress = futures::future::join_all(progress).await;
-    observed.removals.extend(removals.into_iter().flatten());
+    observed.preflights.extend(preflights.into_iter().flatten());
     observed.progress.extend(progress.into_iter().flatten());
 }
 
@@ -341,8 +341,12 @@ pub(crate) async fn ask_departures(
 const JUDGED_AT_ONCE: usize = 4;
 
 /// The node that speaks for all, to call.
-pub(crate) fn speaker(admin: &NodeAdmin, namespace: &str, observed: &Observed) -> Option<Target> {
-    let (slot, _) = observed.speaker()?;
+pub(crate) fn gateway(
+    admin: &NodeAdmin,
+    namespace: &str,
+    observed: &Observed,
+) -> Option<NodeAddress> {
+    let (slot, _) = observed.gateway()?;
     let pod = observed.slots.get(slot)?.pod.as_ref()?;
     Some(admin.target(namespace, slot, pod.ip.as_deref()?))
 }

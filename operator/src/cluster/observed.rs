@@ -41,9 +41,9 @@ pub(crate) struct Observed {
     /// Volume claims that carry this cluster's labels.
     pub(crate) volumes: BTreeMap<SlotName, VolumeView>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.
-    pub(crate) ending: BTreeSet<SlotName>,
+    pub(crate) terminating_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
-    pub(crate) answers: BTreeMap<SlotName, Answer>,
+    pub(crate) responses: BTreeMap<SlotName, NodeResponse>,
     /// The time for which some ranges have been reported as unavailable.
     pub(crate) unavailable_for: Duration,
     /// The address that the cloud provider assigned to the SQL Service.
@@ -53,23 +53,23 @@ pub(crate) struct Observed {
     /// The zone configurations, or `None` if they could not be read.
     pub(crate) zone_configs: Option<Vec<ZoneStatus>>,
     /// The results of the decommission preflight check, by node id.
-    pub(crate) removals: BTreeMap<u32, Removal>,
+    pub(crate) preflights: BTreeMap<u32, Preflight>,
     /// The progress of decommissioning nodes, by node id.
-    pub(crate) progress: BTreeMap<u32, Progress>,
+    pub(crate) progress: BTreeMap<u32, DecommissionProgress>,
 }
 
 impl Observed {
     /// Fills in decommissioned memberships from volume marks, for nodes whose liveness records the
     /// responder has not read yet. Otherwise, after a restart of all nodes, the slots of
     /// long-decommissioned nodes would be recreated.
-    pub(crate) fn recall_who_left(&mut self) {
+    pub(crate) fn infer_decommissioned_from_marks(&mut self) {
         let left =
             self.volumes.values().map(|volume| &volume.mark).filter(|mark| {
                 mark.membership.as_deref() == Some(Membership::Decommissioned.as_str())
             });
         let left: BTreeSet<&String> = left.filter_map(|mark| mark.store_uuid.as_ref()).collect();
-        for answer in self.answers.values_mut() {
-            let Answer::Member { view, .. } = answer else { continue };
+        for response in self.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
             let ClusterView { nodes, unread, .. } = view.as_mut();
             let guessed = nodes.iter_mut().filter(|node| unread.contains(&node.node_id));
             for node in guessed.filter(|node| left.contains(&node.store_uuid)) {
@@ -88,7 +88,7 @@ impl Observed {
 
     /// Returns the cluster as the gateway node sees it.
     pub(crate) fn view(&self) -> Option<&ClusterView> {
-        self.speaker().map(|(_, view)| view)
+        self.gateway().map(|(_, view)| view)
     }
 
     /// Returns the gateway node, which receives this reconcile's admin calls, and its view of the
@@ -96,31 +96,32 @@ impl Observed {
     ///
     /// Active nodes are preferred to decommissioning ones, and those to decommissioned ones, which
     /// the others ignore. Next comes the node that sees the most live nodes, then the first slot.
-    pub(crate) fn speaker(&self) -> Option<(&SlotName, &ClusterView)> {
-        let all = self.answers.values().filter_map(Answer::view).flat_map(|view| &view.nodes);
-        let (mut leaving, mut gone) = (BTreeSet::new(), BTreeSet::new());
+    pub(crate) fn gateway(&self) -> Option<(&SlotName, &ClusterView)> {
+        let all =
+            self.responses.values().filter_map(NodeResponse::view).flat_map(|view| &view.nodes);
+        let (mut leaving, mut decommissioned) = (BTreeSet::new(), BTreeSet::new());
         for node in all {
             match node.membership {
                 Membership::Active => {}
                 Membership::Decommissioning => drop(leaving.insert(node.node_id)),
-                Membership::Decommissioned => drop(gone.insert(node.node_id)),
+                Membership::Decommissioned => drop(decommissioned.insert(node.node_id)),
             }
         }
         let mut best = None;
-        for (slot, answer) in &self.answers {
-            let Answer::Member { node_id, view, .. } = answer else { continue };
-            let rank = (!gone.contains(node_id), !leaving.contains(node_id), view.live());
+        for (slot, response) in &self.responses {
+            let NodeResponse::Member { node_id, view, .. } = response else { continue };
+            let rank = (!decommissioned.contains(node_id), !leaving.contains(node_id), view.live());
             if best.as_ref().is_none_or(|(highest, _)| rank > *highest) {
                 best = Some((rank, (slot, view.as_ref())));
             }
         }
-        best.map(|(_, speaker)| speaker)
+        best.map(|(_, gateway)| gateway)
     }
 
     /// Returns the database's record of the node in a slot.
     pub(crate) fn member(&self, slot: &SlotName) -> Option<&MemberView> {
         let view = self.view()?;
-        if let Some(Answer::Member { store_uuid, .. }) = self.answers.get(slot) {
+        if let Some(NodeResponse::Member { store_uuid, .. }) = self.responses.get(slot) {
             return view.by_store(store_uuid);
         }
         let volume = self.volumes.get(slot).and_then(|volume| volume.mark.store_uuid.as_ref());
@@ -137,7 +138,7 @@ impl Observed {
 
 /// The result of the decommission preflight check for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Removal {
+pub(crate) struct Preflight {
     /// The verdict and its reasons, as the status reports them.
     pub(crate) status: RemovalStatus,
     /// The membership generation on which the verdict is based.
@@ -148,7 +149,7 @@ pub(crate) struct Removal {
 
 /// The progress of a decommissioning node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Progress {
+pub(crate) struct DecommissionProgress {
     pub(crate) replicas: u64,
     pub(crate) leases: u64,
     pub(crate) start_replicas: u64,
@@ -204,28 +205,28 @@ pub(crate) struct PodView {
     /// Whether the pod is Ready.
     pub(crate) ready: bool,
     /// Whether the pod has been Ready for at least `Limits::min_ready`.
-    pub(crate) steady: bool,
+    pub(crate) stable: bool,
     /// Whether the pod is being deleted.
     pub(crate) terminating: bool,
     /// Whether the kubelet is unresponsive: it has not corrected the pod's Ready condition, or has
     /// not terminated the pod in time.
-    pub(crate) unattended: bool,
+    pub(crate) kubelet_unresponsive: bool,
     /// The failure that keeps the pod from running, if any.
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) failure: Option<PodFailure>,
 }
 
 /// A pod failure that will not resolve by waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Trouble {
+pub(crate) struct PodFailure {
     /// The kind of failure.
-    pub(crate) kind: TroubleKind,
+    pub(crate) kind: PodFailureKind,
     /// The details, as Kubernetes reports them.
     pub(crate) message: String,
 }
 
 /// The kind of a pod failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum TroubleKind {
+pub(crate) enum PodFailureKind {
     /// The scheduler finds no machine for the pod.
     Unschedulable,
     /// The image cannot be pulled.
@@ -294,7 +295,7 @@ impl VolumeMark {
 
 /// A node's response to the status request.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Answer {
+pub(crate) enum NodeResponse {
     /// The request failed.
     Unreachable(String),
     /// The node is waiting for `Init`.
@@ -303,12 +304,12 @@ pub(crate) enum Answer {
     Member { node_id: u32, store_uuid: String, view: Box<ClusterView> },
 }
 
-impl Answer {
+impl NodeResponse {
     /// Returns the node's view of the cluster, if it is a member.
     pub(crate) fn view(&self) -> Option<&ClusterView> {
         match self {
-            Answer::Member { view, .. } => Some(view),
-            Answer::Unreachable(_) | Answer::Uninitialized { .. } => None,
+            NodeResponse::Member { view, .. } => Some(view),
+            NodeResponse::Unreachable(_) | NodeResponse::Uninitialized { .. } => None,
         }
     }
 }
@@ -334,10 +335,10 @@ impl ClusterView {
     /// nodes are lost.
     pub(crate) fn is_outage(&self) -> bool {
         let members = self.nodes.iter().filter(|n| n.membership != Membership::Decommissioned);
-        let (away, all) = members.fold((0, 0), |(away, all), node| {
-            (away + usize::from(node.liveness != Liveness::Live), all + 1)
+        let (down, all) = members.fold((0, 0), |(down, all), node| {
+            (down + usize::from(node.liveness != Liveness::Live), all + 1)
         });
-        away * 2 >= all
+        down * 2 >= all
     }
 
     /// Whether a newer node has taken over the address of `node`.
@@ -367,7 +368,7 @@ pub(crate) struct MemberView {
     pub(crate) version: String,
     pub(crate) liveness: Liveness,
     /// The time since the node's liveness expired, or zero if it is live.
-    pub(crate) away: Duration,
+    pub(crate) downtime: Duration,
     pub(crate) membership: Membership,
     pub(crate) draining: bool,
     pub(crate) replicas: u64,
@@ -392,15 +393,21 @@ mod tests {
 
     #[test]
     fn a_stall_counts_only_once_it_is_old_enough() {
-        let stalled = |since| Progress { stalled_since: Some(since), ..Progress::default() };
+        let stalled = |since| DecommissionProgress {
+            stalled_since: Some(since),
+            ..DecommissionProgress::default()
+        };
         let progress = [(1, stalled(100)), (2, stalled(101))].into();
         let mut observed = Observed { progress, ..Observed::default() };
         observed.ignore_stalls_after(100);
-        assert_eq!(observed.progress, [(1, stalled(100)), (2, Progress::default())].into());
+        assert_eq!(
+            observed.progress,
+            [(1, stalled(100)), (2, DecommissionProgress::default())].into()
+        );
     }
 
     #[test]
-    fn who_left_is_known_before_any_record_was_read() {
+    fn volume_marks_stand_in_for_unread_liveness_records() {
         let slot = |number| SlotName::new("prod", "a", number);
         let node = |node_id: u32| MemberView {
             node_id,
@@ -408,7 +415,7 @@ mod tests {
             store_uuid: format!("store-{node_id}"),
             version: String::new(),
             liveness: Liveness::Suspect,
-            away: Duration::ZERO,
+            downtime: Duration::ZERO,
             membership: Membership::Active,
             draining: false,
             replicas: 0,
@@ -424,24 +431,24 @@ mod tests {
             };
             (slot(node_id), VolumeView { mark, ..VolumeView::default() })
         };
-        let told = |unread: &[u32]| {
+        let memberships = |unread: &[u32]| {
             let unread = unread.iter().copied().collect();
             let view =
                 ClusterView { nodes: vec![node(1), node(2)], unread, ..ClusterView::default() };
             let (node_id, store_uuid) = (1, "store-1".to_owned());
-            let answer = Answer::Member { node_id, store_uuid, view: Box::new(view) };
+            let response = NodeResponse::Member { node_id, store_uuid, view: Box::new(view) };
             let mut observed = Observed {
-                answers: [(slot(1), answer)].into(),
+                responses: [(slot(1), response)].into(),
                 volumes: [volume(1, "Active"), volume(2, "Decommissioned")].into(),
                 ..Observed::default()
             };
-            observed.recall_who_left();
+            observed.infer_decommissioned_from_marks();
             let nodes = observed.view().unwrap().nodes.iter();
             nodes.map(|node| node.membership).collect::<Vec<_>>()
         };
         use Membership::{Active, Decommissioned};
-        assert_eq!(told(&[1, 2]), [Active, Decommissioned]);
+        assert_eq!(memberships(&[1, 2]), [Active, Decommissioned]);
         // A record that has been read wins: the node was recommissioned, and its mark is stale.
-        assert_eq!(told(&[1]), [Active, Active]);
+        assert_eq!(memberships(&[1]), [Active, Active]);
     }
 }

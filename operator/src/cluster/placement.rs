@@ -22,11 +22,11 @@ use crdb_api::v1alpha1::{
 use crdb_api::zones::{Declared, ZoneTarget};
 
 use super::Context;
-use super::observe::speaker;
+use super::observe::gateway;
 use super::observed::{ClusterView, Observed};
 use super::validate::Desired;
-use crate::admin::zones::{Refusal, Stored, ZoneAdmin};
-use crate::admin::{CallError, Target};
+use crate::admin::zones::{StoredZoneConfig, ZoneAdmin, ZoneConfigError};
+use crate::admin::{CallError, NodeAddress};
 
 /// The most time that a pass spends here; the next pass goes on with what is left.
 const TIME_LIMIT: Duration = Duration::from_secs(20);
@@ -35,8 +35,8 @@ const FAILOVER: Duration = Duration::from_secs(15);
 const WHILE_MOVING: Duration = Duration::from_secs(2);
 const WHILE_WAITING: Duration = Duration::from_secs(10);
 
-type StoredZones = BTreeMap<ZoneTarget, Stored>;
-type Refusals = BTreeMap<ZoneTarget, Refusal>;
+type StoredZones = BTreeMap<ZoneTarget, StoredZoneConfig>;
+type Refusals = BTreeMap<ZoneTarget, ZoneConfigError>;
 
 /// Writes what differs, if `may_write`, and reports. None if the database cannot tell now.
 pub(super) async fn reconcile(
@@ -46,7 +46,7 @@ pub(super) async fn reconcile(
     may_write: bool,
 ) -> Option<Vec<ZoneStatus>> {
     observed.view().filter(|view| !is_failing_over(view))?;
-    let node = speaker(&ctx.admin, &desired.namespace, observed)?;
+    let node = gateway(&ctx.admin, &desired.namespace, observed)?;
     let declared = Declared::of(&desired.spec);
     let work = Box::pin(converge(ctx, &node, &declared, may_write));
     let outcome = tokio::time::timeout(TIME_LIMIT, work).await;
@@ -56,12 +56,12 @@ pub(super) async fn reconcile(
 
 fn is_failing_over(view: &ClusterView) -> bool {
     let mut members = view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
-    view.is_outage() || members.any(|it| it.liveness != Liveness::Live && it.away < FAILOVER)
+    view.is_outage() || members.any(|it| it.liveness != Liveness::Live && it.downtime < FAILOVER)
 }
 
 async fn converge(
     ctx: &Context,
-    node: &Target,
+    node: &NodeAddress,
     declared: &Declared,
     may_write: bool,
 ) -> Result<Vec<ZoneStatus>, CallError> {
@@ -176,7 +176,7 @@ pub(super) fn unasked(desired: &Desired) -> Vec<ZoneStatus> {
 }
 
 /// When to look again, if the rows can change although no Kubernetes object does.
-pub(super) fn recheck_after(rows: &[ZoneStatus]) -> Option<Duration> {
+pub(super) fn requeue_after(rows: &[ZoneStatus]) -> Option<Duration> {
     let waits = rows.iter().filter_map(|row| match row.ranges_to_go {
         Some(1..) => Some(WHILE_MOVING),
         _ if row.state < ZoneState::Applied => Some(WHILE_WAITING),
@@ -200,7 +200,7 @@ mod tests {
         let declared = Declared::of(&serde_yaml::from_str(&spec).unwrap());
         let stored = stored.iter().map(|&(target, settings, ours)| {
             let settings = serde_yaml::from_str(settings).unwrap();
-            (target.parse().unwrap(), Stored { settings, ours })
+            (target.parse().unwrap(), StoredZoneConfig { settings, ours })
         });
         let stored: StoredZones = stored.collect();
         let mut text = String::new();

@@ -39,14 +39,15 @@ use crdb_api::v1alpha1::{
 
 use super::balancer::{BalancerPlan, plan_balancer};
 use super::claims::plan_claims;
-use super::departure::plan_departures;
-use super::loss::{Loss, losses, unheard};
+use super::decommission::plan_decommissions;
+use super::loss::{Loss, losses, unready_pods};
 use super::maintenance::plan_maintenance;
 use super::observed::{
-    Answer, ClusterView, NEVER_JOINED, Observed, RangeCounts, TroubleKind, VolumeMark, VolumeView,
+    ClusterView, NEVER_JOINED, NodeResponse, Observed, PodFailureKind, RangeCounts, VolumeMark,
+    VolumeView,
 };
 use super::restart::plan_restart;
-use super::slots::{Departure, plan_slots};
+use super::slots::{PlannedDecommission, plan_slots};
 use super::validate::Desired;
 
 /// The decisions of one reconcile.
@@ -55,20 +56,20 @@ pub(crate) struct Plan {
     /// All slots of the cluster, including those that are to be decommissioned.
     pub(crate) slots: Vec<PlannedSlot>,
     /// Slots that still exist although their node is decommissioned.
-    pub(crate) gone: Vec<SlotName>,
+    pub(crate) decommissioned: Vec<SlotName>,
     /// The target number of nodes, by pool.
     pub(crate) wanted: BTreeMap<String, u32>,
     /// The lost nodes.
     pub(crate) losses: Vec<Loss>,
     /// The slots and UIDs of pods to mark as not ready, because their nodes are not live.
-    pub(crate) unheard: Vec<(SlotName, String)>,
+    pub(crate) unready_pods: Vec<(SlotName, String)>,
     /// The pending and running decommissions.
-    pub(crate) departures: Vec<Departure>,
+    pub(crate) decommissions: Vec<PlannedDecommission>,
     /// The reasons why entries of `spec.decommission` are ignored.
     pub(crate) ignored: Vec<String>,
     /// Whether it cannot be told whom an entry of spec.decommission means, so that no slot is
     /// added.
-    pub(crate) unclear: bool,
+    pub(crate) unresolved_entry: bool,
     /// The highest slot number consumed so far, by pool. A new slot counts only once its
     /// StatefulSet is written; otherwise each rejected write would consume a number.
     pub(crate) last_slots: BTreeMap<String, u32>,
@@ -81,7 +82,7 @@ pub(crate) struct Plan {
     /// The reason why nothing may be changed, if there is one.
     pub(crate) halt: Option<Halt>,
     /// Slots whose StatefulSet is to be deleted and recreated, and so must not be applied.
-    pub(crate) remade: BTreeSet<SlotName>,
+    pub(crate) recreated: BTreeSet<SlotName>,
     /// The single disruptive step of this reconcile.
     pub(crate) step: Step,
     /// The volume marks to write.
@@ -95,13 +96,13 @@ pub(crate) struct Plan {
     /// The planned load balancer.
     pub(crate) balancer: BalancerPlan,
     /// The delay until the next reconcile, unless the outcome calls for an earlier one.
-    pub(crate) recheck_after: Duration,
+    pub(crate) requeue_after: Duration,
 }
 
 impl Plan {
     /// Whether the spec or the loss policy wants the slot's node decommissioned.
     pub(crate) fn leaves(&self, slot: &SlotName) -> bool {
-        self.departures.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
+        self.decommissions.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
     }
 
     /// Whether the cluster has a disruption budget. A single node has none, because it could never
@@ -112,7 +113,7 @@ impl Plan {
 
     /// Whether a slot is being removed before its node has joined.
     fn never_joins(&self, slot: &SlotName) -> bool {
-        self.departures.iter().any(|it| it.slot == *slot && it.node_id.is_none())
+        self.decommissions.iter().any(|it| it.slot == *slot && it.node_id.is_none())
     }
 }
 
@@ -196,7 +197,7 @@ pub(crate) fn plan(
     observed: &Observed,
     fresh_id: &str,
 ) -> Plan {
-    let mut plan = Plan { recheck_after: WHEN_SETTLED, ..Plan::default() };
+    let mut plan = Plan { requeue_after: WHEN_SETTLED, ..Plan::default() };
     plan.initialized = is_initialized(status, observed);
     // Identity comes first: no step is safe while a volume may belong to another cluster.
     match identity(status, observed) {
@@ -207,7 +208,7 @@ pub(crate) fn plan(
         }
     }
     plan.losses = losses(desired, status, observed);
-    plan.unheard = unheard(observed);
+    plan.unready_pods = unready_pods(observed);
     if let Err(message) = plan_slots(desired, status, observed, &mut plan) {
         return halted(plan, HaltReason::SpecInvalid, message);
     }
@@ -218,34 +219,34 @@ pub(crate) fn plan(
     plan.members = members.max(plan.slots.len());
     plan.marks = marks(desired, &plan, observed);
     if !plan.initialized {
-        plan.recheck_after = if all_run(&plan, observed) { SOON } else { WHILE_STARTING };
+        plan.requeue_after = if all_run(&plan, observed) { SOON } else { WHILE_STARTING };
         if let Err(message) = plan_bootstrap(desired, status, observed, fresh_id, &mut plan) {
             return halted(plan, HaltReason::BootstrapVolumeLost, message);
         }
-    } else if !all_ready(&plan, observed) || !at_rest(observed) {
-        plan.recheck_after = WHILE_STARTING;
+    } else if !all_ready(&plan, observed) || !is_healthy(observed) {
+        plan.requeue_after = WHILE_STARTING;
     }
     plan_claims(desired, status, observed, &mut plan);
     if plan.step == Step::None {
         plan_repair(desired, status, observed, &mut plan);
     }
-    plan_departures(desired, status, observed, &mut plan);
-    if plan.departures.iter().any(Departure::is_under_way) {
-        plan.recheck_after = plan.recheck_after.min(WHILE_LEAVING);
-    } else if !plan.departures.is_empty() {
-        plan.recheck_after = plan.recheck_after.min(WHILE_STUCK);
+    plan_decommissions(desired, status, observed, &mut plan);
+    if plan.decommissions.iter().any(PlannedDecommission::is_in_progress) {
+        plan.requeue_after = plan.requeue_after.min(WHILE_LEAVING);
+    } else if !plan.decommissions.is_empty() {
+        plan.requeue_after = plan.requeue_after.min(WHILE_STUCK);
     }
     plan_maintenance(desired, status, observed, &mut plan);
     if !desired.spec.maintenance.is_empty() {
-        plan.recheck_after = plan.recheck_after.min(WHILE_STUCK);
+        plan.requeue_after = plan.requeue_after.min(WHILE_STUCK);
     }
     plan_restart(desired, observed, &mut plan);
     if plan.restarting.is_some() {
-        plan.recheck_after = plan.recheck_after.min(WHILE_LEAVING);
+        plan.requeue_after = plan.requeue_after.min(WHILE_LEAVING);
     }
     plan_balancer(desired, status, observed, &mut plan);
     if plan.step != Step::None {
-        plan.recheck_after = SOON;
+        plan.requeue_after = SOON;
     }
     plan
 }
@@ -254,9 +255,9 @@ fn halted(mut plan: Plan, reason: HaltReason, message: String) -> Plan {
     plan.halt = Some(Halt { reason, message });
     plan.step = Step::None;
     plan.marks.clear();
-    plan.unheard.clear();
-    plan.departures.clear();
-    plan.recheck_after = WHEN_SETTLED;
+    plan.unready_pods.clear();
+    plan.decommissions.clear();
+    plan.requeue_after = WHEN_SETTLED;
     plan
 }
 
@@ -264,7 +265,7 @@ fn halted(mut plan: Plan, reason: HaltReason, message: String) -> Plan {
 /// reverts, or to any node or volume that belongs to a cluster.
 pub(crate) fn is_initialized(status: &CrdbClusterStatus, observed: &Observed) -> bool {
     conditions::is_true(&status.conditions, conditions::INITIALIZED)
-        || observed.answers.values().any(|answer| answer.view().is_some())
+        || observed.responses.values().any(|response| response.view().is_some())
         || live_volumes(observed).any(|(_, volume)| volume.mark.cluster_id.is_some())
 }
 
@@ -283,19 +284,19 @@ fn identity(status: &CrdbClusterStatus, observed: &Observed) -> Result<Option<St
             claims.push((id.clone(), format!("the volume of {slot}")));
         }
     }
-    for (slot, answer) in &observed.answers {
-        if let Some(view) = answer.view() {
+    for (slot, response) in &observed.responses {
+        if let Some(view) = response.view() {
             claims.push((view.cluster_id.clone(), format!("the node in {slot}")));
         }
     }
     let distinct: BTreeSet<&String> = claims.iter().map(|(id, _)| id).collect();
     if distinct.len() > 1 {
-        let told: Vec<String> =
+        let sources: Vec<String> =
             claims.iter().map(|(id, source)| format!("{source} says {id}")).collect();
         return Err(format!(
             "different clusters meet here: {}; nothing is changed. Remove the volumes that do not \
              belong to this cluster, or delete this object and declare it under another name",
-            told.join(", ")
+            sources.join(", ")
         ));
     }
     Ok(distinct.into_iter().next().cloned())
@@ -305,9 +306,10 @@ fn identity(status: &CrdbClusterStatus, observed: &Observed) -> Result<Option<St
 fn replaced_store(plan: &Plan, observed: &Observed) -> Option<String> {
     plan.slots.iter().find_map(|planned| {
         let marked = observed.volumes.get(&planned.slot)?.mark.store_uuid.as_ref()?;
-        let found = match observed.answers.get(&planned.slot)? {
-            Answer::Unreachable(_) => return None,
-            Answer::Uninitialized { store_uuid } | Answer::Member { store_uuid, .. } => store_uuid,
+        let found = match observed.responses.get(&planned.slot)? {
+            NodeResponse::Unreachable(_) => return None,
+            NodeResponse::Uninitialized { store_uuid }
+            | NodeResponse::Member { store_uuid, .. } => store_uuid,
         };
         (marked != found).then(|| {
             format!(
@@ -339,8 +341,8 @@ fn plan_bootstrap(
                 operation.slot
             ));
         };
-        match observed.answers.get(&target.slot) {
-            Some(Answer::Uninitialized { store_uuid })
+        match observed.responses.get(&target.slot) {
+            Some(NodeResponse::Uninitialized { store_uuid })
                 if operation.store_uuid.as_ref() == Some(store_uuid) =>
             {
                 plan.step = Step::Bootstrap {
@@ -349,7 +351,7 @@ fn plan_bootstrap(
                     store_uuid: store_uuid.clone(),
                 };
             }
-            Some(Answer::Uninitialized { store_uuid }) => {
+            Some(NodeResponse::Uninitialized { store_uuid }) => {
                 return Err(format!(
                     "the store of {} was replaced ({} by {store_uuid}) after it was chosen to be \
                      initialized; it may have been initialized before. Delete this object and \
@@ -358,21 +360,23 @@ fn plan_bootstrap(
                     operation.store_uuid.as_deref().unwrap_or("unknown")
                 ));
             }
-            Some(Answer::Unreachable(_) | Answer::Member { .. }) | None => {
+            Some(NodeResponse::Unreachable(_) | NodeResponse::Member { .. }) | None => {
                 plan.waiting = Some(format!("{} does not answer", target.slot));
             }
         }
         return Ok(());
     }
-    let silent: Vec<String> = plan
+    let unresponsive: Vec<String> = plan
         .slots
         .iter()
         .filter(|p| !plan.leaves(&p.slot))
-        .filter(|p| !matches!(observed.answers.get(&p.slot), Some(Answer::Uninitialized { .. })))
+        .filter(|p| {
+            !matches!(observed.responses.get(&p.slot), Some(NodeResponse::Uninitialized { .. }))
+        })
         .map(|p| p.slot.to_string())
         .collect();
-    if !silent.is_empty() {
-        plan.waiting = Some(format!("no answer yet from {}", silent.join(", ")));
+    if !unresponsive.is_empty() {
+        plan.waiting = Some(format!("no answer yet from {}", unresponsive.join(", ")));
         return Ok(());
     }
     let first_pool = desired.spec.pools.iter().find(|pool| pool.nodes > 0);
@@ -380,7 +384,8 @@ fn plan_bootstrap(
     let mut staying = plan.slots.iter().filter(|p| !plan.leaves(&p.slot));
     let first = staying.find(|p| Some(p.slot.pool.as_str()) == first_pool);
     if let Some(first) = first
-        && let Some(Answer::Uninitialized { store_uuid }) = observed.answers.get(&first.slot)
+        && let Some(NodeResponse::Uninitialized { store_uuid }) =
+            observed.responses.get(&first.slot)
     {
         let cluster_id = plan.cluster_id.clone().unwrap_or_else(|| fresh_id.to_owned());
         plan.step = Step::Bootstrap {
@@ -410,7 +415,7 @@ fn all_ready(plan: &Plan, observed: &Observed) -> bool {
 
 /// Whether the database responds, all members are live and all ranges are fully replicated.
 /// Recovery changes no Kubernetes object, so an unhealthy cluster has to be polled.
-pub(super) fn at_rest(observed: &Observed) -> bool {
+pub(super) fn is_healthy(observed: &Observed) -> bool {
     observed.view().is_some_and(|view| {
         let whole = |ranges: RangeCounts| ranges.unavailable + ranges.under_replicated == 0;
         let mut members =
@@ -421,12 +426,12 @@ pub(super) fn at_rest(observed: &Observed) -> bool {
 
 /// Returns the slots of members that did not respond in this reconcile. The database still reports
 /// a node as live for seconds after a crash.
-pub(super) fn silent_slots(desired: &Desired, observed: &Observed) -> Vec<SlotName> {
+pub(super) fn unresponsive_slots(desired: &Desired, observed: &Observed) -> Vec<SlotName> {
     let nodes = observed.view().into_iter().flat_map(|view| &view.nodes);
     let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
     let slots = members.filter_map(|node| SlotName::from_address(&desired.name, &node.address));
     slots
-        .filter(|slot| !matches!(observed.answers.get(slot), Some(Answer::Member { .. })))
+        .filter(|slot| !matches!(observed.responses.get(slot), Some(NodeResponse::Member { .. })))
         .collect()
 }
 
@@ -448,7 +453,7 @@ fn plan_repair(
         let Some(view) = observed.slots.get(&planned.slot) else { continue };
         let Some(pod) = &view.pod else { continue };
         let outdated = pod.revision != planned.revision && view.revision == planned.revision;
-        let down = !pod.ready && !pod.terminating && (!plan.initialized || pod.trouble.is_some());
+        let down = !pod.ready && !pod.terminating && (!plan.initialized || pod.failure.is_some());
         if !outdated || !down {
             continue;
         }
@@ -471,7 +476,7 @@ pub(super) fn knows_members(plan: &Plan, observed: &Observed) -> bool {
 /// Returns the volume marks that need to be written.
 fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
     let mut marks = Vec::new();
-    for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.gone) {
+    for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned) {
         let Some(volume) = observed.volumes.get(slot) else { continue };
         if volume.terminating {
             continue;
@@ -479,7 +484,9 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
         let mut mark = volume.mark.clone();
         mark.labelled = true;
         mark.released = !desired.spec.deletion_protection;
-        if let Some(Answer::Member { node_id, store_uuid, view }) = observed.answers.get(slot) {
+        if let Some(NodeResponse::Member { node_id, store_uuid, view }) =
+            observed.responses.get(slot)
+        {
             mark.cluster_id = Some(view.cluster_id.clone());
             mark.node_id = Some(*node_id);
             mark.store_uuid = Some(store_uuid.clone());
@@ -511,12 +518,12 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
 }
 
 /// Returns the condition reason for a kind of pod failure.
-pub(crate) fn trouble_reason(kind: TroubleKind) -> &'static str {
+pub(crate) fn failure_reason(kind: PodFailureKind) -> &'static str {
     match kind {
-        TroubleKind::Unschedulable => "PodUnschedulable",
-        TroubleKind::ImagePull => "ImagePullFailed",
-        TroubleKind::ContainerConfig => "ContainerConfigError",
-        TroubleKind::CrashLoop => "CrashLooping",
-        TroubleKind::OutOfMemory => "OutOfMemory",
+        PodFailureKind::Unschedulable => "PodUnschedulable",
+        PodFailureKind::ImagePull => "ImagePullFailed",
+        PodFailureKind::ContainerConfig => "ContainerConfigError",
+        PodFailureKind::CrashLoop => "CrashLooping",
+        PodFailureKind::OutOfMemory => "OutOfMemory",
     }
 }

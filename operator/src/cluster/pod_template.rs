@@ -27,7 +27,7 @@ const POD: &[&str] = &[
 ];
 
 /// The allowed fields of a container that the user adds.
-const ADDED: &[&str] = &[
+const SIDECAR: &[&str] = &[
     "args",
     "command",
     "env[].name",
@@ -51,7 +51,7 @@ const ADDED: &[&str] = &[
 ];
 
 /// The allowed fields of the node's own container.
-const OWN: &[&str] = &[
+const NODE_CONTAINER: &[&str] = &[
     "env[].name",
     "env[].value",
     "env[].valueFrom.configMapKeyRef",
@@ -80,7 +80,7 @@ const PROBE: &[&str] = &[
 ];
 
 /// Returns the paths of all disallowed fields in a pod template, such as `spec.hostPID`.
-pub(super) fn refused(template: &Value) -> Vec<String> {
+pub(super) fn disallowed_fields(template: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for (key, value) in fields(template) {
         if !matches!(key, "metadata" | "spec") {
@@ -111,7 +111,7 @@ fn find_in_container(container: &Value, path: &str, found: &mut Vec<String>) {
                 find(value, &format!("{path}.{field}"), field, PROBE, found);
             }
         } else {
-            find(value, &path, field, if own { OWN } else { ADDED }, found);
+            find(value, &path, field, if own { NODE_CONTAINER } else { SIDECAR }, found);
         }
     }
 }
@@ -158,7 +158,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_gives_no_rights_is_taken() {
+    fn fields_that_grant_nothing_are_allowed() {
         let template = json!({
             "metadata": {"labels": {"team": "x"}, "annotations": {"a": "b"}},
             "spec": {
@@ -178,7 +178,7 @@ mod tests {
                 ],
             },
         });
-        assert_eq!(refused(&template), Vec::<String>::new());
+        assert_eq!(disallowed_fields(&template), Vec::<String>::new());
     }
 
     #[test]
@@ -206,7 +206,7 @@ mod tests {
                 "ephemeralContainers": [],
             },
         });
-        let mut found = refused(&template);
+        let mut found = disallowed_fields(&template);
         found.sort();
         let expected = [
             "kind",

@@ -16,16 +16,16 @@ use kube::runtime::controller::Action;
 use tokio::time::Instant;
 
 use super::controller::Context;
-use super::observe::speaker;
+use super::observe::gateway;
 use super::observed::{ClusterView, Observed};
-use crate::admin::Target;
+use crate::admin::NodeAddress;
 
 /// Time between two questions.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// What a pass saw.
 #[derive(Clone, Debug)]
-pub(crate) struct Rest {
+pub(crate) struct LastReconcile {
     /// When the next pass is due in any case.
     until: Instant,
     /// The resourceVersion of the cluster's object.
@@ -33,23 +33,23 @@ pub(crate) struct Rest {
     /// How often objects of the cluster had been touched when the pass began.
     touches: u64,
     /// The node to ask, and what it said.
-    heard: Option<(Target, Heard)>,
+    heard: Option<(NodeAddress, HealthSummary)>,
 }
 
 /// What of a database's answer is worth a pass when it changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Heard {
+struct HealthSummary {
     nodes: Vec<(u32, Liveness, Membership, bool)>,
     available: bool,
     replicated: bool,
     conforming: bool,
 }
 
-impl Heard {
-    fn of(view: &ClusterView) -> Heard {
+impl HealthSummary {
+    fn of(view: &ClusterView) -> HealthSummary {
         let nodes = view.nodes.iter();
         let ranges = view.ranges.unwrap_or_default();
-        Heard {
+        HealthSummary {
             nodes: nodes.map(|n| (n.node_id, n.liveness, n.membership, n.draining)).collect(),
             available: ranges.unavailable == 0,
             replicated: ranges.under_replicated == 0,
@@ -67,10 +67,11 @@ pub(super) fn rest(
     observed: &Observed,
     next_pass: Duration,
 ) -> Action {
-    let target = speaker(&ctx.admin, namespace, observed);
-    let heard = target.zip(observed.view().map(Heard::of));
+    let target = gateway(&ctx.admin, namespace, observed);
+    let heard = target.zip(observed.view().map(HealthSummary::of));
     let until = Instant::now() + next_pass;
-    ctx.rests.insert(&format!("{namespace}/{name}"), Rest { until, version, touches, heard });
+    ctx.rests
+        .insert(&format!("{namespace}/{name}"), LastReconcile { until, version, touches, heard });
     Action::requeue(next_pass.min(PERIOD))
 }
 
@@ -83,7 +84,7 @@ pub(super) async fn undisturbed(ctx: &Context, key: &str, version: &str) -> Opti
         return None;
     }
     if let Some((target, heard)) = &rest.heard
-        && ctx.admin.ask(target).await.view().map(Heard::of).as_ref() != Some(heard)
+        && ctx.admin.ask(target).await.view().map(HealthSummary::of).as_ref() != Some(heard)
     {
         tracing::debug!(cluster = key, "the database tells something new");
         return None;

@@ -11,8 +11,8 @@
 //! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, at_rest, silent_slots};
-use super::slots::Departure;
+use super::plan::{Plan, Step, is_healthy, unresponsive_slots};
+use super::slots::PlannedDecommission;
 use super::validate::Desired;
 
 /// Chooses the next pod to restart, if the cluster can tolerate its absence.
@@ -34,21 +34,23 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
         }
     }
     // Unresponsive nodes go first: a restart may fix them, and they block all other restarts.
-    let silent = silent_slots(desired, observed);
-    due.sort_by_key(|(slot, ..)| !silent.contains(slot));
+    let unresponsive = unresponsive_slots(desired, observed);
+    due.sort_by_key(|(slot, ..)| !unresponsive.contains(slot));
     let Some((slot, pod_uid, written)) = due.first().cloned() else { return };
     let done = all - due.len();
-    let steady = plan.slots.iter().filter(|planned| !plan.leaves(&planned.slot)).all(|planned| {
+    let stable = plan.slots.iter().filter(|planned| !plan.leaves(&planned.slot)).all(|planned| {
         let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
-        pod.is_some_and(|pod| pod.steady && !pod.terminating)
+        pod.is_some_and(|pod| pod.stable && !pod.terminating)
     });
-    let waits = if plan.step != Step::None || plan.departures.iter().any(Departure::is_under_way) {
+    let waits = if plan.step != Step::None
+        || plan.decommissions.iter().any(PlannedDecommission::is_in_progress)
+    {
         "it waits for another operation"
-    } else if !at_rest(observed) {
+    } else if !is_healthy(observed) {
         "it waits until every node is alive and every range has its replicas"
-    } else if let Some(other) = silent.iter().find(|other| **other != slot) {
+    } else if let Some(other) = unresponsive.iter().find(|other| **other != slot) {
         &format!("it waits until {other} answers")
-    } else if !steady {
+    } else if !stable {
         "it waits until every pod has been ready for a while"
     } else if !written {
         // A pod created from the old template would be due for a restart again.

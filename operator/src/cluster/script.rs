@@ -32,10 +32,10 @@ use serde_json::{Value, json};
 use test_each_file::test_each_path;
 
 use super::build::{self, Object, OperatorIdentity};
-use super::notices::notices;
+use super::events::events;
 use super::observed::{
-    Answer, ClaimTemplate, ClusterView, Kind, MemberView, Observed, PodView, Progress, RangeCounts,
-    Removal, SlotView, Trouble, TroubleKind, VolumeMark, VolumeView,
+    ClaimTemplate, ClusterView, DecommissionProgress, Kind, MemberView, NodeResponse, Observed,
+    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, SlotView, VolumeMark, VolumeView,
 };
 use super::plan::{Plan, Step, plan};
 use super::status::{self, Applied};
@@ -44,13 +44,13 @@ use super::validate::{Desired, validate};
 test_each_path! { in "operator/src/cluster/testscripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut Scene::default(), path).expect("the script runs");
+    goldenscript::run(&mut Scenario::default(), path).expect("the script runs");
 }
 
 const FRESH_ID: &str = "fresh";
 
 #[derive(Default)]
-struct Scene {
+struct Scenario {
     object: Value,
     status: CrdbClusterStatus,
     observed: Observed,
@@ -60,7 +60,7 @@ struct Scene {
     seconds: i64,
 }
 
-impl goldenscript::Runner for Scene {
+impl goldenscript::Runner for Scenario {
     type Command = Command;
 
     fn run(
@@ -82,7 +82,7 @@ impl goldenscript::Runner for Scene {
             ("declare", []) => self.declare(&keys),
             ("spec", [pointer, value]) => self.set(pointer, serde_json::from_str(value)?),
             ("pod", [slot, state]) => self.pod(slot, state, &keys)?,
-            ("answer", [slot, answer]) => self.answer(slot, answer, &keys)?,
+            ("response", [slot, response]) => self.response(slot, response, &keys)?,
             ("volume", [slot]) => self.volume(slot, &keys)?,
             ("external", [address]) => self.observed.external_address = Some((*address).to_owned()),
             ("ranges", []) => {
@@ -115,7 +115,7 @@ impl goldenscript::Runner for Scene {
             ("forget-status", []) => self.status = CrdbClusterStatus::default(),
             ("plan", []) => return Ok(self.plan()),
             ("record", []) => return self.record(),
-            ("pass", []) => return self.pass(),
+            ("reconcile", []) => return self.reconcile(),
             ("status", []) => return Ok(serde_yaml::to_string(&self.status)?),
             ("rows", []) => return Ok(serde_yaml::to_string(&self.status.node_rows)?),
             ("numbers", []) => return Ok(serde_yaml::to_string(&self.status.pools)?),
@@ -129,7 +129,7 @@ impl goldenscript::Runner for Scene {
     }
 }
 
-impl Scene {
+impl Scenario {
     /// `declare name=prod pools=a:2,b:1`
     fn declare(&mut self, keys: &BTreeMap<String, String>) {
         let name = keys.get("name").map_or("prod", String::as_str);
@@ -176,7 +176,7 @@ impl Scene {
     }
 
     fn desired(&self) -> Result<Desired, Box<dyn Error>> {
-        validate(&self.cluster()?).map_err(|faults| faults.join("\n").into())
+        validate(&self.cluster()?).map_err(|violations| violations.join("\n").into())
     }
 
     fn slot(&self, text: &str) -> Result<SlotName, Box<dyn Error>> {
@@ -187,7 +187,7 @@ impl Scene {
 
     /// `pod a-1 ready|running|silent|pending|gone|image-pull|crash|memory|unschedulable|slotless
     /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [message=TEXT]`. A
-    /// `silent` pod has an unresponsive kubelet.
+    /// `unresponsive` pod has an unresponsive kubelet.
     fn pod(
         &mut self,
         slot: &str,
@@ -211,14 +211,14 @@ impl Scene {
         let pod_kept = before.as_ref().and_then(|v| v.pod.as_ref()).map(|p| p.revision.clone());
         let revision = pick("template", kept);
         let pod_revision = pick("made-from", pod_kept);
-        let trouble = |kind, message: &str| Some(Trouble { kind, message: message.to_owned() });
-        let trouble = match state {
-            "image-pull" => trouble(TroubleKind::ImagePull, "ErrImagePull: not found"),
-            "crash" => trouble(TroubleKind::CrashLoop, "CrashLoopBackOff: back-off 10s"),
-            "memory" => trouble(TroubleKind::OutOfMemory, "it is killed"),
+        let failure = |kind, message: &str| Some(PodFailure { kind, message: message.to_owned() });
+        let failure = match state {
+            "image-pull" => failure(PodFailureKind::ImagePull, "ErrImagePull: not found"),
+            "crash" => failure(PodFailureKind::CrashLoop, "CrashLoopBackOff: back-off 10s"),
+            "memory" => failure(PodFailureKind::OutOfMemory, "it is killed"),
             "unschedulable" => {
-                let told = keys.get("told").map_or("0/3 nodes are available", String::as_str);
-                trouble(TroubleKind::Unschedulable, told)
+                let message = keys.get("message").map_or("0/3 nodes are available", String::as_str);
+                failure(PodFailureKind::Unschedulable, message)
             }
             "ready" | "running" | "silent" | "pending" | "gone" => None,
             other => return Err(format!("unknown state of a pod: {other}").into()),
@@ -235,10 +235,10 @@ impl Scene {
             running,
             ran: running || state == "crash",
             ready: state == "ready",
-            steady: state == "ready" && !keys.contains_key("new"),
+            stable: state == "ready" && !keys.contains_key("new"),
             terminating: false,
-            unattended: state == "silent",
-            trouble,
+            kubelet_unresponsive: state == "silent",
+            failure,
         });
         let claim = desired.pool(&slot.pool).and_then(|pool| {
             let storage = desired.spec.storage_of(pool);
@@ -258,17 +258,17 @@ impl Scene {
     }
 
     /// `response a-1 uninitialized|unreachable|member store=.. [cluster=.. node=.. version=..]`
-    fn answer(
+    fn response(
         &mut self,
         slot: &str,
-        answer: &str,
+        response: &str,
         keys: &BTreeMap<String, String>,
     ) -> Result<(), Box<dyn Error>> {
         let slot = self.slot(slot)?;
         let store_uuid = keys.get("store").cloned().unwrap_or_else(|| format!("store-{slot}"));
-        let answer = match answer {
-            "unreachable" => Answer::Unreachable("connection refused".to_owned()),
-            "uninitialized" => Answer::Uninitialized { store_uuid },
+        let response = match response {
+            "unreachable" => NodeResponse::Unreachable("connection refused".to_owned()),
+            "uninitialized" => NodeResponse::Uninitialized { store_uuid },
             "member" => {
                 let node_id = keys.get("node").ok_or("node=")?.parse()?;
                 let member = MemberView {
@@ -277,7 +277,7 @@ impl Scene {
                     store_uuid: store_uuid.clone(),
                     version: keys.get("version").map_or("v0.1.0", String::as_str).to_owned(),
                     liveness: Liveness::Live,
-                    away: Duration::ZERO,
+                    downtime: Duration::ZERO,
                     membership: Membership::Active,
                     draining: false,
                     replicas: 7,
@@ -288,18 +288,18 @@ impl Scene {
                 let cluster_id = keys.get("cluster").cloned();
                 let cluster_id = cluster_id.unwrap_or_else(|| FRESH_ID.to_owned());
                 let view = ClusterView { cluster_id, ..ClusterView::default() };
-                Answer::Member { node_id, store_uuid, view: Box::new(view) }
+                NodeResponse::Member { node_id, store_uuid, view: Box::new(view) }
             }
-            other => return Err(format!("unknown answer: {other}").into()),
+            other => return Err(format!("unknown response: {other}").into()),
         };
-        self.observed.answers.insert(slot, answer);
+        self.observed.responses.insert(slot, response);
         Ok(())
     }
 
     /// Gives every member's response the same view of the cluster.
     fn spread_view(&mut self) {
-        for answer in self.observed.answers.values_mut() {
-            if let Answer::Member { view, .. } = answer {
+        for response in self.observed.responses.values_mut() {
+            if let NodeResponse::Member { view, .. } = response {
                 view.nodes = self.members.values().cloned().collect();
                 view.ranges = self.ranges;
                 view.active_version = "v0.1".to_owned();
@@ -343,7 +343,7 @@ impl Scene {
         Ok(())
     }
 
-    /// `liveness 2 live|suspect|dead [away=SECONDS]`
+    /// `liveness 2 live|suspect|dead [downtime=SECONDS]`
     fn liveness(
         &mut self,
         node: &str,
@@ -357,7 +357,7 @@ impl Scene {
             "dead" => Liveness::Dead,
             other => return Err(format!("unknown liveness: {other}").into()),
         };
-        member.away = Duration::from_secs(number(keys, "away")?);
+        member.downtime = Duration::from_secs(number(keys, "away")?);
         Ok(())
     }
 
@@ -386,9 +386,9 @@ impl Scene {
             other => return Err(format!("unknown verdict: {other}").into()),
         };
         let status =
-            RemovalStatus { verdict, messages: keys.get("told").cloned().into_iter().collect() };
+            RemovalStatus { verdict, messages: keys.get("message").cloned().into_iter().collect() };
         let (generation, in_repair) = (number(keys, "generation")?, number(keys, "repair")?);
-        self.observed.removals.insert(node.parse()?, Removal { status, generation, in_repair });
+        self.observed.preflights.insert(node.parse()?, Preflight { status, generation, in_repair });
         Ok(())
     }
 
@@ -398,7 +398,7 @@ impl Scene {
         node: &str,
         keys: &BTreeMap<String, String>,
     ) -> Result<(), Box<dyn Error>> {
-        let progress = Progress {
+        let progress = DecommissionProgress {
             replicas: number(keys, "left")?,
             leases: number(keys, "leases")?,
             start_replicas: number(keys, "of")?,
@@ -453,11 +453,11 @@ impl Scene {
     }
 
     /// Runs a reconcile. Its step is recorded but does not change the observations.
-    fn pass(&mut self) -> Result<String, Box<dyn Error>> {
+    fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
         let now = self.now();
         let Ok((desired, mut plan)) = self.planned() else {
-            let faults = validate(&self.cluster()?).err().unwrap_or_default();
-            let new = status::invalid(&self.cluster()?, &self.observed, &faults, &now);
+            let violations = validate(&self.cluster()?).err().unwrap_or_default();
+            let new = status::invalid(&self.cluster()?, &self.observed, &violations, &now);
             return Ok(self.publish(new));
         };
         let before = self.status.clone();
@@ -493,9 +493,9 @@ impl Scene {
             writeln!(text, "nothing worth writing").expect("a string takes all");
             return text;
         }
-        for notice in notices(&self.status, &new) {
-            let type_ = if notice.warning { "Warning" } else { "Normal" };
-            writeln!(text, "{type_} {} {}: {}", notice.reason, notice.action, notice.note)
+        for event in events(&self.status, &new) {
+            let type_ = if event.warning { "Warning" } else { "Normal" };
+            writeln!(text, "{type_} {} {}: {}", event.reason, event.action, event.note)
                 .expect("a string takes all");
         }
         self.status = new;
@@ -584,12 +584,13 @@ fn show(plan: &Plan) -> String {
     for loss in &plan.losses {
         lines.push(format!("lost n{} ({}): {}", loss.node_id, loss.slot, loss.message));
     }
-    for (slot, uid) in &plan.unheard {
-        lines.push(format!("not ready, whatever its kubelet says: {slot} ({uid})"));
+    for (slot, uid) in &plan.unready_pods {
+        lines.push(format!("mark unready: {slot} ({uid})"));
     }
-    for departure in &plan.departures {
-        let (name, state, text) = (departure.name(), departure.state.as_str(), &departure.message);
-        lines.push(format!("leaving {name} {state}: {text}"));
+    for decommission in &plan.decommissions {
+        let (name, state, text) =
+            (decommission.name(), decommission.state.as_str(), &decommission.message);
+        lines.push(format!("decommission {name} {state}: {text}"));
     }
     lines.extend(plan.ignored.iter().map(|text| format!("ignored: {text}")));
     for (slot, mark) in &plan.marks {
@@ -607,13 +608,13 @@ fn show(plan: &Plan) -> String {
     if let Some(halt) = &plan.halt {
         lines.push(format!("halt {}: {}", halt.reason.as_str(), halt.message));
     }
-    lines.extend(plan.drained.iter().map(|node| format!("at rest: n{node}")));
+    lines.extend(plan.drained.iter().map(|node| format!("drained: n{node}")));
     lines.extend(plan.restarting.iter().map(|text| format!("restarting: {text}")));
     if let Some(waiting) = &plan.waiting {
         lines.push(format!("waiting: {waiting}"));
     }
     lines.push(format!("step: {}", show_step(&plan.step)));
-    lines.push(format!("look again after {:?}", plan.recheck_after));
+    lines.push(format!("requeue after {:?}", plan.requeue_after));
     lines.join("\n") + "\n"
 }
 

@@ -34,7 +34,7 @@ use super::validate::Desired;
 
 /// A pending or running decommission.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Departure {
+pub(crate) struct PlannedDecommission {
     /// The node's current or former slot.
     pub(crate) slot: SlotName,
     /// Whether the node still occupies the slot.
@@ -42,7 +42,7 @@ pub(crate) struct Departure {
     /// The node's id, or `None` if it never joined.
     pub(crate) node_id: Option<u32>,
     /// The origin of the decommission.
-    pub(crate) cause: Cause,
+    pub(crate) cause: DecommissionCause,
     /// The reason why a surplus node is kept for now.
     pub(crate) kept: Option<String>,
     /// The current state.
@@ -53,7 +53,7 @@ pub(crate) struct Departure {
 
 /// The origin of a decommission.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Cause {
+pub(crate) enum DecommissionCause {
     /// An entry of spec.decommission.
     Listed(NodeDecommission),
     /// The node's pool has more nodes than the spec declares.
@@ -66,20 +66,23 @@ pub(crate) enum Cause {
     Revoked,
 }
 
-impl Departure {
-    fn new(slot: SlotName, node_id: Option<u32>, cause: Cause) -> Departure {
+impl PlannedDecommission {
+    fn new(slot: SlotName, node_id: Option<u32>, cause: DecommissionCause) -> PlannedDecommission {
         let (state, message) = (DecommissionState::Preflight, String::new());
-        Departure { slot, holds_slot: true, node_id, cause, kept: None, state, message }
+        PlannedDecommission { slot, holds_slot: true, node_id, cause, kept: None, state, message }
     }
 
     /// Whether the spec or the loss policy asks for the decommission.
     pub(crate) fn is_wanted(&self) -> bool {
-        matches!(self.cause, Cause::Listed(_) | Cause::Surplus | Cause::Lost)
+        matches!(
+            self.cause,
+            DecommissionCause::Listed(_) | DecommissionCause::Surplus | DecommissionCause::Lost
+        )
     }
 
     /// Whether the operator, and not a direct call to the database, initiated the decommission.
     pub(crate) fn is_declared(&self) -> bool {
-        self.cause != Cause::Database
+        self.cause != DecommissionCause::Database
     }
 
     /// Whether leases or replicas are moving, or the slot is being removed.
@@ -89,7 +92,7 @@ impl Departure {
     }
 
     /// Whether the decommission advances without user action.
-    pub(crate) fn is_under_way(&self) -> bool {
+    pub(crate) fn is_in_progress(&self) -> bool {
         self.is_moving() || self.state == DecommissionState::Preflight
     }
 
@@ -114,10 +117,10 @@ pub(super) fn plan_slots(
     observed: &Observed,
     plan: &mut Plan,
 ) -> Result<(), String> {
-    let standing = standing(observed);
+    let existing = existing(observed);
     let undeclared = |slot: &&SlotName| desired.pool(&slot.pool).is_none();
     if let Some(stray) =
-        standing.iter().filter(undeclared).find(|s| !observed.slots.contains_key(s))
+        existing.iter().filter(undeclared).find(|s| !observed.slots.contains_key(s))
     {
         return Err(format!(
             "pool `{}` is not declared, but the volume of {stray} may hold data of a member: \
@@ -128,41 +131,43 @@ pub(super) fn plan_slots(
     let listed = listed(desired, status, observed, plan);
     let mut pools: Vec<&str> = desired.spec.pools.iter().map(|pool| pool.name.as_str()).collect();
     let others: BTreeSet<&str> =
-        standing.iter().filter(undeclared).map(|slot| slot.pool.as_str()).collect();
+        existing.iter().filter(undeclared).map(|slot| slot.pool.as_str()).collect();
     pools.extend(others);
     for pool in pools {
-        plan_pool(pool, (desired, status, observed), &standing, &listed, plan);
+        plan_pool(pool, (desired, status, observed), &existing, &listed, plan);
     }
     for found in listed {
         let node = found.entry.node_id;
         let stays =
             node_of(observed, node).is_some_and(|m| m.membership != Membership::Decommissioned);
-        if stays && !plan.departures.iter().any(|known| known.node_id == Some(node)) {
-            let cause = Cause::Listed(found.entry.clone());
-            let departure = Departure::new(found.slot, Some(node), cause);
-            plan.departures.push(Departure { holds_slot: found.holds_slot, ..departure });
+        if stays && !plan.decommissions.iter().any(|known| known.node_id == Some(node)) {
+            let cause = DecommissionCause::Listed(found.entry.clone());
+            let decommission = PlannedDecommission::new(found.slot, Some(node), cause);
+            plan.decommissions
+                .push(PlannedDecommission { holds_slot: found.holds_slot, ..decommission });
         }
     }
     add_displaced(plan);
     add_undeclared(desired, status, observed, plan);
-    plan.gone = observed.slots.keys().filter(|slot| is_gone(observed, slot)).cloned().collect();
+    plan.decommissioned =
+        observed.slots.keys().filter(|slot| is_decommissioned(observed, slot)).cloned().collect();
     Ok(())
 }
 
 /// Returns the slots that have a StatefulSet or a volume that may hold a member's store, except
 /// those whose node is decommissioned.
-fn standing(observed: &Observed) -> BTreeSet<SlotName> {
+fn existing(observed: &Observed) -> BTreeSet<SlotName> {
     let member = |slot: &SlotName| {
         observed.member(slot).is_some_and(|node| node.membership != Membership::Decommissioned)
     };
     let volumes = observed.volumes.iter();
     let volumes = volumes.filter(|(slot, volume)| volume.may_hold_member() || member(slot));
     let all = observed.slots.keys().chain(volumes.map(|(slot, _)| slot));
-    all.filter(|slot| !is_gone(observed, slot)).cloned().collect()
+    all.filter(|slot| !is_decommissioned(observed, slot)).cloned().collect()
 }
 
 /// Whether the slot's node is decommissioned.
-pub(super) fn is_gone(observed: &Observed, slot: &SlotName) -> bool {
+pub(super) fn is_decommissioned(observed: &Observed, slot: &SlotName) -> bool {
     let left = Membership::Decommissioned;
     match observed.member(slot) {
         Some(node) => node.membership == left,
@@ -204,7 +209,7 @@ fn listed<'a>(
             None if observed.view().is_some() => {
                 plan.ignored.push(format!("the cluster has no n{node}"));
             }
-            None => plan.unclear = true,
+            None => plan.unresolved_entry = true,
         }
     }
     listed
@@ -237,7 +242,7 @@ fn slot_of(
 fn plan_pool(
     name: &str,
     (desired, status, observed): (&Desired, &CrdbClusterStatus, &Observed),
-    standing: &BTreeSet<SlotName>,
+    existing: &BTreeSet<SlotName>,
     listed: &[Listed<'_>],
     plan: &mut Plan,
 ) {
@@ -250,27 +255,31 @@ fn plan_pool(
     let mut last = last_slot(desired, name, status, observed);
     plan.last_slots.insert(name.to_owned(), last);
 
-    let lost = plan.losses.iter().filter(|loss| loss.given_up && loss.holds_slot);
+    let lost = plan.losses.iter().filter(|loss| loss.removed_by_policy && loss.holds_slot);
     let lost: Vec<_> = lost.map(|loss| (loss.slot.clone(), loss.node_id)).collect();
-    let mine = standing.iter().filter(|slot| slot.pool == name);
+    let mine = existing.iter().filter(|slot| slot.pool == name);
     let (leaving, mut staying): (Vec<&SlotName>, Vec<&SlotName>) = mine.partition(|slot| {
         listed().any(|listed| listed.slot == **slot) || lost.iter().any(|(lost, _)| lost == *slot)
     });
     for found in listed().filter(|listed| leaving.contains(&&listed.slot)) {
-        let (node, cause) = (found.entry.node_id, Cause::Listed(found.entry.clone()));
-        plan.departures.push(Departure::new(found.slot.clone(), Some(node), cause));
+        let (node, cause) = (found.entry.node_id, DecommissionCause::Listed(found.entry.clone()));
+        plan.decommissions.push(PlannedDecommission::new(found.slot.clone(), Some(node), cause));
     }
     for (slot, node) in lost.into_iter().filter(|(slot, _)| leaving.contains(&slot)) {
         if !listed().any(|listed| listed.slot == slot) {
-            plan.departures.push(Departure::new(slot, Some(node), Cause::Lost));
+            plan.decommissions.push(PlannedDecommission::new(
+                slot,
+                Some(node),
+                DecommissionCause::Lost,
+            ));
         }
     }
-    staying.sort_by_key(|slot| leaves_first(desired, observed, slot));
+    staying.sort_by_key(|slot| scale_down_order(desired, observed, slot));
     let surplus = staying.len().saturating_sub(wanted);
-    plan.departures.extend(surplus_of(desired, observed, &staying, surplus));
+    plan.decommissions.extend(surplus_of(desired, observed, &staying, surplus));
     let mut slots: Vec<SlotName> =
         leaving.into_iter().chain(staying.iter().copied()).cloned().collect();
-    if !plan.unclear {
+    if !plan.unresolved_entry {
         for _ in staying.len()..wanted {
             last += 1;
             slots.push(SlotName::new(&desired.name, name, last));
@@ -295,33 +304,34 @@ fn surplus_of(
     observed: &Observed,
     staying: &[&SlotName],
     surplus: usize,
-) -> Vec<Departure> {
-    let away = staying.iter().filter(|slot| is_away(desired, observed, slot));
-    let away: Vec<String> = away.map(|slot| named(observed, slot)).collect();
-    let free = surplus.saturating_sub(away.len());
+) -> Vec<PlannedDecommission> {
+    let down = staying.iter().filter(|slot| is_down_and_may_return(desired, observed, slot));
+    let down: Vec<String> = down.map(|slot| node_name(observed, slot)).collect();
+    let free = surplus.saturating_sub(down.len());
     let surplus = staying.iter().take(surplus).enumerate().map(|(index, slot)| {
         let node_id = observed.member(slot).map(|node| node.node_id);
-        let departure = Departure::new((*slot).clone(), node_id, Cause::Surplus);
-        let text = || format!("it stays while {} may come back", away.join(", "));
-        Departure { kept: (index >= free).then(text), ..departure }
+        let decommission =
+            PlannedDecommission::new((*slot).clone(), node_id, DecommissionCause::Surplus);
+        let text = || format!("it stays while {} may come back", down.join(", "));
+        PlannedDecommission { kept: (index >= free).then(text), ..decommission }
     });
     surplus.collect()
 }
 
-fn named(observed: &Observed, slot: &SlotName) -> String {
+fn node_name(observed: &Observed, slot: &SlotName) -> String {
     let member = observed.member(slot);
     member.map_or_else(|| slot.to_string(), |node| format!("n{} ({slot})", node.node_id))
 }
 
 /// Whether the slot's node is active, down, and may return.
-fn is_away(desired: &Desired, observed: &Observed, slot: &SlotName) -> bool {
+fn is_down_and_may_return(desired: &Desired, observed: &Observed, slot: &SlotName) -> bool {
     let member = observed.member(slot).filter(|node| node.membership == Membership::Active);
     observed.view().zip(member).is_some_and(|(view, node)| may_return(desired, view, node))
 }
 
 /// Returns the sort key for scaling down. Nodes that are already decommissioning come first, and
 /// down nodes that may return come last.
-fn leaves_first(
+fn scale_down_order(
     desired: &Desired,
     observed: &Observed,
     slot: &SlotName,
@@ -330,8 +340,8 @@ fn leaves_first(
     let leaves = member.is_some_and(|node| node.membership == Membership::Decommissioning);
     let pod = observed.slots.get(slot).and_then(|view| view.pod.as_ref());
     // The pod of an unresponsive node may still be marked Ready.
-    let silent = member.is_some_and(|node| node.liveness != Liveness::Live);
-    let ready = pod.is_some_and(|pod| pod.ready) && !silent;
+    let unresponsive = member.is_some_and(|node| node.liveness != Liveness::Live);
+    let ready = pod.is_some_and(|pod| pod.ready) && !unresponsive;
     let ranks =
         desired.spec.decommission_policy.victim_order.iter().filter_map(|rule| match rule {
             // Listed nodes were set aside before the surplus was counted.
@@ -340,16 +350,22 @@ fn leaves_first(
             VictimRule::Newest => Some(-i64::from(slot.number)),
             VictimRule::Oldest => Some(i64::from(slot.number)),
         });
-    (!leaves, is_away(desired, observed, slot), ranks.collect(), Reverse(slot.number))
+    (
+        !leaves,
+        is_down_and_may_return(desired, observed, slot),
+        ranks.collect(),
+        Reverse(slot.number),
+    )
 }
 
 /// Adds the lost nodes that do not occupy a slot any more.
 fn add_displaced(plan: &mut Plan) {
-    for loss in plan.losses.iter().filter(|loss| loss.given_up && !loss.holds_slot) {
+    for loss in plan.losses.iter().filter(|loss| loss.removed_by_policy && !loss.holds_slot) {
         let id = Some(loss.node_id);
-        if !plan.departures.iter().any(|known| known.node_id == id) {
-            let departure = Departure::new(loss.slot.clone(), id, Cause::Lost);
-            plan.departures.push(Departure { holds_slot: false, ..departure });
+        if !plan.decommissions.iter().any(|known| known.node_id == id) {
+            let decommission =
+                PlannedDecommission::new(loss.slot.clone(), id, DecommissionCause::Lost);
+            plan.decommissions.push(PlannedDecommission { holds_slot: false, ..decommission });
         }
     }
 }
@@ -364,16 +380,19 @@ fn add_undeclared(
     let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
     for node in nodes.iter().filter(|node| node.membership == Membership::Decommissioning) {
         let id = Some(node.node_id);
-        if plan.departures.iter().any(|known| known.node_id == id) {
+        if plan.decommissions.iter().any(|known| known.node_id == id) {
             continue;
         }
         let Some((slot, holds_slot)) = slot_of(desired, status, observed, node.node_id) else {
             continue;
         };
-        let cause =
-            if was_declared(status, node.node_id) { Cause::Revoked } else { Cause::Database };
-        let departure = Departure::new(slot, id, cause);
-        plan.departures.push(Departure { holds_slot, ..departure });
+        let cause = if was_declared(status, node.node_id) {
+            DecommissionCause::Revoked
+        } else {
+            DecommissionCause::Database
+        };
+        let decommission = PlannedDecommission::new(slot, id, cause);
+        plan.decommissions.push(PlannedDecommission { holds_slot, ..decommission });
     }
 }
 

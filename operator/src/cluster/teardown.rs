@@ -31,7 +31,7 @@ use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 
 use super::apply::{delete, delete_if};
-use super::observe::{self, Subject};
+use super::observe::{self, ClusterRef};
 use super::observed::{NEVER_JOINED, VolumeView};
 use super::{Context, Error};
 
@@ -40,7 +40,7 @@ const NEXT_STAGE: Duration = Duration::from_secs(1);
 
 /// The objects that remain of a deleted cluster.
 #[derive(Debug, Default)]
-struct Remains {
+struct RemainingObjects {
     /// UIDs of the StatefulSets that the cluster controls, by name.
     stateful_sets: BTreeMap<String, String>,
     /// Whether a StatefulSet that the cluster does not control uses one of the claims.
@@ -51,7 +51,7 @@ struct Remains {
 
 /// The next stage of a teardown.
 #[derive(Debug, PartialEq, Eq)]
-enum Stage {
+enum TeardownStage {
     DeleteStatefulSets,
     DeleteClaims(Vec<SlotName>),
     /// Removes the finalizer. If claims are kept, `kept` says why.
@@ -61,7 +61,7 @@ enum Stage {
 }
 
 /// Returns the reason why no claim of the cluster may be deleted, if there is one.
-fn veto(cluster: &CrdbCluster, remains: &Remains) -> Option<&'static str> {
+fn veto(cluster: &CrdbCluster, remaining: &RemainingObjects) -> Option<&'static str> {
     let spec = &cluster.spec;
     let released = cluster.labels().get(keys::LABEL_RELEASE).is_some_and(|value| value == "true");
     if spec.deletion_policy.when_deleted != VolumePolicy::Delete {
@@ -70,36 +70,38 @@ fn veto(cluster: &CrdbCluster, remains: &Remains) -> Option<&'static str> {
         Some("spec.deletionProtection is true")
     } else if spec.reconcile == Reconcile::Paused {
         Some("spec.reconcile is Paused")
-    } else if remains.orphaned || cluster.finalizers().iter().any(|name| name == "orphan") {
+    } else if remaining.orphaned || cluster.finalizers().iter().any(|name| name == "orphan") {
         Some("the nodes were orphaned and keep running")
     } else {
         None
     }
 }
 
-fn next_stage(cluster: &CrdbCluster, remains: &Remains) -> Stage {
-    let release = |why| Stage::Release { kept: (!remains.claims.is_empty()).then_some(why) };
-    if let Some(why) = veto(cluster, remains) {
+fn next_stage(cluster: &CrdbCluster, remaining: &RemainingObjects) -> TeardownStage {
+    let release =
+        |why| TeardownStage::Release { kept: (!remaining.claims.is_empty()).then_some(why) };
+    if let Some(why) = veto(cluster, remaining) {
         return release(why);
     }
     // A StatefulSet would create a deleted claim again.
-    if !remains.stateful_sets.is_empty() {
-        return Stage::DeleteStatefulSets;
+    if !remaining.stateful_sets.is_empty() {
+        return TeardownStage::DeleteStatefulSets;
     }
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.as_ref());
-    let disposable = remains.claims.iter().filter(|(_, (claim, _))| match &claim.mark.cluster_id {
-        Some(marked) => Some(marked) == cluster_id,
-        None => claim.never_bound || claim.mark.membership.as_deref() == Some(NEVER_JOINED),
-    });
+    let disposable =
+        remaining.claims.iter().filter(|(_, (claim, _))| match &claim.mark.cluster_id {
+            Some(marked) => Some(marked) == cluster_id,
+            None => claim.never_bound || claim.mark.membership.as_deref() == Some(NEVER_JOINED),
+        });
     let disposable: Vec<SlotName> = disposable.map(|(slot, _)| slot.clone()).collect();
     if disposable.is_empty() {
         return release("nothing shows that their data belongs to this cluster");
     }
-    Stage::DeleteClaims(disposable)
+    TeardownStage::DeleteClaims(disposable)
 }
 
 /// Adds or removes the finalizer of a live cluster to match its deletion policy.
-pub(super) async fn follow_policy(
+pub(super) async fn sync_finalizer(
     api: &Api<CrdbCluster>,
     cluster: &mut CrdbCluster,
 ) -> Result<(), Error> {
@@ -138,15 +140,15 @@ pub(super) async fn tear_down(
     cluster: &CrdbCluster,
 ) -> Result<Action, Error> {
     let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
-    let remains = read_remains(ctx, &Subject { name: &name, namespace, uid: &uid }).await?;
-    match next_stage(cluster, &remains) {
-        Stage::DeleteStatefulSets => {
-            for (set, uid) in &remains.stateful_sets {
+    let remaining = read_remaining(ctx, &ClusterRef { name: &name, namespace, uid: &uid }).await?;
+    match next_stage(cluster, &remaining) {
+        TeardownStage::DeleteStatefulSets => {
+            for (set, uid) in &remaining.stateful_sets {
                 delete::<StatefulSet>(&ctx.client, namespace, set, uid).await?;
             }
         }
-        Stage::DeleteClaims(slots) => {
-            let chosen = remains.claims.into_iter().filter(|(slot, _)| slots.contains(slot));
+        TeardownStage::DeleteClaims(slots) => {
+            let chosen = remaining.claims.into_iter().filter(|(slot, _)| slots.contains(slot));
             for (slot, (claim, resource_version)) in chosen {
                 super::check_unchanged(api, cluster).await?;
                 super::check_leading(ctx).await?;
@@ -156,8 +158,8 @@ pub(super) async fn tear_down(
                 delete_if::<PersistentVolumeClaim>(&ctx.client, namespace, &name, seen).await?;
             }
         }
-        Stage::Release { kept } => {
-            ctx.publish(&outcome(kept, remains.claims.len()), &cluster.object_ref(&())).await;
+        TeardownStage::Release { kept } => {
+            ctx.publish(&outcome(kept, remaining.claims.len()), &cluster.object_ref(&())).await;
             set_finalizer(api, cluster, false).await?;
         }
     }
@@ -173,24 +175,27 @@ fn outcome(kept: Option<&str>, claims: usize) -> Event {
     Event { type_, reason, note: Some(note), action, secondary: None }
 }
 
-async fn read_remains(ctx: &Context, subject: &Subject<'_>) -> Result<Remains, kube::Error> {
-    let mut remains = Remains::default();
-    for (slot, claim) in observe::claims(&ctx.client, subject).await? {
+async fn read_remaining(
+    ctx: &Context,
+    cluster: &ClusterRef<'_>,
+) -> Result<RemainingObjects, kube::Error> {
+    let mut remaining = RemainingObjects::default();
+    for (slot, claim) in observe::claims(&ctx.client, cluster).await? {
         let view = observe::volume_view(&claim);
         if !view.terminating {
-            remains.claims.insert(slot, (view, claim.resource_version()));
+            remaining.claims.insert(slot, (view, claim.resource_version()));
         }
     }
-    let sets: Api<StatefulSet> = Api::namespaced(ctx.client.clone(), subject.namespace);
+    let sets: Api<StatefulSet> = Api::namespaced(ctx.client.clone(), cluster.namespace);
     for set in sets.list(&ListParams::default()).await? {
         let name = set.name_any();
-        if observe::is_owned(&set.metadata, subject) {
-            remains.stateful_sets.insert(name, set.uid().unwrap_or_default());
+        if observe::is_owned(&set.metadata, cluster) {
+            remaining.stateful_sets.insert(name, set.uid().unwrap_or_default());
         } else {
-            remains.orphaned |= remains.claims.keys().any(|slot| slot.stateful_set() == name);
+            remaining.orphaned |= remaining.claims.keys().any(|slot| slot.stateful_set() == name);
         }
     }
-    Ok(remains)
+    Ok(remaining)
 }
 
 #[cfg(test)]
@@ -215,41 +220,50 @@ mod tests {
         SlotName::new("prod", "a", number)
     }
 
-    fn claims_of(clusters: &[Option<&str>]) -> Remains {
+    fn claims_of(clusters: &[Option<&str>]) -> RemainingObjects {
         let claims = (1..).zip(clusters).map(|(number, id)| {
             let mark = VolumeMark { cluster_id: id.map(str::to_owned), ..VolumeMark::default() };
             (slot(number), (VolumeView { mark, ..VolumeView::default() }, None))
         });
-        Remains { claims: claims.collect(), ..Remains::default() }
+        RemainingObjects { claims: claims.collect(), ..RemainingObjects::default() }
     }
 
     #[test]
     fn only_claims_of_this_cluster_go_and_only_after_their_stateful_sets() {
-        let mut remains = claims_of(&[Some("ours"), Some("other"), None]);
-        remains.stateful_sets.insert("prod-a-1".to_owned(), "uid".to_owned());
-        assert_eq!(next_stage(&deleted(), &remains), Stage::DeleteStatefulSets);
-        remains.stateful_sets.clear();
-        assert_eq!(next_stage(&deleted(), &remains), Stage::DeleteClaims(vec![slot(1)]));
-        remains.claims.remove(&slot(1));
-        assert!(matches!(next_stage(&deleted(), &remains), Stage::Release { kept: Some(_) }));
-        assert_eq!(next_stage(&deleted(), &Remains::default()), Stage::Release { kept: None });
+        let mut remaining = claims_of(&[Some("ours"), Some("other"), None]);
+        remaining.stateful_sets.insert("prod-a-1".to_owned(), "uid".to_owned());
+        assert_eq!(next_stage(&deleted(), &remaining), TeardownStage::DeleteStatefulSets);
+        remaining.stateful_sets.clear();
+        assert_eq!(next_stage(&deleted(), &remaining), TeardownStage::DeleteClaims(vec![slot(1)]));
+        remaining.claims.remove(&slot(1));
+        assert!(matches!(
+            next_stage(&deleted(), &remaining),
+            TeardownStage::Release { kept: Some(_) }
+        ));
+        assert_eq!(
+            next_stage(&deleted(), &RemainingObjects::default()),
+            TeardownStage::Release { kept: None }
+        );
     }
 
     #[test]
     fn each_veto_keeps_every_claim() {
-        let vetoes: [fn(&mut CrdbCluster, &mut Remains); 6] = [
+        let vetoes: [fn(&mut CrdbCluster, &mut RemainingObjects); 6] = [
             |cluster, _| cluster.spec.deletion_policy.when_deleted = VolumePolicy::Retain,
             |cluster, _| cluster.spec.deletion_protection = true,
             |cluster, _| cluster.spec.reconcile = Reconcile::Paused,
             |cluster, _| cluster.finalizers_mut().push("orphan".to_owned()),
             |cluster, _| cluster.status = None,
-            |_, remains| remains.orphaned = true,
+            |_, remaining| remaining.orphaned = true,
         ];
         for (number, veto) in vetoes.into_iter().enumerate() {
-            let (mut cluster, mut remains) = (deleted(), claims_of(&[Some("ours")]));
-            veto(&mut cluster, &mut remains);
-            let stage = next_stage(&cluster, &remains);
-            assert!(matches!(stage, Stage::Release { kept: Some(_) }), "{number}: {stage:?}");
+            let (mut cluster, mut remaining) = (deleted(), claims_of(&[Some("ours")]));
+            veto(&mut cluster, &mut remaining);
+            let stage = next_stage(&cluster, &remaining);
+            assert!(
+                matches!(stage, TeardownStage::Release { kept: Some(_) }),
+                "{number}: {stage:?}"
+            );
         }
     }
 }

@@ -39,38 +39,39 @@ impl Desired {
 /// Validates the spec. The error lists every violation with its field.
 pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     // Collect all violations, so that one edit can fix the spec.
-    let mut faults = Vec::new();
+    let mut violations = Vec::new();
     let spec = &cluster.spec;
     let name = cluster.metadata.name.clone().unwrap_or_default();
     if !is_dns_label(&name) || name.len() > CLUSTER_NAME_MAX {
-        faults.push(format!(
+        violations.push(format!(
             "metadata.name: `{name}` must be a DNS label of at most {CLUSTER_NAME_MAX} characters"
         ));
     }
     if spec.profile != Profile::Dev {
-        faults.push("spec.profile: only Dev is accepted until secure mode exists".to_owned());
+        violations.push("spec.profile: only Dev is accepted until secure mode exists".to_owned());
     }
     if spec.tls.mode != TlsMode::Disabled {
-        faults.push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
+        violations
+            .push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
     }
-    check_balancer(&spec.load_balancer, &mut faults);
-    check_flags(spec, &mut faults);
-    check_pools(spec, &mut faults);
+    check_balancer(&spec.load_balancer, &mut violations);
+    check_flags(spec, &mut violations);
+    check_pools(spec, &mut violations);
     if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds
         && seconds < GRACE_PERIOD_SECONDS
     {
-        faults.push(format!(
+        violations.push(format!(
             "spec.nodeDefaults.terminationGracePeriodSeconds: {seconds} is less than a node needs \
              to drain, {GRACE_PERIOD_SECONDS}"
         ));
     }
-    let pod_overlay = pod_overlay(spec, &mut faults);
+    let pod_overlay = pod_overlay(spec, &mut violations);
     let Some(owner) = cluster.controller_owner_ref(&()) else {
-        faults.push("metadata: the object has no name or UID".to_owned());
-        return Err(faults);
+        violations.push("metadata: the object has no name or UID".to_owned());
+        return Err(violations);
     };
-    if !faults.is_empty() {
-        return Err(faults);
+    if !violations.is_empty() {
+        return Err(violations);
     }
     Ok(Desired {
         name,
@@ -82,38 +83,38 @@ pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     })
 }
 
-fn check_balancer(balancer: &LoadBalancer, faults: &mut Vec<String>) {
+fn check_balancer(balancer: &LoadBalancer, violations: &mut Vec<String>) {
     use LoadBalancerType::{Envoy, HAProxy};
     for (type_, block) in [(Envoy, &balancer.envoy), (HAProxy, &balancer.haproxy)] {
         if block.is_some() && balancer.type_ != type_ {
-            faults.push(format!("spec.loadBalancer.{}: only for type {type_}", type_.key()));
+            violations.push(format!("spec.loadBalancer.{}: only for type {type_}", type_.key()));
         }
     }
-    check_service(&balancer.service, faults);
+    check_service(&balancer.service, violations);
 }
 
-fn check_service(service: &SqlService, faults: &mut Vec<String>) {
+fn check_service(service: &SqlService, violations: &mut Vec<String>) {
     let field = "spec.loadBalancer.service";
     let balancer = service.type_ == ServiceType::LoadBalancer;
     if balancer && service.load_balancer_source_ranges.is_empty() {
-        faults.push(format!("{field}.loadBalancerSourceRanges: required without TLS"));
+        violations.push(format!("{field}.loadBalancerSourceRanges: required without TLS"));
     }
     if !balancer && !service.load_balancer_source_ranges.is_empty() {
-        faults.push(format!("{field}.loadBalancerSourceRanges: only for type LoadBalancer"));
+        violations.push(format!("{field}.loadBalancerSourceRanges: only for type LoadBalancer"));
     }
     if service.type_ == ServiceType::ClusterIP {
         if service.node_port.is_some() {
-            faults.push(format!("{field}.nodePort: only for types NodePort and LoadBalancer"));
+            violations.push(format!("{field}.nodePort: only for types NodePort and LoadBalancer"));
         }
         if service.external_traffic_policy == ExternalTrafficPolicy::Local {
-            faults.push(format!(
+            violations.push(format!(
                 "{field}.externalTrafficPolicy: Local only for types NodePort and LoadBalancer"
             ));
         }
     }
 }
 
-fn check_flags(spec: &CrdbClusterSpec, faults: &mut Vec<String>) {
+fn check_flags(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
     let field = "spec.nodeDefaults.extraArgs";
     let Some(extra) = &spec.node_defaults.extra_args else { return };
     for flag in extra.set.iter().chain(&extra.unset) {
@@ -126,41 +127,41 @@ fn check_flags(spec: &CrdbClusterSpec, faults: &mut Vec<String>) {
         } else {
             format!("is no flag; there are --{}", FREE_FLAGS.join(", --"))
         };
-        faults.push(format!("{field}: `{flag}` {why}"));
+        violations.push(format!("{field}: `{flag}` {why}"));
     }
 }
 
-fn check_pools(spec: &CrdbClusterSpec, faults: &mut Vec<String>) {
+fn check_pools(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
     if spec.pools.iter().all(|pool| pool.nodes == 0) {
-        faults.push("spec.pools: at least one node is needed".to_owned());
+        violations.push("spec.pools: at least one node is needed".to_owned());
     }
     for (index, pool) in spec.pools.iter().enumerate() {
         let name = &pool.name;
         if !is_dns_label(name) || name.len() > POOL_NAME_MAX {
-            faults.push(format!(
+            violations.push(format!(
                 "spec.pools[{index}].name: `{name}` must be a DNS label of at most \
                  {POOL_NAME_MAX} characters"
             ));
         }
         if spec.pools.iter().take(index).any(|other| other.name == *name) {
-            faults.push(format!("spec.pools[{index}].name: `{name}` is there twice"));
+            violations.push(format!("spec.pools[{index}].name: `{name}` is there twice"));
         }
         let Some(region) = &pool.region else {
             if pool.zone.is_some() {
-                faults.push(format!("spec.pools[{index}].region: required with a zone"));
+                violations.push(format!("spec.pools[{index}].region: required with a zone"));
             }
             continue;
         };
         let regions = spec.topology.as_ref().map(|topology| topology.regions.as_slice());
         match regions.unwrap_or_default().iter().find(|known| known.name == *region) {
-            None => faults.push(format!(
+            None => violations.push(format!(
                 "spec.pools[{index}].region: `{region}` is not in spec.topology.regions"
             )),
             Some(known) => {
                 if let Some(zone) = &pool.zone
                     && !known.zones.contains(zone)
                 {
-                    faults.push(format!(
+                    violations.push(format!(
                         "spec.pools[{index}].zone: `{zone}` is not a zone of region `{region}`"
                     ));
                 }
@@ -169,7 +170,7 @@ fn check_pools(spec: &CrdbClusterSpec, faults: &mut Vec<String>) {
     }
 }
 
-fn pod_overlay(spec: &CrdbClusterSpec, faults: &mut Vec<String>) -> PodTemplateSpec {
+fn pod_overlay(spec: &CrdbClusterSpec, violations: &mut Vec<String>) -> PodTemplateSpec {
     let Some(template) = &spec.node_defaults.pod_template else {
         return PodTemplateSpec::default();
     };
@@ -178,18 +179,21 @@ fn pod_overlay(spec: &CrdbClusterSpec, faults: &mut Vec<String>) -> PodTemplateS
     let overlay: PodTemplateSpec = match serde_json::from_value(value) {
         Ok(overlay) => overlay,
         Err(error) => {
-            faults.push(format!("{field}: not a pod template: {error}"));
+            violations.push(format!("{field}: not a pod template: {error}"));
             return PodTemplateSpec::default();
         }
     };
     let written = serde_json::Value::Object(template.0.clone());
     let known = serde_json::to_value(&overlay).unwrap_or_default();
-    let mut strays = Vec::new();
-    find_strays(&written, &known, field, &mut strays);
-    let refused = pod_template::refused(&written).into_iter().map(|path| format!("{field}.{path}"));
-    let refused: Vec<String> = refused.filter(|path| !strays.contains(path)).collect();
-    faults.extend(strays.into_iter().map(|path| format!("{path}: no field of a pod template")));
-    faults.extend(refused.into_iter().map(|path| match hint(&path) {
+    let mut unknown_fields = Vec::new();
+    find_unknown_fields(&written, &known, field, &mut unknown_fields);
+    let refused =
+        pod_template::disallowed_fields(&written).into_iter().map(|path| format!("{field}.{path}"));
+    let refused: Vec<String> = refused.filter(|path| !unknown_fields.contains(path)).collect();
+    violations.extend(
+        unknown_fields.into_iter().map(|path| format!("{path}: no field of a pod template")),
+    );
+    violations.extend(refused.into_iter().map(|path| match hint(&path) {
         Some(other) => format!("{path}: set {other} instead"),
         None => format!("{path}: not accepted, as the operator makes pods for users who may not"),
     }));
@@ -198,7 +202,7 @@ fn pod_overlay(spec: &CrdbClusterSpec, faults: &mut Vec<String>) -> PodTemplateS
     let annotations = metadata.annotations.unwrap_or_default();
     for key in labels.keys().chain(annotations.keys()) {
         if key.starts_with(RESERVED_PREFIX) || key.starts_with("app.kubernetes.io/") {
-            faults.push(format!("{field}.metadata: the key `{key}` belongs to the operator"));
+            violations.push(format!("{field}.metadata: the key `{key}` belongs to the operator"));
         }
     }
     overlay
@@ -220,11 +224,11 @@ fn hint(path: &str) -> Option<&'static str> {
 
 /// Collects unknown fields, which decoding drops silently. Values are not compared, because a
 /// quantity can be written in several ways.
-fn find_strays(
+fn find_unknown_fields(
     written: &serde_json::Value,
     known: &serde_json::Value,
     path: &str,
-    strays: &mut Vec<String>,
+    unknown_fields: &mut Vec<String>,
 ) {
     use serde_json::Value::{Array, Object};
     match (written, known) {
@@ -232,14 +236,14 @@ fn find_strays(
             for (key, value) in written.iter().filter(|(_, value)| !value.is_null()) {
                 let path = format!("{path}.{key}");
                 match known.get(key) {
-                    Some(known) => find_strays(value, known, &path, strays),
-                    None => strays.push(path),
+                    Some(known) => find_unknown_fields(value, known, &path, unknown_fields),
+                    None => unknown_fields.push(path),
                 }
             }
         }
         (Array(written), Array(known)) => {
             for (index, (written, known)) in written.iter().zip(known).enumerate() {
-                find_strays(written, known, &format!("{path}[{index}]"), strays);
+                find_unknown_fields(written, known, &format!("{path}[{index}]"), unknown_fields);
             }
         }
         _ => {}

@@ -27,7 +27,7 @@ use axum::routing::get;
 use crdb_api::names::{HTTP_PORT, PROXY_STATS_PORT, SQL_PORT};
 use crdb_balancer::{Endpoint, Locality, Proxy};
 use crdb_proto::RETIRE_HEADER;
-use program::Program;
+use program::ProxyKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -50,7 +50,7 @@ const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 pub(crate) struct Options {
     /// The proxy to run; it is looked up in PATH.
     #[arg(value_enum)]
-    program: Program,
+    program: ProxyKind,
     /// JSON list of the nodes; changes take effect while the proxy runs.
     #[arg(long)]
     endpoints: PathBuf,

@@ -21,12 +21,12 @@ const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A supported proxy.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
-pub(super) enum Program {
+pub(super) enum ProxyKind {
     Envoy,
     Haproxy,
 }
 
-impl Program {
+impl ProxyKind {
     /// Writes the configuration into `dir` and starts the proxy. Dropping the handle kills it.
     pub(super) async fn start(
         self,
@@ -37,7 +37,7 @@ impl Program {
         self.install(dir, proxy, endpoints).await?;
         let mut command = self.command();
         match self {
-            Program::Envoy => {
+            ProxyKind::Envoy => {
                 let path = dir.join(ENVOY_BOOTSTRAP);
                 write(&path, &envoy::bootstrap(proxy, &dir.join(ENVOY_ENDPOINTS)))?;
                 command.args([
@@ -49,7 +49,7 @@ impl Program {
                 ]);
                 command.arg("--config-path").arg(path);
             }
-            Program::Haproxy => {
+            ProxyKind::Haproxy => {
                 // With a master process, old workers keep their sessions after a reload.
                 command.args(["-W", "-db", "-S"]).arg(dir.join(HAPROXY_MASTER));
                 command.arg("-f").arg(dir.join(HAPROXY_CONFIG));
@@ -68,8 +68,8 @@ impl Program {
         self.install(dir, proxy, endpoints).await?;
         match self {
             // Envoy watches for the rename.
-            Program::Envoy => Ok(()),
-            Program::Haproxy => {
+            ProxyKind::Envoy => Ok(()),
+            ProxyKind::Haproxy => {
                 let reloaded = tokio::time::timeout(RELOAD_TIMEOUT, reload_haproxy(dir)).await;
                 reloaded.context("HAProxy does not answer")?.context("cannot reload HAProxy")
             }
@@ -80,16 +80,16 @@ impl Program {
     async fn install(self, dir: &Path, proxy: &Proxy, endpoints: &[Endpoint]) -> Result<()> {
         let staged = dir.join(STAGED);
         let name = match self {
-            Program::Envoy => {
+            ProxyKind::Envoy => {
                 write(&staged, &envoy::endpoints(proxy, endpoints))?;
                 ENVOY_ENDPOINTS
             }
-            Program::Haproxy => {
+            ProxyKind::Haproxy => {
                 write(&staged, &haproxy::managed(proxy, endpoints))?;
                 let checked = self.command().args(["-c", "-f"]).arg(&staged).output().await;
                 let checked = checked.context("cannot run haproxy")?;
-                let said = String::from_utf8_lossy(&checked.stderr);
-                ensure!(checked.status.success(), "HAProxy rejects the configuration: {said}");
+                let stderr = String::from_utf8_lossy(&checked.stderr);
+                ensure!(checked.status.success(), "HAProxy rejects the configuration: {stderr}");
                 HAPROXY_CONFIG
             }
         };
@@ -98,8 +98,8 @@ impl Program {
 
     fn command(self) -> Command {
         let mut command = Command::new(match self {
-            Program::Envoy => "envoy",
-            Program::Haproxy => "haproxy",
+            ProxyKind::Envoy => "envoy",
+            ProxyKind::Haproxy => "haproxy",
         });
         command.kill_on_drop(true);
         command

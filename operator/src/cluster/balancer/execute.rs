@@ -5,22 +5,22 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::api::{Api, Patch, PatchParams};
 use serde_json::json;
 
-use super::observe::informed_node;
+use super::observe::settings_gateway;
 use super::{BalancerPlan, hash};
-use crate::cluster::apply::call_unready;
-use crate::cluster::execute::{ExecuteError, Hands};
+use crate::cluster::apply::mark_unready;
+use crate::cluster::execute::{StepError, StepExecutor};
 use crate::cluster::now;
 
-impl Hands<'_> {
+impl StepExecutor<'_> {
     /// Updates the proxy pods and the cluster settings to match the plan.
-    pub(crate) async fn tend_balancer(&self, plan: &BalancerPlan) -> Result<(), ExecuteError> {
-        for (pod, uid) in &plan.unheard {
-            call_unready(self.client, self.namespace, pod, uid, &now()).await?;
+    pub(crate) async fn update_balancer(&self, plan: &BalancerPlan) -> Result<(), StepError> {
+        for (pod, uid) in &plan.unready_pods {
+            mark_unready(self.client, self.namespace, pod, uid, &now()).await?;
         }
         for (name, value) in &plan.settings {
-            let target = informed_node(self.admin, self.namespace, self.observed);
+            let target = settings_gateway(self.admin, self.namespace, self.observed);
             tracing::info!(name, value, "changing a cluster setting");
-            self.admin.set_setting(&target.ok_or(ExecuteError::Silent)?, name, value).await?;
+            self.admin.set_setting(&target.ok_or(StepError::NoGateway)?, name, value).await?;
         }
         let Some(hash) = plan.endpoints.as_deref().map(hash) else { return Ok(()) };
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), self.namespace);

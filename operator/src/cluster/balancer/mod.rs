@@ -30,7 +30,7 @@ use crdb_api::v1alpha1::{CrdbClusterStatus, LoadBalancerType, Pool};
 use crdb_balancer::{Endpoint, Locality};
 use sha2::{Digest as _, Sha256};
 
-use super::observed::{Kind, Observed, Trouble};
+use super::observed::{Kind, Observed, PodFailure};
 use super::plan::Plan;
 use super::validate::Desired;
 
@@ -65,7 +65,7 @@ pub(crate) struct ProxyPod {
     pub(crate) draining: bool,
     /// The hash of the endpoint list that the kubelet was last prompted to fetch.
     pub(crate) endpoints_hash: String,
-    pub(crate) trouble: Option<Trouble>,
+    pub(crate) failure: Option<PodFailure>,
 }
 
 impl BalancerView {
@@ -87,7 +87,7 @@ pub(crate) struct BalancerPlan {
     /// The objects of the previous proxy type, which are kept unchanged while that type serves.
     pub(crate) retained: Vec<(Kind, String)>,
     /// The names and UIDs of ready proxies that share a machine with an unresponsive node.
-    pub(crate) unheard: Vec<(String, String)>,
+    pub(crate) unready_pods: Vec<(String, String)>,
     /// Cluster settings to change.
     pub(crate) settings: Vec<(&'static str, String)>,
     /// The maximum duration of a node's drain, if the settings have been read.
@@ -164,7 +164,7 @@ pub(super) fn plan_balancer(
         zones,
         endpoints: proxied.then(|| endpoints(desired, view, plan)),
         retained: retained.cloned().collect(),
-        unheard: unheard(observed, plan),
+        unready_pods: unready_pods(observed, plan),
         settings: settings::changes(wanted, view, plan.members),
         node_drain_seconds: settings::drain_seconds(view).or(known_drain),
     };
@@ -217,9 +217,10 @@ fn endpoints(desired: &Desired, view: &BalancerView, plan: &Plan) -> String {
 
 /// Returns the proxies on the machines of unresponsive nodes. Kubernetes takes most of a minute to
 /// notice a lost machine; the database takes seconds.
-fn unheard(observed: &Observed, plan: &Plan) -> Vec<(String, String)> {
-    let silent = plan.unheard.iter().filter_map(|(slot, _)| observed.slots.get(slot)?.pod.as_ref());
-    let machines: Vec<&String> = silent.filter_map(|pod| pod.machine.as_ref()).collect();
+fn unready_pods(observed: &Observed, plan: &Plan) -> Vec<(String, String)> {
+    let unresponsive =
+        plan.unready_pods.iter().filter_map(|(slot, _)| observed.slots.get(slot)?.pod.as_ref());
+    let machines: Vec<&String> = unresponsive.filter_map(|pod| pod.machine.as_ref()).collect();
     let ready = observed.balancer.proxies.iter().filter(|pod| pod.ready);
     let there = ready.filter(|pod| pod.machine.as_ref().is_some_and(|it| machines.contains(&it)));
     there.map(|pod| (pod.name.clone(), pod.uid.clone())).collect()

@@ -9,9 +9,9 @@ use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt as _;
 
 use super::{BalancerView, ProxyPod};
-use crate::admin::{NodeAdmin, Target};
+use crate::admin::{NodeAddress, NodeAdmin};
+use crate::cluster::failure::failure_of;
 use crate::cluster::observed::Observed;
-use crate::cluster::trouble::trouble_of;
 
 /// Returns the load balancer's state, without the cluster settings.
 pub(crate) fn view(cluster: &str, services: &[Service], pods: &[Pod]) -> BalancerView {
@@ -53,22 +53,22 @@ fn proxy(pod: &Pod) -> Option<ProxyPod> {
         ready: ready && !draining,
         draining,
         endpoints_hash: endpoints_hash.cloned().unwrap_or_default(),
-        trouble: trouble_of(pod),
+        failure: failure_of(pod),
     })
 }
 
 /// Returns the node to use for cluster settings. A node that is not ready may still report the
 /// defaults, and a write based on those would undo what users have set.
-pub(super) fn informed_node(
+pub(super) fn settings_gateway(
     admin: &NodeAdmin,
     namespace: &str,
     observed: &Observed,
-) -> Option<Target> {
-    let candidates = observed.answers.iter().filter_map(|(slot, answer)| {
+) -> Option<NodeAddress> {
+    let candidates = observed.responses.iter().filter_map(|(slot, response)| {
         let pod = observed.slots.get(slot)?.pod.as_ref()?;
-        (pod.ready && !pod.terminating && !answer.view()?.is_outage()).then_some((slot, pod))
+        (pod.ready && !pod.terminating && !response.view()?.is_outage()).then_some((slot, pod))
     });
-    let (slot, pod) = candidates.max_by_key(|(_, pod)| pod.steady)?;
+    let (slot, pod) = candidates.max_by_key(|(_, pod)| pod.stable)?;
     Some(admin.target(namespace, slot, pod.ip.as_deref()?))
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn settings(
     namespace: &str,
     observed: &Observed,
 ) -> BTreeMap<String, String> {
-    let Some(target) = informed_node(admin, namespace, observed) else { return BTreeMap::new() };
+    let Some(target) = settings_gateway(admin, namespace, observed) else { return BTreeMap::new() };
     let found = admin.settings(&target).await;
     found.inspect_err(|error| tracing::debug!(%error, "no settings read")).unwrap_or_default()
 }

@@ -113,7 +113,7 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
     for planned in &plan.slots {
         keep.push((Kind::StatefulSet, planned.slot.stateful_set()));
         let Some(pool) = desired.pool(&planned.slot.pool) else { continue };
-        if plan.remade.contains(&planned.slot) {
+        if plan.recreated.contains(&planned.slot) {
             continue;
         }
         // The update strategy is OnDelete, so a changed template restarts nothing.

@@ -1,6 +1,6 @@
 //! Script commands for the load balancer.
 //!
-//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|gone [machine=NAME]` and `lb setting
+//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|decommissioned [machine=NAME]` and `lb setting
 //! NAME VALUE` set up observations. `lb reconcile` prints what a reconcile reports and changes, and
 //! applies those changes to the observations.
 
@@ -10,11 +10,11 @@ use std::fmt::Write as _;
 
 use crdb_api::v1alpha1::LoadBalancerType;
 
-use super::Scene;
+use super::Scenario;
 use crate::cluster::balancer::ProxyPod;
-use crate::cluster::observed::{Kind, Trouble, TroubleKind};
+use crate::cluster::observed::{Kind, PodFailure, PodFailureKind};
 
-impl Scene {
+impl Scenario {
     pub(super) fn balancer(
         &mut self,
         words: &[&str],
@@ -22,10 +22,11 @@ impl Scene {
     ) -> Result<String, Box<dyn Error>> {
         let view = &mut self.observed.balancer;
         match *words {
-            ["pass"] => return self.balancer_pass(),
+            ["reconcile"] => return self.balancer_reconcile(),
             ["setting", name, value] => drop(view.settings.insert(name.into(), value.into())),
             ["proxy", type_, zone, ip, state] => {
-                let trouble = Trouble { kind: TroubleKind::ImagePull, message: "no image".into() };
+                let failure =
+                    PodFailure { kind: PodFailureKind::ImagePull, message: "no image".into() };
                 let pod = ProxyPod {
                     name: format!("{type_}-{ip}"),
                     type_: LoadBalancerType::parse(type_).ok_or("no such type")?,
@@ -34,7 +35,7 @@ impl Scene {
                     ip: Some(ip.parse()?),
                     ready: state == "ready",
                     draining: state == "draining",
-                    trouble: (state == "image-pull").then_some(trouble),
+                    failure: (state == "image-pull").then_some(failure),
                     ..ProxyPod::default()
                 };
                 view.proxies.retain(|other| other.name != pod.name);
@@ -45,8 +46,8 @@ impl Scene {
         Ok(String::new())
     }
 
-    fn balancer_pass(&mut self) -> Result<String, Box<dyn Error>> {
-        self.pass()?;
+    fn balancer_reconcile(&mut self) -> Result<String, Box<dyn Error>> {
+        self.reconcile()?;
         let (plan, keep) = (self.planned()?.1, self.built()?.keep);
         let conditions = self.conditions();
         let condition = conditions.lines().find(|line| line.starts_with("LoadBalancerReady"));
@@ -68,11 +69,11 @@ impl Scene {
             writeln!(text, "  set {name} = {value}")?;
             view.settings.insert(name.to_owned(), value);
         }
-        for (pod, _) in plan.balancer.unheard {
-            writeln!(text, "  call {pod} not ready")?;
+        for (pod, _) in plan.balancer.unready_pods {
+            writeln!(text, "  mark {pod} unready")?;
         }
         view.serving = plan.balancer.serving;
-        writeln!(text, "  select {}, look again after {:?}", view.serving, plan.recheck_after)?;
+        writeln!(text, "  select {}, requeue after {:?}", view.serving, plan.requeue_after)?;
         Ok(text)
     }
 }

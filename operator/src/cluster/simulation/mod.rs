@@ -5,7 +5,7 @@
 //! Each [`Intent`] is injected at points of each [`Situation`], and so are operator crashes. Calls
 //! to a real API server are left to the `operator` test tier.
 
-mod pass;
+mod reconcile;
 mod world;
 
 use crdb_api::conditions;
@@ -13,19 +13,19 @@ use crdb_api::v1alpha1::{
     CrdbCluster, DepartureSource, Finalization, Membership, NodeDecommission, Reconcile,
     VolumePolicy,
 };
-use pass::{Ended, Run};
+use reconcile::{Interruption, Simulation};
 use serde_json::json;
 use world::World;
 
 /// The declared number of nodes.
 const NODES: u32 = 5;
 /// The simulated seconds between two reconciles.
-const BETWEEN_PASSES: u32 = 3;
+const RECONCILE_INTERVAL: u32 = 3;
 /// The number of reconciles within which the cluster must converge.
-const PASSES_MAX: usize = 400;
+const RECONCILES_MAX: usize = 400;
 
 /// The number of points sampled for each pair of situation and intent.
-const SOME: usize = 4;
+const SAMPLED_POINTS: usize = 4;
 
 /// The operation in progress.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +53,7 @@ pub(crate) enum Intent {
     /// Pauses the operator for a while.
     Pause,
     /// Recommissions a decommissioned node directly in the database.
-    TakeBack,
+    Recommission,
 }
 
 const MATRIX: [Intent; 7] = [
@@ -110,7 +110,7 @@ impl World {
 }
 
 impl Intent {
-    fn happen(self, world: &mut World) {
+    fn inject(self, world: &mut World) {
         match self {
             Intent::ScaleUp => world.edit(|cluster| cluster.spec.pools[0].nodes += 1),
             Intent::ScaleDown => world.edit(|cluster| cluster.spec.pools[0].nodes -= 1),
@@ -132,15 +132,15 @@ impl Intent {
                 world.edit(|cluster| cluster.spec.reconcile = Reconcile::Paused);
                 world.resume = Some(world.now + 60);
             }
-            Intent::TakeBack => world.take_back(2),
+            Intent::Recommission => world.recommission(2),
         }
     }
 }
 
 impl Situation {
     /// Returns a simulation in which this situation has just begun.
-    fn begin(self) -> Run {
-        let mut run = Run::new(World::new(declared()));
+    fn begin(self) -> Simulation {
+        let mut run = Simulation::new(World::new(declared()));
         if matches!(self, Situation::Bootstrap) {
             return run;
         }
@@ -158,24 +158,24 @@ impl Situation {
     }
 }
 
-impl Run {
+impl Simulation {
     /// Runs until the cluster has matched its spec for three reconciles in a row.
     fn finish(&mut self) -> Result<(), String> {
         let mut settled = 0;
         let mut why = String::new();
-        for _ in 0..PASSES_MAX {
+        for _ in 0..RECONCILES_MAX {
             // The simulated operator keeps no state, so a crash only ends the reconcile.
-            match self.pass() {
-                Ok(()) | Err(Ended::Died | Ended::Conflict) => {}
+            match self.reconcile() {
+                Ok(()) | Err(Interruption::Crashed | Interruption::Conflict) => {}
             }
-            for _ in 0..BETWEEN_PASSES {
+            for _ in 0..RECONCILE_INTERVAL {
                 self.world.tick();
                 self.world.follow();
                 if let Some(lost) = self.world.lost_data() {
                     return Err(lost);
                 }
             }
-            let open = self.event.is_some() || self.dies_at.is_some() || self.world.is_pending();
+            let open = self.event.is_some() || self.crashes_at.is_some() || self.world.is_pending();
             match self.world.unsettled() {
                 None if !open => settled += 1,
                 None => {}
@@ -219,7 +219,7 @@ impl World {
         let stay: Vec<_> =
             members.iter().filter(|node| node.membership != Membership::Decommissioned).collect();
         let alive = stay.iter().all(|node| {
-            node.membership == Membership::Active && node.away.is_zero() && node.replicas <= 4
+            node.membership == Membership::Active && node.downtime.is_zero() && node.replicas <= 4
         });
         if stay.len() != wanted || !alive {
             return Some(format!("{wanted} nodes are wanted, there are {stay:?}"));
@@ -239,15 +239,15 @@ impl World {
         }
         let ready = conditions::is_true(&status.conditions, conditions::READY);
         (!ready || status.operation.is_some()).then(|| {
-            let told = status.conditions.iter().map(|c| format!("{}: {}", c.reason, c.message));
-            format!("{:?}; {}", status.operation, told.collect::<Vec<_>>().join("; "))
+            let messages = status.conditions.iter().map(|c| format!("{}: {}", c.reason, c.message));
+            format!("{:?}; {}", status.operation, messages.collect::<Vec<_>>().join("; "))
         })
     }
 }
 
 /// Injects every intent at points of a situation, and then a crash at points of a run with that
 /// intent. `some` limits each to that many evenly spread points.
-fn every_cell_of(situation: Situation, some: Option<usize>) {
+fn run_matrix(situation: Situation, some: Option<usize>) {
     let spread = |points: usize| {
         let stride = some.map_or(1, |some| points.div_ceil(some).max(1));
         (1..=points).step_by(stride)
@@ -257,12 +257,12 @@ fn every_cell_of(situation: Situation, some: Option<usize>) {
     alone.finish().unwrap_or_else(|why| panic!("{situation:?} alone: {why}"));
     let (mut intents, mut ends) = (0, 0);
     for intent in MATRIX {
-        let cell = |at: usize, dies_at: Option<usize>| {
+        let cell = |at: usize, crashes_at: Option<usize>| {
             let mut run = begun.clone();
-            (run.event, run.dies_at) = (Some((at, intent)), dies_at);
+            (run.event, run.crashes_at) = (Some((at, intent)), crashes_at);
             let ended = run.finish();
             ended.unwrap_or_else(|why| {
-                panic!("{intent:?} at point {at} of {situation:?}, end at {dies_at:?}: {why}")
+                panic!("{intent:?} at point {at} of {situation:?}, end at {crashes_at:?}: {why}")
             });
             run.points
         };
@@ -271,8 +271,8 @@ fn every_cell_of(situation: Situation, some: Option<usize>) {
             intents += 1;
         }
         let middle = alone.points / 2;
-        for dies_at in spread(cell(middle, None)) {
-            cell(middle, Some(dies_at));
+        for crashes_at in spread(cell(middle, None)) {
+            cell(middle, Some(crashes_at));
             ends += 1;
         }
     }
@@ -280,49 +280,49 @@ fn every_cell_of(situation: Situation, some: Option<usize>) {
 }
 
 #[test]
-fn whatever_is_wanted_during_a_bootstrap() {
-    every_cell_of(Situation::Bootstrap, Some(SOME));
+fn any_change_during_a_bootstrap_converges() {
+    run_matrix(Situation::Bootstrap, Some(SAMPLED_POINTS));
 }
 
 #[test]
-fn whatever_is_wanted_during_a_removal() {
-    every_cell_of(Situation::Removal, Some(SOME));
+fn any_change_during_a_removal_converges() {
+    run_matrix(Situation::Removal, Some(SAMPLED_POINTS));
 }
 
 #[test]
-fn whatever_is_wanted_during_a_replacement() {
-    every_cell_of(Situation::Replacement, Some(SOME));
+fn any_change_during_a_replacement_converges() {
+    run_matrix(Situation::Replacement, Some(SAMPLED_POINTS));
 }
 
 #[test]
-fn whatever_is_wanted_during_a_loss() {
-    every_cell_of(Situation::Loss, Some(SOME));
+fn any_change_during_a_machine_loss_converges() {
+    run_matrix(Situation::Loss, Some(SAMPLED_POINTS));
 }
 
 #[test]
-fn whatever_is_wanted_when_a_volume_was_lost() {
-    every_cell_of(Situation::Displacement, Some(SOME));
+fn any_change_after_a_volume_loss_converges() {
+    run_matrix(Situation::Displacement, Some(SAMPLED_POINTS));
 }
 
 /// Tries every point: thousands of runs, which need an optimized build.
 #[test]
 #[ignore = "takes minutes"]
-fn whatever_is_wanted_at_any_moment() {
+fn any_change_at_any_point_converges() {
     use Situation::{Bootstrap, Displacement, Loss, Removal, Replacement};
     let all = [Bootstrap, Removal, Replacement, Loss, Displacement];
-    all.into_iter().for_each(|situation| every_cell_of(situation, None));
+    all.into_iter().for_each(|situation| run_matrix(situation, None));
 }
 
 /// A decommissioned node is recommissioned directly in the database, while the nodes' caches still
 /// report it as decommissioned. With the precondition checks nothing is deleted; without them, a
 /// volume that holds replicas is.
 #[test]
-fn an_old_picture_costs_a_volume_only_without_another_look() {
+fn preconditions_protect_volumes_from_stale_observations() {
     let begun = Situation::Removal.begin();
-    let run = |at: usize, looks_again: bool| {
+    let run = |at: usize, checks_preconditions: bool| {
         let mut run = begun.clone();
-        (run.lag, run.looks_again) = (4, looks_again);
-        run.event = Some((at, Intent::TakeBack));
+        (run.lag, run.checks_preconditions) = (4, checks_preconditions);
+        run.event = Some((at, Intent::Recommission));
         run.finish()
     };
     let mut alone = begun.clone();

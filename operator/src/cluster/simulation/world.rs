@@ -6,10 +6,10 @@ use std::time::Duration;
 use crdb_api::names::{RPC_PORT, SlotName};
 use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, RemovalStatus, RemovalVerdict};
 
-use crate::cluster::observe::Questions;
+use crate::cluster::observe::DecommissionQueries;
 use crate::cluster::observed::{
-    Answer, ClaimTemplate, ClusterView, MemberView, Observed, PodView, Progress, RangeCounts,
-    Removal, SlotView, VolumeView,
+    ClaimTemplate, ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed, PodView,
+    Preflight, RangeCounts, SlotView, VolumeView,
 };
 
 /// The replication factor.
@@ -189,8 +189,9 @@ impl World {
         for range in ranges.iter_mut().filter(|range| self.is_served(range)) {
             let gives_up = |id: &&u32| {
                 self.nodes.get(id).is_some_and(|node| {
-                    let silent = node.silent_since.is_some_and(|at| self.now - at > DEAD_AFTER);
-                    silent || node.membership != Membership::Active
+                    let unresponsive =
+                        node.silent_since.is_some_and(|at| self.now - at > DEAD_AFTER);
+                    unresponsive || node.membership != Membership::Active
                 })
             };
             let bad = range.iter().find(gives_up).copied();
@@ -223,7 +224,7 @@ impl World {
     /// Returns the nodes as the database reports them.
     pub(super) fn members(&self) -> Vec<MemberView> {
         let member = |(id, node): (&u32, &Node)| {
-            let away = node.silent_since.map_or(0, |at| self.now - at);
+            let downtime = node.silent_since.map_or(0, |at| self.now - at);
             MemberView {
                 node_id: *id,
                 address: World::address(&node.slot),
@@ -231,10 +232,10 @@ impl World {
                 version: "v0.1.0".to_owned(),
                 liveness: match node.silent_since {
                     None => Liveness::Live,
-                    Some(_) if away > DEAD_AFTER => Liveness::Dead,
+                    Some(_) if downtime > DEAD_AFTER => Liveness::Dead,
                     Some(_) => Liveness::Suspect,
                 },
-                away: Duration::from_secs(away.unsigned_abs()),
+                downtime: Duration::from_secs(downtime.unsigned_abs()),
                 membership: node.membership,
                 draining: false,
                 replicas: self.replicas(*id),
@@ -286,16 +287,16 @@ impl World {
         for (slot, pod) in self.pods.iter().filter(|(_, pod)| !pod.cut_off) {
             let store_uuid = pod.store.clone();
             let node = self.nodes.iter().find(|(_, node)| node.store == pod.store);
-            let answer = match node {
+            let response = match node {
                 Some((id, _)) => {
-                    Answer::Member { node_id: *id, store_uuid, view: Box::new(view.clone()) }
+                    NodeResponse::Member { node_id: *id, store_uuid, view: Box::new(view.clone()) }
                 }
-                None => Answer::Uninitialized { store_uuid },
+                None => NodeResponse::Uninitialized { store_uuid },
             };
-            observed.answers.insert(slot.clone(), answer);
+            observed.responses.insert(slot.clone(), response);
         }
-        let ending = self.pods.keys().filter(|slot| !self.sets.contains_key(slot));
-        observed.ending = ending.cloned().collect();
+        let terminating_pods = self.pods.keys().filter(|slot| !self.sets.contains_key(slot));
+        observed.terminating_pods = terminating_pods.cloned().collect();
         let volumes = self.claims.iter().map(|(slot, claim)| (slot.clone(), claim.view.clone()));
         observed.volumes = volumes.collect();
         observed
@@ -311,25 +312,29 @@ impl World {
             running: true,
             ran: true,
             ready,
-            steady: ready && self.now - pod.started >= 10,
-            unattended: pod.cut_off && pod.unready.is_some_and(|at| self.now - at >= 15),
+            stable: ready && self.now - pod.started >= 10,
+            kubelet_unresponsive: pod.cut_off && pod.unready.is_some_and(|at| self.now - at >= 15),
             ..PodView::default()
         }
     }
 
     /// Adds the results of the decommission queries to `observed`.
-    pub(super) fn answer(&self, questions: &Questions, observed: &mut Observed) {
-        for node in questions.judged.iter().chain(&questions.reported) {
-            observed.removals.insert(*node, self.removal(*node));
+    pub(super) fn run_queries(&self, queries: &DecommissionQueries, observed: &mut Observed) {
+        for node in queries.judged.iter().chain(&queries.reported) {
+            observed.preflights.insert(*node, self.preflight(*node));
         }
-        for node in &questions.leaving {
+        for node in &queries.leaving {
             let replicas = self.replicas(*node);
-            let progress = Progress { replicas, start_replicas: 4, ..Progress::default() };
+            let progress = DecommissionProgress {
+                replicas,
+                start_replicas: 4,
+                ..DecommissionProgress::default()
+            };
             observed.progress.insert(*node, progress);
         }
     }
 
-    fn removal(&self, node: u32) -> Removal {
+    fn preflight(&self, node: u32) -> Preflight {
         let stays = |id: &u32| *id != node && self.is_live(id);
         let left = self.active().filter(stays).count();
         let held: Vec<_> = self.ranges.iter().filter(|range| range.contains(&node)).collect();
@@ -344,14 +349,14 @@ impl World {
         let wanted = self.active().count().min(REPLICAS);
         let in_repair = held.iter().filter(|range| range.len() < wanted).count() as u64;
         let status = RemovalStatus { verdict, messages: Vec::new() };
-        Removal { status, generation: self.generation, in_repair }
+        Preflight { status, generation: self.generation, in_repair }
     }
 
     /// Disconnects or reconnects the machine of a node.
-    pub(super) fn cut_off(&mut self, node: u32, away: bool) {
+    pub(super) fn cut_off(&mut self, node: u32, unreachable: bool) {
         let store = self.nodes.get(&node).map(|node| node.store.clone());
         for pod in self.pods.values_mut().filter(|pod| Some(&pod.store) == store.as_ref()) {
-            (pod.cut_off, pod.unready) = (away, None);
+            (pod.cut_off, pod.unready) = (unreachable, None);
         }
     }
 
@@ -365,7 +370,7 @@ impl World {
 
     /// Recommissions a decommissioned node, which the database allows while its process runs, and
     /// rebalances replicas onto it.
-    pub(super) fn take_back(&mut self, id: u32) {
+    pub(super) fn recommission(&mut self, id: u32) {
         if !self.is_live(&id) {
             return;
         }
@@ -380,7 +385,7 @@ impl World {
         }
     }
 
-    pub(super) fn call_unready(&mut self, slot: &SlotName, uid: &str) {
+    pub(super) fn mark_unready(&mut self, slot: &SlotName, uid: &str) {
         let now = self.now;
         if let Some(pod) = self.pods.get_mut(slot).filter(|pod| pod.uid == uid && pod.cut_off) {
             pod.unready.get_or_insert(now);

@@ -3,9 +3,9 @@
 use crdb_api::conditions::{self, State};
 use crdb_api::v1alpha1::{LoadBalancerStatus, ServiceType, ZoneEndpoint};
 
-use super::{Pass, Verdict, count};
+use super::{ConditionUpdate, StatusInputs, count};
 
-impl Pass<'_> {
+impl StatusInputs<'_> {
     pub(super) fn balancer_status(&self) -> LoadBalancerStatus {
         let (spec, view) = (&self.desired.spec.load_balancer, &self.observed.balancer);
         let mut status = self.before.load_balancer.clone().unwrap_or_default();
@@ -27,23 +27,23 @@ impl Pass<'_> {
         status
     }
 
-    pub(super) fn load_balancer(&self, ready_nodes: u32) -> Verdict {
+    pub(super) fn load_balancer(&self, ready_nodes: u32) -> ConditionUpdate {
         let (spec, view) = (&self.desired.spec.load_balancer, &self.observed.balancer);
         let (wanted, serving) = (spec.type_, view.serving);
-        let verdict = |state, reason, text| (conditions::LOAD_BALANCER_READY, state, reason, text);
+        let update = |state, reason, text| (conditions::LOAD_BALANCER_READY, state, reason, text);
         let cloud = spec.service.type_ == ServiceType::LoadBalancer;
         if cloud && self.observed.external_address.is_none() {
-            return verdict(State::False, "Pending", "the cloud has given no address yet".into());
+            return update(State::False, "Pending", "the cloud has given no address yet".into());
         }
         if ready_nodes == 0 {
-            return verdict(State::False, "NoReadyEndpoints", "no node is ready for SQL".into());
+            return update(State::False, "NoReadyEndpoints", "no node is ready for SQL".into());
         }
         let meanwhile = format!("clients are served by type {serving}");
         let mut staying = view.proxies.iter().filter(|it| it.type_ == wanted && !it.draining);
-        if let Some((pod, trouble)) = staying.find_map(|it| Some((&it.name, it.trouble.as_ref()?)))
+        if let Some((pod, failure)) = staying.find_map(|it| Some((&it.name, it.failure.as_ref()?)))
         {
-            let text = format!("{meanwhile}; proxy {pod} does not run: {}", trouble.message);
-            return verdict(State::False, "ProxyFailing", text);
+            let text = format!("{meanwhile}; proxy {pod} does not run: {}", failure.message);
+            return update(State::False, "ProxyFailing", text);
         }
         let replicas = spec.proxy().map_or(0, |proxy| proxy.replicas);
         let zones = self.balancer_status().zones;
@@ -54,9 +54,9 @@ impl Pass<'_> {
             )
         });
         match short.collect::<String>() {
-            short if serving != wanted => verdict(State::False, "Switching", meanwhile + &short),
-            short if short.is_empty() => verdict(State::True, "Ready", short),
-            short => verdict(State::True, "ReducedCapacity", meanwhile + &short),
+            short if serving != wanted => update(State::False, "Switching", meanwhile + &short),
+            short if short.is_empty() => update(State::True, "Ready", short),
+            short => update(State::True, "ReducedCapacity", meanwhile + &short),
         }
     }
 }

@@ -4,43 +4,43 @@ use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, OperationType};
 
-use super::{Pass, Verdict};
-use crate::cluster::observed::{Answer, MemberView, PodView, TroubleKind};
-use crate::cluster::plan::{HaltReason, trouble_reason};
+use super::{ConditionUpdate, StatusInputs};
+use crate::cluster::observed::{MemberView, NodeResponse, PodFailureKind, PodView};
+use crate::cluster::plan::{HaltReason, failure_reason};
 
-impl Pass<'_> {
-    pub(super) fn degraded(&self) -> Verdict {
-        let verdict = |reason, text: String| (conditions::DEGRADED, State::True, reason, text);
+impl StatusInputs<'_> {
+    pub(super) fn degraded(&self) -> ConditionUpdate {
+        let update = |reason, text: String| (conditions::DEGRADED, State::True, reason, text);
         if let Some(halt) = &self.plan.halt
             && halt.reason != HaltReason::SpecInvalid
         {
-            return verdict(halt.reason.as_str(), halt.message.clone());
+            return update(halt.reason.as_str(), halt.message.clone());
         }
         if !self.applied.conflicts.is_empty() {
-            return verdict("NameConflict", self.applied.conflicts.join("; "));
+            return update("NameConflict", self.applied.conflicts.join("; "));
         }
         if let Some(text) = self.all_stores_lost() {
-            return verdict("NodeLost", text);
+            return update("NodeLost", text);
         }
         let lost = self.lost_nodes();
         if !lost.is_empty() {
-            return verdict("NodeLost", lost.join("; "));
+            return update("NodeLost", lost.join("; "));
         }
         if !self.applied.rejected.is_empty() {
-            return verdict("ReconcileError", self.applied.rejected.join("; "));
+            return update("ReconcileError", self.applied.rejected.join("; "));
         }
         for planned in &self.plan.slots {
             let pod = self.pod(&planned.slot);
-            if let Some((reason, text)) = pod.and_then(|pod| self.trouble(&planned.slot, pod)) {
-                return verdict(reason, text);
+            if let Some((reason, text)) = pod.and_then(|pod| self.failure(&planned.slot, pod)) {
+                return update(reason, text);
             }
         }
-        let down: Vec<String> = self.away().map(|node| self.name_of(node)).collect();
+        let down: Vec<String> = self.down_members().map(|node| self.name_of(node)).collect();
         if !down.is_empty() {
-            return verdict("NodeDown", format!("not alive: {}", down.join(", ")));
+            return update("NodeDown", format!("not alive: {}", down.join(", ")));
         }
         if let Some(text) = &self.applied.failed {
-            return verdict("ReconcileError", text.clone());
+            return update("ReconcileError", text.clone());
         }
         (conditions::DEGRADED, State::False, "AsExpected", String::new())
     }
@@ -49,8 +49,8 @@ impl Pass<'_> {
     /// `Init`.
     pub(super) fn all_stores_lost(&self) -> Option<String> {
         let empty = self.plan.slots.iter().all(|planned| {
-            let answer = self.observed.answers.get(&planned.slot);
-            matches!(answer, Some(Answer::Uninitialized { .. }))
+            let response = self.observed.responses.get(&planned.slot);
+            matches!(response, Some(NodeResponse::Uninitialized { .. }))
         });
         let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
         (self.plan.initialized && empty && !self.plan.slots.is_empty()).then(|| {
@@ -64,7 +64,7 @@ impl Pass<'_> {
 
     /// Describes each lost node, with the reason and the action that follows.
     pub(super) fn lost_nodes(&self) -> Vec<String> {
-        let lost = self.away().filter_map(|node| {
+        let lost = self.down_members().filter_map(|node| {
             let loss = self.plan.losses.iter().find(|loss| loss.node_id == node.node_id)?;
             Some(format!("{}: {}", self.name_of(node), loss.message))
         });
@@ -72,7 +72,7 @@ impl Pass<'_> {
     }
 
     /// Returns the members that are not live, except one that the operator is restarting.
-    fn away(&self) -> impl Iterator<Item = &MemberView> {
+    fn down_members(&self) -> impl Iterator<Item = &MemberView> {
         let nodes = self.observed.view().map_or(&[][..], |view| &view.nodes);
         let restarts = self.before.operation.as_ref().filter(|operation| {
             matches!(operation.type_, OperationType::RestartPod | OperationType::ReplacePod)
@@ -96,11 +96,11 @@ impl Pass<'_> {
 
     /// Returns the reason and message for a failing pod. For an unschedulable pod, the message
     /// lists the spec's placement requirements.
-    fn trouble(&self, slot: &SlotName, pod: &PodView) -> Option<(&'static str, String)> {
-        let trouble = pod.trouble.as_ref()?;
-        let (name, words) = (slot.pod(), &trouble.message);
-        if trouble.kind != TroubleKind::Unschedulable {
-            return Some((trouble_reason(trouble.kind), format!("{name}: {words}")));
+    fn failure(&self, slot: &SlotName, pod: &PodView) -> Option<(&'static str, String)> {
+        let failure = pod.failure.as_ref()?;
+        let (name, message) = (slot.pod(), &failure.message);
+        if failure.kind != PodFailureKind::Unschedulable {
+            return Some((failure_reason(failure.kind), format!("{name}: {message}")));
         }
         let claim = self.observed.volumes.get(slot).filter(|claim| !claim.bound);
         let class = claim.map(|claim| match &claim.class {
@@ -109,27 +109,27 @@ impl Pass<'_> {
         });
         // The scheduler mentions the claim if its storage class provisions no volume.
         if let Some(class) = &class
-            && words.contains("PersistentVolumeClaim")
+            && message.contains("PersistentVolumeClaim")
         {
             let claim = slot.volume_claim();
-            let text = format!("{name}: {claim} gets no volume of {class}: {words}");
+            let text = format!("{name}: {claim} gets no volume of {class}: {message}");
             return Some(("VolumePending", text));
         }
-        let mut wishes = Vec::new();
+        let mut requirements = Vec::new();
         if let Some(pool) = self.desired.pool(&slot.pool) {
             match (&pool.zone, &pool.region) {
-                (Some(zone), _) => wishes.push(format!("in zone {zone}")),
-                (None, Some(region)) => wishes.push(format!("in region {region}")),
+                (Some(zone), _) => requirements.push(format!("in zone {zone}")),
+                (None, Some(region)) => requirements.push(format!("in region {region}")),
                 (None, None) => {}
             }
             let labels = pool.node_selector.iter();
-            wishes.extend(labels.map(|(key, value)| format!("with label {key}={value}")));
+            requirements.extend(labels.map(|(key, value)| format!("with label {key}={value}")));
         }
-        wishes.extend(class.map(|class| format!("with a volume of {class}")));
-        let wishes = match wishes.as_slice() {
+        requirements.extend(class.map(|class| format!("with a volume of {class}")));
+        let requirements = match requirements.as_slice() {
             [] => String::new(),
-            wishes => format!(" (it is to run {})", wishes.join(", ")),
+            requirements => format!(" (it is to run {})", requirements.join(", ")),
         };
-        Some(("PodUnschedulable", format!("{name} fits no machine{wishes}: {words}")))
+        Some(("PodUnschedulable", format!("{name} fits no machine{requirements}: {message}")))
     }
 }

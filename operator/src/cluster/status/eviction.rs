@@ -7,13 +7,13 @@ use crdb_api::conditions::{self, EVICTION_ALLOWED, State};
 use crdb_api::v1alpha1::{DecommissionState, Membership, NodeRow};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Pass, Verdict, ready_pods};
+use super::{ConditionUpdate, StatusInputs, ready_pods};
 
 /// Every restart spends the budget for a moment. Only a longer wait deserves an event.
 const BLOCKED_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(30);
 
-impl Pass<'_> {
-    pub(super) fn eviction_allowed(&self, rows: &[NodeRow], now: &Time) -> Verdict {
+impl StatusInputs<'_> {
+    pub(super) fn eviction_allowed(&self, rows: &[NodeRow], now: &Time) -> ConditionUpdate {
         if self.plan.halt.is_some() {
             return (EVICTION_ALLOWED, State::Unknown, "Unknown", String::new());
         }

@@ -56,7 +56,7 @@ pub(crate) struct Applied {
 pub(crate) fn invalid(
     cluster: &CrdbCluster,
     observed: &Observed,
-    faults: &[String],
+    violations: &[String],
     now: &Time,
 ) -> CrdbClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
@@ -64,17 +64,17 @@ pub(crate) fn invalid(
     status.observed_generation = generation;
     status.observed_time = Some(now.clone());
     let initialized = plan::is_initialized(&status, observed);
-    let message = faults.join("; ");
-    let mut verdicts = vec![
+    let message = violations.join("; ");
+    let mut updates = vec![
         (conditions::READY, State::False, "SpecInvalid", message.clone()),
         available(initialized, observed),
         (conditions::PROGRESSING, State::False, "SpecInvalid", message),
     ];
     if initialized && !conditions::is_true(&status.conditions, conditions::INITIALIZED) {
         let text = "a node or a volume belongs to a cluster".to_owned();
-        verdicts.push((conditions::INITIALIZED, State::True, "Bootstrapped", text));
+        updates.push((conditions::INITIALIZED, State::True, "Bootstrapped", text));
     }
-    for (type_, state, reason, message) in verdicts {
+    for (type_, state, reason, message) in updates {
         let new = condition(type_, state, reason, message, generation, now);
         set_condition(&mut status.conditions, new);
     }
@@ -107,21 +107,21 @@ pub(crate) fn status(
     applied: &Applied,
     now: &Time,
 ) -> CrdbClusterStatus {
-    let pass = Pass { desired, before, observed, plan, applied };
-    let mut rows = pass.rows();
-    pass.count_leases_once(&mut rows);
+    let inputs = StatusInputs { desired, before, observed, plan, applied };
+    let mut rows = inputs.rows();
+    inputs.count_leases_once(&mut rows);
     let mut status = CrdbClusterStatus {
         observed_generation: desired.generation,
         observed_time: Some(now.clone()),
         cluster_id: before.cluster_id.clone().or_else(|| plan.cluster_id.clone()),
-        version: Some(pass.version()),
-        nodes: Some(pass.counts()),
-        ranges: pass.ranges(),
-        endpoints: Some(pass.endpoints()),
-        load_balancer: Some(pass.balancer_status()),
-        operation: pass.operation(now),
-        pools: pass.pools(&rows),
-        zone_configs: pass.zone_configs(),
+        version: Some(inputs.version()),
+        nodes: Some(inputs.counts()),
+        ranges: inputs.ranges(),
+        endpoints: Some(inputs.endpoints()),
+        load_balancer: Some(inputs.balancer_status()),
+        operation: inputs.operation(now),
+        pools: inputs.pools(&rows),
+        zone_configs: inputs.zone_configs(),
         conditions: before.conditions.clone(),
         node_rows: rows,
     };
@@ -132,13 +132,13 @@ pub(crate) fn status(
     }
     if plan.halt.is_some() {
         status.operation.clone_from(&before.operation);
-        rows::keep_departures(&mut status.node_rows, &before.node_rows);
+        rows::keep_decommissions(&mut status.node_rows, &before.node_rows);
     }
-    for (type_, state, reason, message) in pass.conditions(&status, now) {
+    for (type_, state, reason, message) in inputs.conditions(&status, now) {
         let new = condition(type_, state, reason, message, desired.generation, now);
         set_condition(&mut status.conditions, new);
     }
-    rows::cut(&mut status.node_rows, NODE_ROWS_MAX);
+    rows::truncate_rows(&mut status.node_rows, NODE_ROWS_MAX);
     status
 }
 
@@ -152,7 +152,7 @@ pub(crate) fn worth_writing(
     if *old == (CrdbClusterStatus { observed_time: old.observed_time.clone(), ..new.clone() }) {
         return old != new && since_last_write >= VOLATILE_REFRESH;
     }
-    if steady(old) != steady(new) {
+    if without_counters(old) != without_counters(new) {
         return true;
     }
     let interval = if new.operation.is_some() { VOLATILE_REFRESH_BUSY } else { VOLATILE_REFRESH };
@@ -160,7 +160,7 @@ pub(crate) fn worth_writing(
 }
 
 /// Returns a copy of the status without its volatile counters.
-fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
+fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
     let mut status = status.clone();
     status.observed_time = None;
     for row in &mut status.node_rows {
@@ -189,10 +189,10 @@ fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
     status
 }
 
-type Verdict = (&'static str, State, &'static str, String);
+type ConditionUpdate = (&'static str, State, &'static str, String);
 
 /// The inputs from which a status is computed.
-struct Pass<'a> {
+struct StatusInputs<'a> {
     desired: &'a Desired,
     before: &'a CrdbClusterStatus,
     observed: &'a Observed,
@@ -200,7 +200,7 @@ struct Pass<'a> {
     applied: &'a Applied,
 }
 
-impl Pass<'_> {
+impl StatusInputs<'_> {
     fn pod(&self, slot: &SlotName) -> Option<&PodView> {
         self.observed.slots.get(slot).and_then(|view| view.pod.as_ref())
     }
@@ -214,7 +214,7 @@ impl Pass<'_> {
         let known = self.observed.view().map_or(&[][..], |view| &view.nodes);
         let pools = self.desired.spec.pools.iter();
         let ready = self.observed.slots.iter().filter(|(slot, view)| {
-            let stays = !self.plan.leaves(slot) && !self.plan.gone.contains(slot);
+            let stays = !self.plan.leaves(slot) && !self.plan.decommissioned.contains(slot);
             stays && view.pod.as_ref().is_some_and(|pod| pod.ready)
         });
         NodeCounts {
@@ -292,7 +292,7 @@ impl Pass<'_> {
         }
     }
 
-    fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<Verdict> {
+    fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<ConditionUpdate> {
         let ready = status.nodes.as_ref().map_or(0, |nodes| nodes.ready);
         let wanted = status.nodes.as_ref().map_or(0, |nodes| nodes.desired);
         let degraded = self.degraded();
@@ -314,7 +314,7 @@ impl Pass<'_> {
 
     /// Computes the Ready condition. If nodes are not ready, it takes the reason of Degraded,
     /// because `kubectl get` shows the reason of Ready.
-    fn ready(&self, ready: u32, wanted: u32, degraded: &Verdict) -> Verdict {
+    fn ready(&self, ready: u32, wanted: u32, degraded: &ConditionUpdate) -> ConditionUpdate {
         let text = format!("{ready} of {wanted} nodes are ready");
         let all = State::from(ready == wanted && wanted > 0);
         let (state, reason, text) = match &self.plan.halt {
@@ -334,44 +334,44 @@ impl Pass<'_> {
         (conditions::READY, state, reason, text)
     }
 
-    fn progressing(&self, ready: u32, wanted: u32) -> Verdict {
-        let verdict = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
+    fn progressing(&self, ready: u32, wanted: u32) -> ConditionUpdate {
+        let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
         // The condition has room for one reason, so those that block all progress come first.
         if let Some(halt) = &self.plan.halt {
-            return verdict(State::False, halt.reason.as_str(), halt.message.clone());
+            return update(State::False, halt.reason.as_str(), halt.message.clone());
         }
         if !self.applied.conflicts.is_empty() {
-            return verdict(State::False, "NameConflict", self.applied.conflicts.join("; "));
+            return update(State::False, "NameConflict", self.applied.conflicts.join("; "));
         }
         if self.desired.spec.reconcile == Reconcile::Paused {
-            return verdict(State::False, "Idle", "spec.reconcile is Paused".to_owned());
+            return update(State::False, "Idle", "spec.reconcile is Paused".to_owned());
         }
         if let Step::ReplacePod { slot, .. } = &self.plan.step {
-            return verdict(State::True, "Repairing", format!("replacing the pod of {slot}"));
+            return update(State::True, "Repairing", format!("replacing the pod of {slot}"));
         }
         if !self.plan.initialized {
             let waiting = self.plan.waiting.clone();
             let text = waiting.unwrap_or_else(|| "initializing the first node".to_owned());
-            return verdict(State::True, "Initializing", text);
+            return update(State::True, "Initializing", text);
         }
         if let Some(text) = self.all_stores_lost() {
-            return verdict(State::False, "NodeLost", text);
+            return update(State::False, "NodeLost", text);
         }
-        if let Some(departure) = self.plan.departures.iter().find(|it| it.is_under_way()) {
-            let text = format!("{}: {}", departure.name(), departure.message);
-            return verdict(State::True, "Decommissioning", text);
+        if let Some(decommission) = self.plan.decommissions.iter().find(|it| it.is_in_progress()) {
+            let text = format!("{}: {}", decommission.name(), decommission.message);
+            return update(State::True, "Decommissioning", text);
         }
         let joined = self.plan.slots.iter().filter(|p| self.member(&p.slot).is_some()).count();
         if joined < self.plan.slots.len() {
             let text = format!("{joined} of {} nodes have joined", self.plan.slots.len());
-            return verdict(State::True, "ScalingUp", text);
+            return update(State::True, "ScalingUp", text);
         }
         if let Some(text) = &self.plan.restarting {
-            return verdict(State::True, "Restarting", text.clone());
+            return update(State::True, "Restarting", text.clone());
         }
         let outdated: Vec<String> = self.outdated();
         if !outdated.is_empty() {
-            return verdict(
+            return update(
                 State::False,
                 "Idle",
                 format!(
@@ -384,28 +384,28 @@ impl Pass<'_> {
         if !self.plan.drained.is_empty() {
             let nodes: Vec<String> = self.plan.drained.iter().map(|id| format!("n{id}")).collect();
             let text = format!("at rest for maintenance: {}", nodes.join(", "));
-            return verdict(State::False, "Idle", text);
+            return update(State::False, "Idle", text);
         }
         if ready < wanted {
             let text = format!("{ready} of {wanted} nodes are ready");
             return match self.lost_nodes().is_empty() {
-                true => verdict(State::True, "Restarting", text),
-                false => verdict(State::False, "Idle", format!("{text}: see Degraded")),
+                true => update(State::True, "Restarting", text),
+                false => update(State::False, "Idle", format!("{text}: see Degraded")),
             };
         }
-        if !self.plan.departures.is_empty() {
+        if !self.plan.decommissions.is_empty() {
             let text = "nodes are to leave, and do not go on: see the condition Decommissioning";
-            return verdict(State::False, "Idle", text.to_owned());
+            return update(State::False, "Idle", text.to_owned());
         }
-        verdict(State::False, "Idle", "everything is as declared".to_owned())
+        update(State::False, "Idle", "everything is as declared".to_owned())
     }
 
     /// Computes the Decommissioning condition. A blocked decommission takes precedence over a
     /// running one.
-    fn decommissioning(&self) -> Verdict {
+    fn decommissioning(&self) -> ConditionUpdate {
         let type_ = conditions::DECOMMISSIONING;
-        let departures = &self.plan.departures;
-        let Some(first) = departures.iter().map(|it| it.state).min() else {
+        let decommissions = &self.plan.decommissions;
+        let Some(first) = decommissions.iter().map(|it| it.state).min() else {
             return match self.plan.ignored.as_slice() {
                 [] => (type_, State::False, "None", "no node is to leave".to_owned()),
                 ignored => {
@@ -417,9 +417,9 @@ impl Pass<'_> {
                 }
             };
         };
-        let told = departures.iter().map(|it| format!("{}: {}", it.name(), it.message));
+        let parts = decommissions.iter().map(|it| format!("{}: {}", it.name(), it.message));
         let ignored = self.plan.ignored.iter().map(|text| format!("ignored: {text}"));
-        let text = told.chain(ignored).collect::<Vec<_>>().join("; ");
+        let text = parts.chain(ignored).collect::<Vec<_>>().join("; ");
         (type_, State::True, first.as_str(), text)
     }
 
@@ -430,7 +430,7 @@ impl Pass<'_> {
         slots.map(|planned| planned.slot.to_string()).collect()
     }
 
-    fn initialized(&self) -> Verdict {
+    fn initialized(&self) -> ConditionUpdate {
         if self.plan.initialized {
             let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
             return (conditions::INITIALIZED, State::True, "Bootstrapped", format!("cluster {id}"));
@@ -439,7 +439,7 @@ impl Pass<'_> {
         (conditions::INITIALIZED, State::False, "WaitingForFirstNode", text)
     }
 
-    fn storage_ready(&self) -> Verdict {
+    fn storage_ready(&self) -> ConditionUpdate {
         let mut pending = Vec::new();
         let mut ephemeral = Vec::new();
         let mut leaving = Vec::new();
@@ -469,24 +469,24 @@ impl Pass<'_> {
         (conditions::STORAGE_READY, state, reason, text)
     }
 
-    fn certificates(&self) -> Verdict {
+    fn certificates(&self) -> ConditionUpdate {
         let text = "tls.mode is Disabled: traffic is not encrypted, nobody is authenticated";
         (conditions::CERTIFICATES_VALID, State::False, "Disabled", text.to_owned())
     }
 }
 
 /// Computes the Available condition: whether SQL can be served.
-fn available(initialized: bool, observed: &Observed) -> Verdict {
+fn available(initialized: bool, observed: &Observed) -> ConditionUpdate {
     let ready = ready_pods(observed);
-    let verdict = |state, reason, text: String| (conditions::AVAILABLE, state, reason, text);
+    let update = |state, reason, text: String| (conditions::AVAILABLE, state, reason, text);
     if !initialized {
-        return verdict(State::False, "NoSQLEndpoint", "not initialized yet".to_owned());
+        return update(State::False, "NoSQLEndpoint", "not initialized yet".to_owned());
     }
     if ready == 0 {
-        return verdict(State::False, "NoSQLEndpoint", "no node is ready for SQL".to_owned());
+        return update(State::False, "NoSQLEndpoint", "no node is ready for SQL".to_owned());
     }
     match observed.view() {
-        None => verdict(
+        None => update(
             State::Unknown,
             "Unknown",
             "no node answers the operator; the database may serve all the same".to_owned(),
@@ -497,18 +497,18 @@ fn available(initialized: bool, observed: &Observed) -> Verdict {
             // seconds.
             if !view.is_outage() && observed.unavailable_for < LEASES_SETTLE_WITHIN {
                 let text = format!("{ready} nodes serve SQL; ranges have to find new leaseholders");
-                return verdict(State::True, "QuorumHealthy", text);
+                return update(State::True, "QuorumHealthy", text);
             }
             let text = format!("{} of {} ranges have no quorum", ranges.unavailable, ranges.total);
-            verdict(State::False, "RangesUnavailable", text)
+            update(State::False, "RangesUnavailable", text)
         }
-        Some(ClusterView { ranges: Some(_), .. }) => verdict(
+        Some(ClusterView { ranges: Some(_), .. }) => update(
             State::True,
             "QuorumHealthy",
             format!("{ready} nodes serve SQL, every range has a quorum"),
         ),
         // A ready node holds a valid liveness record, which takes a quorum.
-        Some(ClusterView { ranges: None, .. }) => verdict(
+        Some(ClusterView { ranges: None, .. }) => update(
             State::True,
             "QuorumHealthy",
             format!("{ready} nodes serve SQL; the counts of ranges are not known"),

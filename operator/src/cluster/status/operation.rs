@@ -7,10 +7,10 @@ use crdb_api::v1alpha1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::rows::cut;
-use super::{NODE_ROWS_MAX, Pass};
+use super::rows::truncate_rows;
+use super::{NODE_ROWS_MAX, StatusInputs};
 use crate::cluster::plan::{Plan, Step};
-use crate::cluster::slots::Departure;
+use crate::cluster::slots::PlannedDecommission;
 
 /// Returns the status with the planned step recorded, or `None` if there is no step or it is
 /// already recorded.
@@ -84,11 +84,11 @@ pub(crate) fn record(
     match &plan.step {
         Step::Bootstrap { cluster_id, .. } => recorded.cluster_id = Some(cluster_id.clone()),
         Step::StartDecommission { node_id, .. } => {
-            let mut departures = plan.departures.iter();
-            if let Some(departure) = departures.find(|it| it.node_id == Some(*node_id)) {
-                note(&mut recorded.node_rows, departure);
+            let mut decommissions = plan.decommissions.iter();
+            if let Some(decommission) = decommissions.find(|it| it.node_id == Some(*node_id)) {
+                note_cause(&mut recorded.node_rows, decommission);
                 // The API server refuses a longer list.
-                cut(&mut recorded.node_rows, NODE_ROWS_MAX);
+                truncate_rows(&mut recorded.node_rows, NODE_ROWS_MAX);
             }
         }
         _ => {}
@@ -101,47 +101,48 @@ pub(crate) fn record(
 /// Later reconciles need the cause: they cancel a decommission that the spec stops asking for, but
 /// not that of a lost node or one started directly in the database. `status.operation` cannot hold
 /// the cause, because a repair may overwrite it.
-fn note(rows: &mut Vec<NodeRow>, departure: &Departure) {
-    let noted = DecommissionStatus::from(departure);
-    if let Some(row) = rows.iter_mut().find(|row| row.node_id == departure.node_id) {
+fn note_cause(rows: &mut Vec<NodeRow>, decommission: &PlannedDecommission) {
+    let noted = DecommissionStatus::from(decommission);
+    if let Some(row) = rows.iter_mut().find(|row| row.node_id == decommission.node_id) {
         row.decommission = Some(noted);
         return;
     }
-    let mut name = departure.slot.stateful_set();
-    if !departure.holds_slot || rows.iter().any(|row| row.name == name) {
-        name = format!("{name}.n{}", departure.node_id.unwrap_or_default());
+    let mut name = decommission.slot.stateful_set();
+    if !decommission.holds_slot || rows.iter().any(|row| row.name == name) {
+        name = format!("{name}.n{}", decommission.node_id.unwrap_or_default());
     }
     rows.push(NodeRow {
         name,
-        pod: departure.slot.pod(),
-        pool: departure.slot.pool.clone(),
-        node_id: departure.node_id,
+        pod: decommission.slot.pod(),
+        pool: decommission.slot.pool.clone(),
+        node_id: decommission.node_id,
         decommission: Some(noted),
         ..NodeRow::default()
     });
 }
 
-impl Pass<'_> {
+impl StatusInputs<'_> {
     /// Returns the operation to report. The recorded one stays until it is complete. After that, a
     /// decommission that a repair had displaced is recorded again.
     pub(super) fn operation(&self, now: &Time) -> Option<Operation> {
-        let recorded = self.before.operation.clone().filter(|operation| !self.is_over(operation));
-        let goes_on = || {
-            let departure =
-                self.plan.departures.iter().find(|it| it.is_wanted() && it.is_moving())?;
+        let recorded =
+            self.before.operation.clone().filter(|operation| !self.is_complete(operation));
+        let resumed = || {
+            let decommission =
+                self.plan.decommissions.iter().find(|it| it.is_wanted() && it.is_moving())?;
             Some(Operation {
                 type_: OperationType::Decommission,
-                slot: departure.slot.stateful_set(),
+                slot: decommission.slot.stateful_set(),
                 store_uuid: None,
                 pod_uid: None,
-                node_id: Some(departure.node_id?),
+                node_id: Some(decommission.node_id?),
                 start_time: now.clone(),
             })
         };
-        recorded.or_else(goes_on)
+        recorded.or_else(resumed)
     }
 
-    fn is_over(&self, operation: &Operation) -> bool {
+    fn is_complete(&self, operation: &Operation) -> bool {
         let same_slot = |slot: &SlotName| slot.stateful_set() == operation.slot;
         match operation.type_ {
             OperationType::Bootstrap => self.plan.initialized,
@@ -161,8 +162,9 @@ impl Pass<'_> {
             OperationType::Decommission => {
                 let starts = matches!(&self.plan.step, Step::StartDecommission { slot, .. }
                     if same_slot(slot));
-                let mut departures = self.plan.departures.iter();
-                !starts && !departures.any(|it| it.node_id == operation.node_id && it.is_moving())
+                let mut decommissions = self.plan.decommissions.iter();
+                !starts
+                    && !decommissions.any(|it| it.node_id == operation.node_id && it.is_moving())
             }
             OperationType::Drain => {
                 !matches!(&self.plan.step, Step::Drain { slot, .. } if same_slot(slot))

@@ -3,12 +3,12 @@
 use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
 
-use super::{Pass, Verdict};
+use super::{ConditionUpdate, StatusInputs};
 use crate::cluster::placement;
 
 const NO_COUNTS: &str = "no node reported counts of ranges";
 
-impl Pass<'_> {
+impl StatusInputs<'_> {
     /// Returns the zone configuration rows. While the database cannot be read, the previous rows
     /// are kept, unless the spec has changed.
     pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
@@ -22,7 +22,7 @@ impl Pass<'_> {
     }
 }
 
-pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> Verdict {
+pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
     let Some(ranges) = &status.ranges else {
         return (FULLY_REPLICATED, State::Unknown, "Unknown", NO_COUNTS.to_owned());
     };
@@ -37,26 +37,26 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> Verdict {
     (FULLY_REPLICATED, State::False, "UnderReplicated", text)
 }
 
-pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> Verdict {
-    let verdict = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
+pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
+    let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
     if let Some(text) = list(status, impossibility) {
-        return verdict(State::False, "Unsatisfiable", text);
+        return update(State::False, "Unsatisfiable", text);
     }
     let Some(ranges) = &status.ranges else {
-        return verdict(State::Unknown, "Unknown", NO_COUNTS.to_owned());
+        return update(State::Unknown, "Unknown", NO_COUNTS.to_owned());
     };
     if let Some(text) = list(status, violations) {
-        return verdict(State::False, "Violating", text);
+        return update(State::False, "Violating", text);
     }
     if ranges.constraint_violations > 0 {
         let text = "replicas are in places that zone configurations do not allow";
-        return verdict(State::False, "Violating", text.to_owned());
+        return update(State::False, "Violating", text.to_owned());
     }
     if let Some(text) = list(status, uncertainty) {
-        return verdict(State::Unknown, "Unknown", text);
+        return update(State::Unknown, "Unknown", text);
     }
     let remarks = list(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
-    verdict(State::True, "Satisfied", remarks.unwrap_or_default())
+    update(State::True, "Satisfied", remarks.unwrap_or_default())
 }
 
 fn impossibility(row: &ZoneStatus) -> Option<String> {

@@ -4,42 +4,43 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{MemberView, Pass};
-use crate::cluster::slots::{Cause, Departure};
+use super::{MemberView, StatusInputs};
+use crate::cluster::slots::{DecommissionCause, PlannedDecommission};
 
 /// The granularity to which used bytes are rounded up.
 const USED_BYTES_STEP: u64 = 64 << 20;
 
 /// Copies each node's decommission status from the previous rows.
-pub(super) fn keep_departures(rows: &mut [NodeRow], before: &[NodeRow]) {
+pub(super) fn keep_decommissions(rows: &mut [NodeRow], before: &[NodeRow]) {
     for row in rows.iter_mut().filter(|row| row.node_id.is_some()) {
         let known = before.iter().find(|old| old.node_id == row.node_id);
         row.decommission = known.and_then(|old| old.decommission.clone());
     }
 }
 
-/// Truncates the list to `most` rows. Decommissioned nodes are dropped first, then ordinary rows
+/// Truncates the list to `max` rows. Decommissioned nodes are dropped first, then ordinary rows
 /// from the end. Rows of running decommissions are dropped last, because the planner reads them.
-pub(super) fn cut(rows: &mut Vec<NodeRow>, most: usize) {
-    let mut surplus = rows.len().saturating_sub(most);
+pub(super) fn truncate_rows(rows: &mut Vec<NodeRow>, max: usize) {
+    let mut surplus = rows.len().saturating_sub(max);
     rows.retain(|row| {
         let left = row.membership == Some(Membership::Decommissioned) && row.decommission.is_none();
         let goes = left && surplus > 0;
         surplus -= usize::from(goes);
         !goes
     });
-    while rows.len() > most
+    while rows.len() > max
         && let Some(at) = rows.iter().rposition(|row| row.decommission.is_none())
     {
         rows.remove(at);
     }
-    rows.truncate(most);
+    rows.truncate(max);
 }
 
-impl Pass<'_> {
+impl StatusInputs<'_> {
     /// Returns a row for each slot, then one for each other node that the database knows.
     pub(super) fn rows(&self) -> Vec<NodeRow> {
-        let slots = self.plan.slots.iter().map(|planned| &planned.slot).chain(&self.plan.gone);
+        let slots =
+            self.plan.slots.iter().map(|planned| &planned.slot).chain(&self.plan.decommissioned);
         let mut rows: Vec<NodeRow> = slots.map(|slot| self.row(slot)).collect();
         let Some(view) = self.observed.view() else {
             // Keep the previous rows of nodes that have no slot.
@@ -111,10 +112,10 @@ impl Pass<'_> {
         if let Some(node) = self.member(slot) {
             self.fill(&mut row, node);
         }
-        if let Some(departure) = self.plan.departures.iter().find(|it| {
+        if let Some(decommission) = self.plan.decommissions.iter().find(|it| {
             it.holds_slot && it.slot == *slot && (it.node_id.is_some() || row.node_id.is_none())
         }) {
-            row.decommission = Some(self.progress_of(departure));
+            row.decommission = Some(self.progress_of(decommission));
         }
         row
     }
@@ -140,13 +141,14 @@ impl Pass<'_> {
         row.ranges = node.replicas;
         row.leases = node.leases;
         row.used_bytes = node.used_bytes.div_ceil(USED_BYTES_STEP).saturating_mul(USED_BYTES_STEP);
-        row.removal = self.observed.removals.get(&node.node_id).map(|found| found.status.clone());
-        let departure = self.plan.departures.iter().find(|it| it.node_id == Some(node.node_id));
-        row.decommission = departure.map(|departure| self.progress_of(departure));
+        row.removal = self.observed.preflights.get(&node.node_id).map(|found| found.status.clone());
+        let decommission =
+            self.plan.decommissions.iter().find(|it| it.node_id == Some(node.node_id));
+        row.decommission = decommission.map(|decommission| self.progress_of(decommission));
     }
 
-    fn progress_of(&self, departure: &Departure) -> DecommissionStatus {
-        let progress = departure.node_id.and_then(|id| self.observed.progress.get(&id));
+    fn progress_of(&self, decommission: &PlannedDecommission) -> DecommissionStatus {
+        let progress = decommission.node_id.and_then(|id| self.observed.progress.get(&id));
         let progress = progress.cloned().unwrap_or_default();
         let since = progress.stalled_since.and_then(|at| jiff::Timestamp::from_second(at).ok());
         DecommissionStatus {
@@ -156,19 +158,19 @@ impl Pass<'_> {
             eta_seconds: progress.eta_seconds,
             stalled_since: since.map(Time),
             blockers: progress.blockers,
-            ..DecommissionStatus::from(departure)
+            ..DecommissionStatus::from(decommission)
         }
     }
 }
 
 /// The status of a decommission, without progress counters.
-impl From<&Departure> for DecommissionStatus {
-    fn from(departure: &Departure) -> DecommissionStatus {
+impl From<&PlannedDecommission> for DecommissionStatus {
+    fn from(decommission: &PlannedDecommission) -> DecommissionStatus {
         DecommissionStatus {
-            state: departure.state,
-            message: departure.message.clone(),
-            declared: departure.is_declared(),
-            lost: departure.cause == Cause::Lost,
+            state: decommission.state,
+            message: decommission.message.clone(),
+            declared: decommission.is_declared(),
+            lost: decommission.cause == DecommissionCause::Lost,
             start_replicas: 0,
             remaining_replicas: 0,
             bytes_per_second: 0,
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_is_on_the_way_out_is_kept() {
+    fn truncation_keeps_decommissioning_nodes_longest() {
         let row = |name: &str| NodeRow { name: name.to_owned(), ..NodeRow::default() };
         let moving = serde_json::from_value(json!({"state": "MovingReplicas"})).unwrap();
         let rows = [
@@ -195,9 +197,9 @@ mod tests {
             row("c"),
             NodeRow { decommission: Some(moving), ..row("d") },
         ];
-        let left = |most| {
+        let left = |max| {
             let mut rows = rows.to_vec();
-            cut(&mut rows, most);
+            truncate_rows(&mut rows, max);
             rows.iter().map(|row| row.name.as_str()).collect::<String>()
         };
         assert_eq!([left(4), left(3), left(2), left(1)], ["abcd", "bcd", "bd", "d"]);

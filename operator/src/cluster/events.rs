@@ -14,7 +14,7 @@ use super::loss::without_scheduler;
 
 /// A Kubernetes event to publish for a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Notice {
+pub(crate) struct ClusterEvent {
     pub(crate) warning: bool,
     pub(crate) reason: String,
     pub(crate) action: &'static str,
@@ -22,8 +22,8 @@ pub(crate) struct Notice {
 }
 
 /// Returns the events for a change of status from `old` to `new`.
-pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<Notice> {
-    let mut notices = Vec::new();
+pub(crate) fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEvent> {
+    let mut events = Vec::new();
     if let Some(operation) = &new.operation
         && old.operation.as_ref().is_none_or(|before| before.start_time != operation.start_time)
     {
@@ -58,10 +58,15 @@ pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<N
             }
         };
         let reason = reason.to_owned();
-        notices.push(Notice { warning: false, reason, action: operation.type_.as_str(), note });
+        events.push(ClusterEvent {
+            warning: false,
+            reason,
+            action: operation.type_.as_str(),
+            note,
+        });
     }
-    notices.extend(new.node_rows.iter().filter_map(|row| death(old, new, row)));
-    notices.extend(new.zone_configs.iter().filter_map(|row| zone_change(old, row)));
+    events.extend(new.node_rows.iter().filter_map(|row| node_down_event(old, new, row)));
+    events.extend(new.zone_configs.iter().filter_map(|row| zone_config_event(old, row)));
     let was_ready = conditions::is_true(&old.conditions, conditions::READY);
     for condition in &new.conditions {
         let before = conditions::find(&old.conditions, &condition.type_);
@@ -76,23 +81,27 @@ pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<N
             && condition.status != "True"
             && !(was_ready && conditions::is_true(&new.conditions, conditions::READY));
         if flipped && !(follows && before.is_some()) {
-            notices.extend(notice(condition, before.is_none()));
+            events.extend(condition_event(condition, before.is_none()));
         }
     }
-    notices
+    events
 }
 
 /// Returns the event for a node that stopped being live, unless the operator is restarting it.
-fn death(old: &CrdbClusterStatus, new: &CrdbClusterStatus, row: &NodeRow) -> Option<Notice> {
-    let is_away = |row: &NodeRow| matches!(row.liveness, Liveness::Suspect | Liveness::Dead);
+fn node_down_event(
+    old: &CrdbClusterStatus,
+    new: &CrdbClusterStatus,
+    row: &NodeRow,
+) -> Option<ClusterEvent> {
+    let is_down = |row: &NodeRow| matches!(row.liveness, Liveness::Suspect | Liveness::Dead);
     let before = old.node_rows.iter().find(|before| before.node_id == row.node_id)?;
     let restarts = [old, new].iter().filter_map(|status| status.operation.as_ref()).any(|it| {
         let restart = matches!(it.type_, OperationType::RestartPod | OperationType::ReplacePod);
         restart && it.slot == row.name
     });
     let left = row.membership == Some(Membership::Decommissioned);
-    let died = row.node_id.is_some() && is_away(row) && !is_away(before) && !left && !restarts;
-    died.then(|| Notice {
+    let died = row.node_id.is_some() && is_down(row) && !is_down(before) && !left && !restarts;
+    died.then(|| ClusterEvent {
         warning: true,
         reason: "NodeDown".to_owned(),
         action: "Reconcile",
@@ -102,7 +111,7 @@ fn death(old: &CrdbClusterStatus, new: &CrdbClusterStatus, row: &NodeRow) -> Opt
 
 /// Returns the event for a declared zone configuration that was written (also to repair drift) or
 /// that a user manages.
-fn zone_change(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Notice> {
+fn zone_config_event(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<ClusterEvent> {
     let before = old.zone_configs.iter().find(|before| before.target == row.target);
     let entered = before.is_none_or(|before| before.state != row.state);
     let rewritten =
@@ -113,7 +122,7 @@ fn zone_change(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Notice> {
         _ => return None,
     };
     let note = format!("{}: {text}", row.target);
-    Some(Notice { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
+    Some(ClusterEvent { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
 }
 
 fn node(operation: &Operation) -> String {
@@ -121,9 +130,9 @@ fn node(operation: &Operation) -> String {
     format!("{id}({})", operation.slot)
 }
 
-fn notice(condition: &Condition, first: bool) -> Option<Notice> {
+fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
     let holds = condition.status == "True";
-    let (warning, told) = match condition.type_.as_str() {
+    let (warning, publish) = match condition.type_.as_str() {
         // Other conditions report why the cluster is not ready.
         conditions::READY => (condition.reason == "SpecInvalid", holds),
         conditions::AVAILABLE => (!holds, holds || !first),
@@ -149,12 +158,14 @@ fn notice(condition: &Condition, first: bool) -> Option<Notice> {
         _ => (false, false),
     };
     // A pause is not worth an event.
-    let told = told && !(condition.type_ == conditions::READY && condition.reason == "Paused");
+    let publish =
+        publish && !(condition.type_ == conditions::READY && condition.reason == "Paused");
     let note = if condition.message.is_empty() {
         format!("{} is {}", condition.type_, condition.status)
     } else {
         condition.message.clone()
     };
-    (told || condition.reason == "SpecInvalid" && condition.type_ == conditions::READY)
-        .then(|| Notice { warning, reason: condition.reason.clone(), action: "Reconcile", note })
+    (publish || condition.reason == "SpecInvalid" && condition.type_ == conditions::READY).then(
+        || ClusterEvent { warning, reason: condition.reason.clone(), action: "Reconcile", note },
+    )
 }

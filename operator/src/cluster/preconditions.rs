@@ -9,7 +9,11 @@ use crdb_api::v1alpha1::Membership;
 use super::observed::{MemberView, VolumeView};
 
 /// Checks that a node is decommissioned and has no replicas.
-pub(super) fn has_left(node_id: u32, membership: Membership, replicas: u64) -> Result<(), String> {
+pub(super) fn check_decommissioned(
+    node_id: u32,
+    membership: Membership,
+    replicas: u64,
+) -> Result<(), String> {
     if membership == Membership::Decommissioned && replicas == 0 {
         return Ok(());
     }
@@ -18,7 +22,7 @@ pub(super) fn has_left(node_id: u32, membership: Membership, replicas: u64) -> R
 
 /// Checks that no member occupies `slot`. The node `left` is exempt: it is known to be
 /// decommissioned, even if the nodes' caches still list it as a member.
-pub(super) fn is_vacant(
+pub(super) fn check_vacant(
     slot: &SlotName,
     left: Option<u32>,
     members: &[MemberView],
@@ -34,7 +38,7 @@ pub(super) fn is_vacant(
 
 /// Checks that a claim still has the planned UID, and is marked as the volume of the decommissioned
 /// node and for deletion.
-pub(super) fn is_disposable(
+pub(super) fn check_disposable(
     claim: &VolumeView,
     uid: &str,
     (node_id, store_uuid): (u32, &str),
@@ -72,7 +76,7 @@ mod tests {
             store_uuid: format!("store-{node_id}"),
             version: String::new(),
             liveness: Liveness::Live,
-            away: Duration::ZERO,
+            downtime: Duration::ZERO,
             membership,
             draining: false,
             replicas: 0,
@@ -80,11 +84,14 @@ mod tests {
             used_bytes: 0,
         };
         use Membership::{Active, Decommissioned, Decommissioning};
-        assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioned)]), Ok(()));
+        assert_eq!(check_vacant(&slot, Some(3), &[node(3, Decommissioned)]), Ok(()));
         // The membership that nodes report from their caches may be stale.
-        assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioning)]), Ok(()));
+        assert_eq!(check_vacant(&slot, Some(3), &[node(3, Decommissioning)]), Ok(()));
         let joined = Err("n6 has joined in prod-a-3".to_owned());
-        assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioned), node(6, Active)]), joined);
-        assert_eq!(is_vacant(&slot, None, &[node(6, Active)]), joined);
+        assert_eq!(
+            check_vacant(&slot, Some(3), &[node(3, Decommissioned), node(6, Active)]),
+            joined
+        );
+        assert_eq!(check_vacant(&slot, None, &[node(6, Active)]), joined);
     }
 }

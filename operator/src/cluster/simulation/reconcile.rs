@@ -13,74 +13,74 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Intent;
 use super::world::{Set, World};
-use crate::cluster::locks;
-use crate::cluster::observe::Questions;
-use crate::cluster::observed::{Answer, ClaimTemplate, Observed};
+use crate::cluster::observe::DecommissionQueries;
+use crate::cluster::observed::{ClaimTemplate, NodeResponse, Observed};
 use crate::cluster::plan::{Plan, Step, plan};
+use crate::cluster::preconditions;
 use crate::cluster::status::{self, Applied};
 use crate::cluster::validate::{Desired, validate};
 
 /// The reason why a reconcile ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Ended {
+pub(super) enum Interruption {
     /// The operator crashed.
-    Died,
+    Crashed,
     /// The CrdbCluster changed concurrently.
     Conflict,
 }
 
 /// A simulated world and an operator that keeps no state between reconciles.
 #[derive(Clone, Debug)]
-pub(super) struct Run {
+pub(super) struct Simulation {
     pub(super) world: World,
     /// The number of injection points passed so far.
     pub(super) points: usize,
     /// The point at which the operator crashes, once.
-    pub(super) dies_at: Option<usize>,
+    pub(super) crashes_at: Option<usize>,
     /// The point at which the user acts, and the action.
     pub(super) event: Option<(usize, Intent)>,
     /// The staleness of the nodes' responses, in reconciles.
     pub(super) lag: usize,
-    told: VecDeque<BTreeMap<SlotName, Answer>>,
+    past_responses: VecDeque<BTreeMap<SlotName, NodeResponse>>,
     /// Whether preconditions are checked before a deletion.
-    pub(super) looks_again: bool,
+    pub(super) checks_preconditions: bool,
 }
 
-impl Run {
-    pub(super) fn new(world: World) -> Run {
-        Run {
+impl Simulation {
+    pub(super) fn new(world: World) -> Simulation {
+        Simulation {
             world,
             points: 0,
-            dies_at: None,
+            crashes_at: None,
             event: None,
             lag: 0,
-            told: VecDeque::new(),
-            looks_again: true,
+            past_responses: VecDeque::new(),
+            checks_preconditions: true,
         }
     }
 
-    fn point(&mut self) -> Result<(), Ended> {
+    fn point(&mut self) -> Result<(), Interruption> {
         self.points += 1;
         if let Some((_, intent)) = self.event.take_if(|(at, _)| *at == self.points) {
-            intent.happen(&mut self.world);
+            intent.inject(&mut self.world);
         }
-        match self.dies_at.take_if(|at| *at == self.points) {
-            Some(_) => Err(Ended::Died),
+        match self.crashes_at.take_if(|at| *at == self.points) {
+            Some(_) => Err(Interruption::Crashed),
             None => Ok(()),
         }
     }
 
     fn observe(&mut self) -> Observed {
         let mut observed = self.world.observe();
-        self.told.push_back(std::mem::take(&mut observed.answers));
-        while self.told.len() > self.lag + 1 {
-            self.told.pop_front();
+        self.past_responses.push_back(std::mem::take(&mut observed.responses));
+        while self.past_responses.len() > self.lag + 1 {
+            self.past_responses.pop_front();
         }
-        observed.answers = self.told.front().cloned().unwrap_or_default();
+        observed.responses = self.past_responses.front().cloned().unwrap_or_default();
         observed
     }
 
-    pub(super) fn pass(&mut self) -> Result<(), Ended> {
+    pub(super) fn reconcile(&mut self) -> Result<(), Interruption> {
         let Some(mut cluster) = self.world.cluster.clone() else { return Ok(()) };
         let mut version = self.world.version;
         let mut observed = self.observe();
@@ -90,7 +90,7 @@ impl Run {
         let fresh = self.world.fresh("cluster");
         let draft = plan(&desired, &stored, &observed, &fresh);
         if draft.halt.is_none() && draft.initialized {
-            self.world.answer(&Questions::of(&draft, &observed), &mut observed);
+            self.world.run_queries(&DecommissionQueries::of(&draft, &observed), &mut observed);
         }
         let mut plan = plan(&desired, &stored, &observed, &fresh);
         let mut applied = Applied::default();
@@ -123,11 +123,11 @@ impl Run {
         cluster: &mut CrdbCluster,
         version: &mut u64,
         status: CrdbClusterStatus,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), Interruption> {
         self.point()?;
         let Some(stored) = self.world.cluster.as_mut().filter(|_| self.world.version == *version)
         else {
-            return Err(Ended::Conflict);
+            return Err(Interruption::Conflict);
         };
         stored.status = Some(status);
         self.world.version += 1;
@@ -141,10 +141,10 @@ impl Run {
         desired: &Desired,
         plan: &Plan,
         applied: &mut Applied,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), Interruption> {
         for planned in &plan.slots {
             let slot = &planned.slot;
-            let Some(pool) = desired.pool(&slot.pool).filter(|_| !plan.remade.contains(slot))
+            let Some(pool) = desired.pool(&slot.pool).filter(|_| !plan.recreated.contains(slot))
             else {
                 continue;
             };
@@ -171,7 +171,7 @@ impl Run {
         Ok(())
     }
 
-    fn mark(&mut self, observed: &Observed, plan: &Plan) -> Result<(), Ended> {
+    fn mark(&mut self, observed: &Observed, plan: &Plan) -> Result<(), Interruption> {
         for (slot, mark) in &plan.marks {
             self.point()?;
             let seen = observed.volumes.get(slot).map(|volume| &volume.uid);
@@ -180,8 +180,8 @@ impl Run {
                 claim.view.mark = mark.clone();
             }
         }
-        for (slot, uid) in &plan.unheard {
-            self.world.call_unready(slot, uid);
+        for (slot, uid) in &plan.unready_pods {
+            self.world.mark_unready(slot, uid);
         }
         self.point()
     }
@@ -222,11 +222,11 @@ impl Run {
                 world.change(*node_id, Membership::Decommissioning, Membership::Decommissioned)?;
             }
             Step::RemoveSlot { slot, uid, node_id } => {
-                if self.looks_again {
+                if self.checks_preconditions {
                     if let Some(id) = node_id {
-                        world.check_left(*id)?;
+                        world.check_decommissioned(*id)?;
                     }
-                    locks::is_vacant(slot, *node_id, &world.members())?;
+                    preconditions::check_vacant(slot, *node_id, &world.members())?;
                 }
                 if world.sets.get(slot).is_some_and(|set| set.uid == *uid) {
                     world.sets.remove(slot);
@@ -234,10 +234,10 @@ impl Run {
             }
             Step::DeleteVolume { slot, uid, node_id, store_uuid } => {
                 let Some(claim) = world.claims.get(slot) else { return Ok(()) };
-                if self.looks_again {
-                    world.check_left(*node_id)?;
+                if self.checks_preconditions {
+                    world.check_decommissioned(*node_id)?;
                     let node = (*node_id, store_uuid.as_str());
-                    locks::is_disposable(&claim.view, uid, node, &world.members())?;
+                    preconditions::check_disposable(&claim.view, uid, node, &world.members())?;
                 }
                 // Kubernetes itself protects a claim that a pod uses.
                 let used = world.sets.contains_key(slot) || world.pods.contains_key(slot);
@@ -261,8 +261,8 @@ impl World {
         Ok(())
     }
 
-    fn check_left(&self, id: u32) -> Result<(), String> {
+    fn check_decommissioned(&self, id: u32) -> Result<(), String> {
         let membership = self.nodes.get(&id).map_or(Membership::Active, |node| node.membership);
-        locks::has_left(id, membership, self.replicas(id))
+        preconditions::check_decommissioned(id, membership, self.replicas(id))
     }
 }

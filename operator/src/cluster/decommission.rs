@@ -24,45 +24,52 @@ use crdb_api::v1alpha1::{
     Membership, OperationType, RemovalVerdict, VolumePolicy,
 };
 
-use super::observed::{Answer, MemberView, Observed};
+use super::observed::{MemberView, NodeResponse, Observed};
 use super::plan::{Plan, Step, knows_members};
-use super::slots::{Cause, Departure};
+use super::slots::{DecommissionCause, PlannedDecommission};
 use super::validate::Desired;
 
 /// Sets the state of every decommission, and chooses a step if the plan has none yet.
-pub(super) fn plan_departures(
+pub(super) fn plan_decommissions(
     desired: &Desired,
     status: &CrdbClusterStatus,
     observed: &Observed,
     plan: &mut Plan,
 ) {
-    let mut departures = std::mem::take(&mut plan.departures);
-    let leaving = departures.iter().filter(|it| it.holds_slot).map(|it| it.slot.clone()).collect();
-    let mut moving: Vec<Departure> =
-        departures.iter().filter(|it| moves(observed, it)).cloned().collect();
+    let mut decommissions = std::mem::take(&mut plan.decommissions);
+    let leaving =
+        decommissions.iter().filter(|it| it.holds_slot).map(|it| it.slot.clone()).collect();
+    let mut moving: Vec<PlannedDecommission> =
+        decommissions.iter().filter(|it| moves(observed, it)).cloned().collect();
     let mut steps = Vec::new();
-    for slot in &plan.gone {
-        steps.extend(removal_of_gone(observed, slot));
+    for slot in &plan.decommissioned {
+        steps.extend(remove_decommissioned_slot(observed, slot));
     }
-    for departure in &mut departures {
-        let busy = ahead_of(desired, &moving, departure).map(Departure::name);
-        let busy = busy.or_else(|| plan.gone.first().map(ToString::to_string));
-        let pass = Pass { status, observed, plan, leaving: &leaving, busy: busy.as_deref() };
-        let (state, message, step) = pass.next(departure);
-        (departure.state, departure.message) = (state, message);
+    for decommission in &mut decommissions {
+        let busy = ahead_of(desired, &moving, decommission).map(PlannedDecommission::name);
+        let busy = busy.or_else(|| plan.decommissioned.first().map(ToString::to_string));
+        let planner = DecommissionPlanner {
+            status,
+            observed,
+            plan,
+            leaving: &leaving,
+            busy: busy.as_deref(),
+        };
+        let (state, message, step) = planner.next(decommission);
+        (decommission.state, decommission.message) = (state, message);
         if matches!(step, Some(Step::StartDecommission { .. })) {
-            moving.push(departure.clone());
+            moving.push(decommission.clone());
         }
         steps.extend(step);
     }
-    plan.departures = departures;
-    for slot in plan.gone.clone() {
+    plan.decommissions = decommissions;
+    for slot in plan.decommissioned.clone() {
         let node_id = observed.member(&slot).map(|node| node.node_id);
-        plan.departures.push(Departure {
+        plan.decommissions.push(PlannedDecommission {
             slot,
             holds_slot: true,
             node_id,
-            cause: Cause::Surplus,
+            cause: DecommissionCause::Surplus,
             kept: None,
             state: State::RemovingSlot,
             message: "it has left; its StatefulSet goes".to_owned(),
@@ -79,34 +86,35 @@ pub(super) fn plan_departures(
 /// Returns the running decommission that `next` has to wait for, if any.
 fn ahead_of<'a>(
     desired: &Desired,
-    moving: &'a [Departure],
-    next: &Departure,
-) -> Option<&'a Departure> {
+    moving: &'a [PlannedDecommission],
+    next: &PlannedDecommission,
+) -> Option<&'a PlannedDecommission> {
     let limit = desired.spec.decommission_policy.max_parallel;
     if u32::try_from(moving.len()).unwrap_or(u32::MAX) >= limit {
         return moving.first();
     }
-    let zone = |it: &Departure| desired.pool(&it.slot.pool).and_then(|pool| pool.zone.as_ref());
+    let zone =
+        |it: &PlannedDecommission| desired.pool(&it.slot.pool).and_then(|pool| pool.zone.as_ref());
     moving.iter().find(|other| {
         other.slot.pool != next.slot.pool && (zone(next).is_none() || zone(other) != zone(next))
     })
 }
 
 /// Whether the node's replicas are moving or about to move.
-fn moves(observed: &Observed, departure: &Departure) -> bool {
-    let member = departure.node_id.and_then(|id| node(observed, id));
+fn moves(observed: &Observed, decommission: &PlannedDecommission) -> bool {
+    let member = decommission.node_id.and_then(|id| node(observed, id));
     if member.is_none_or(|member| member.membership != Membership::Decommissioning) {
         return false;
     }
-    let progress = departure.node_id.and_then(|id| observed.progress.get(&id));
+    let progress = decommission.node_id.and_then(|id| observed.progress.get(&id));
     progress.is_none_or(|progress| {
-        let waits = is_manual(departure) || departure.cause == Cause::Database;
+        let waits = is_manual(decommission) || decommission.cause == DecommissionCause::Database;
         progress.stalled_since.is_none() && (progress.replicas > 0 || !waits)
     })
 }
 
-fn is_manual(departure: &Departure) -> bool {
-    matches!(&departure.cause, Cause::Listed(entry) if entry.finalize == Finalization::Manual)
+fn is_manual(decommission: &PlannedDecommission) -> bool {
+    matches!(&decommission.cause, DecommissionCause::Listed(entry) if entry.finalize == Finalization::Manual)
 }
 
 fn node(observed: &Observed, node_id: u32) -> Option<&MemberView> {
@@ -114,7 +122,7 @@ fn node(observed: &Observed, node_id: u32) -> Option<&MemberView> {
 }
 
 /// Returns the step that removes a decommissioned node's slot, once its volume is marked.
-fn removal_of_gone(observed: &Observed, slot: &SlotName) -> Option<Step> {
+fn remove_decommissioned_slot(observed: &Observed, slot: &SlotName) -> Option<Step> {
     let marked = observed.volumes.get(slot).is_none_or(|volume| volume.mark.is_abandoned());
     let view = observed.slots.get(slot).filter(|_| marked)?;
     let member = observed.member(slot)?;
@@ -139,7 +147,7 @@ fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step>
             && mark.node_id == Some(node.node_id)
             && mark.cluster_id.is_some()
             && mark.cluster_id == plan.cluster_id;
-        let used = observed.slots.contains_key(slot) || observed.ending.contains(slot);
+        let used = observed.slots.contains_key(slot) || observed.terminating_pods.contains(slot);
         let free = mark.disposal && !volume.terminating && !used;
         (left && free).then(|| Step::DeleteVolume {
             slot: slot.clone(),
@@ -151,7 +159,7 @@ fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step>
 }
 
 /// The inputs for choosing the next step of one decommission.
-struct Pass<'a> {
+struct DecommissionPlanner<'a> {
     status: &'a CrdbClusterStatus,
     observed: &'a Observed,
     plan: &'a Plan,
@@ -161,22 +169,22 @@ struct Pass<'a> {
     busy: Option<&'a str>,
 }
 
-type Next = (State, String, Option<Step>);
+type NextAction = (State, String, Option<Step>);
 
-impl Pass<'_> {
-    fn next(&self, departure: &Departure) -> Next {
-        let Some(node_id) = departure.node_id else { return self.never_joined(departure) };
+impl DecommissionPlanner<'_> {
+    fn next(&self, decommission: &PlannedDecommission) -> NextAction {
+        let Some(node_id) = decommission.node_id else { return self.never_joined(decommission) };
         let Some(member) = node(self.observed, node_id) else {
             return (State::Preflight, "no node of the database answers".to_owned(), None);
         };
-        let slot = departure.slot.clone();
-        match (&departure.cause, member.membership) {
-            (Cause::Revoked, _) => {
+        let slot = decommission.slot.clone();
+        match (&decommission.cause, member.membership) {
+            (DecommissionCause::Revoked, _) => {
                 let text = "it stays: the spec does not have it leave any more".to_owned();
                 (State::Preflight, text, Some(Step::Recommission { slot, node_id }))
             }
-            (_, Membership::Active) => self.start(departure, member),
-            (_, Membership::Decommissioning) => self.on_the_way(departure, node_id),
+            (_, Membership::Active) => self.start(decommission, member),
+            (_, Membership::Decommissioning) => self.advance(decommission, node_id),
             (_, Membership::Decommissioned) => {
                 (State::RemovingSlot, "it has left".to_owned(), None)
             }
@@ -184,7 +192,7 @@ impl Pass<'_> {
     }
 
     /// Handles a slot that became unwanted before its node joined the cluster.
-    fn never_joined(&self, departure: &Departure) -> Next {
+    fn never_joined(&self, decommission: &PlannedDecommission) -> NextAction {
         let wait = |text: &str| (State::Preflight, text.to_owned(), None);
         let bootstraps = self.status.operation.as_ref();
         let bootstraps = bootstraps.is_some_and(|it| it.type_ == OperationType::Bootstrap);
@@ -194,8 +202,8 @@ impl Pass<'_> {
         if !knows_members(self.plan, self.observed) {
             return wait("no node of the database answers");
         }
-        let slot = &departure.slot;
-        if matches!(self.observed.answers.get(slot), Some(Answer::Member { .. })) {
+        let slot = &decommission.slot;
+        if matches!(self.observed.responses.get(slot), Some(NodeResponse::Member { .. })) {
             return wait("it has just joined, and the other nodes have still to hear of it");
         }
         let volume = self.observed.volumes.get(slot);
@@ -215,16 +223,19 @@ impl Pass<'_> {
     }
 
     /// Decides whether an active node may start decommissioning.
-    fn start(&self, departure: &Departure, member: &MemberView) -> Next {
+    fn start(&self, decommission: &PlannedDecommission, member: &MemberView) -> NextAction {
         let wait = |text: String| (State::Preflight, text, None);
-        if let Some(text) = &departure.kept {
+        if let Some(text) = &decommission.kept {
             return wait(text.clone());
         }
-        let entry = match &departure.cause {
-            Cause::Listed(entry) => Some(entry),
-            Cause::Surplus | Cause::Lost | Cause::Database | Cause::Revoked => None,
+        let entry = match &decommission.cause {
+            DecommissionCause::Listed(entry) => Some(entry),
+            DecommissionCause::Surplus
+            | DecommissionCause::Lost
+            | DecommissionCause::Database
+            | DecommissionCause::Revoked => None,
         };
-        let mut lost = self.plan.losses.iter().filter(|loss| loss.given_up);
+        let mut lost = self.plan.losses.iter().filter(|loss| loss.removed_by_policy);
         if entry.is_some_and(|entry| entry.source == DepartureSource::Live)
             && member.liveness != Liveness::Live
             && !lost.any(|loss| loss.node_id == member.node_id)
@@ -233,9 +244,9 @@ impl Pass<'_> {
                         entry of spec.decommission";
             return (State::Blocked, text.to_owned(), None);
         }
-        let replaced = departure.cause == Cause::Lost && departure.holds_slot;
+        let replaced = decommission.cause == DecommissionCause::Lost && decommission.holds_slot;
         if (replaced || entry.is_some_and(|entry| entry.replace))
-            && let Some(text) = self.replacement(departure)
+            && let Some(text) = self.replacement(decommission)
         {
             return wait(text);
         }
@@ -243,29 +254,29 @@ impl Pass<'_> {
             return wait(format!("it waits until {busy} has left"));
         }
         let node_id = member.node_id;
-        let Some(removal) = self.observed.removals.get(&node_id) else {
+        let Some(preflight) = self.observed.preflights.get(&node_id) else {
             return wait("the database does not say whether it can leave".to_owned());
         };
-        let told = removal.status.messages.join("; ");
+        let reasons = preflight.status.messages.join("; ");
         // Only live nodes wait: repairing the ranges of a down node may require its decommission.
-        if removal.in_repair > 0 && member.liveness == Liveness::Live {
-            let text = format!("ranges that lack replicas get them first: {}", removal.in_repair);
+        if preflight.in_repair > 0 && member.liveness == Liveness::Live {
+            let text = format!("ranges that lack replicas get them first: {}", preflight.in_repair);
             return wait(text);
         }
-        if removal.status.verdict == RemovalVerdict::Refused {
-            return (State::Blocked, format!("nothing is changed: {told}"), None);
+        if preflight.status.verdict == RemovalVerdict::Refused {
+            return (State::Blocked, format!("nothing is changed: {reasons}"), None);
         }
-        let told = if told.is_empty() { "it can leave".to_owned() } else { told };
-        let (slot, generation) = (departure.slot.clone(), removal.generation);
-        (State::Preflight, told, Some(Step::StartDecommission { slot, node_id, generation }))
+        let reasons = if reasons.is_empty() { "it can leave".to_owned() } else { reasons };
+        let (slot, generation) = (decommission.slot.clone(), preflight.generation);
+        (State::Preflight, reasons, Some(Step::StartDecommission { slot, node_id, generation }))
     }
 
     /// Returns why the replacement of a node is not ready yet, or `None` if it is.
-    fn replacement(&self, departure: &Departure) -> Option<String> {
-        let pool = &departure.slot.pool;
+    fn replacement(&self, decommission: &PlannedDecommission) -> Option<String> {
+        let pool = &decommission.slot.pool;
         let slots = self.plan.slots.iter().map(|planned| &planned.slot);
         let mut staying = slots.filter(|slot| slot.pool == *pool && !self.leaving.contains(slot));
-        let lost = departure.cause == Cause::Lost;
+        let lost = decommission.cause == DecommissionCause::Lost;
         let missing = staying.find(|slot| {
             let member = self.observed.member(slot);
             // A lost node does not wait for other down nodes to return.
@@ -275,22 +286,22 @@ impl Pass<'_> {
     }
 
     /// Handles a node that is already decommissioning.
-    fn on_the_way(&self, departure: &Departure, node_id: u32) -> Next {
+    fn advance(&self, decommission: &PlannedDecommission, node_id: u32) -> NextAction {
         let Some(progress) = self.observed.progress.get(&node_id) else {
             let text = "the database does not say how far it is".to_owned();
             return (State::MovingReplicas, text, None);
         };
         if progress.replicas == 0 {
-            if departure.cause == Cause::Database {
+            if decommission.cause == DecommissionCause::Database {
                 let text = "it is empty; whoever asked the database to have it leave ends that";
                 return (State::AwaitingFinalize, text.to_owned(), None);
             }
-            if is_manual(departure) {
+            if is_manual(decommission) {
                 let text = "it is empty, and leaves for good when finalize is set to Automatic in its \
                             entry of spec.decommission";
                 return (State::AwaitingFinalize, text.to_owned(), None);
             }
-            let step = Step::Finalize { slot: departure.slot.clone(), node_id };
+            let step = Step::Finalize { slot: decommission.slot.clone(), node_id };
             return (State::MovingReplicas, "it is empty".to_owned(), Some(step));
         }
         let start = progress.start_replicas.max(progress.replicas);
