@@ -6,7 +6,7 @@
 //! the intended node responds.
 
 mod settings;
-pub(crate) mod zones;
+mod zones;
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -14,6 +14,10 @@ use std::time::Duration;
 
 use crdb_api::names::{RPC_PORT, SlotName};
 use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus, RemovalVerdict};
+use crdb_operator_core::Limits;
+use crdb_operator_core::observed::{
+    ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed, Preflight, RangeCounts,
+};
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
     self, ClusterStatusRequest, ClusterStatusResponse, DecommissionPreflightRequest,
@@ -22,21 +26,6 @@ use crdb_proto::admin::{
 };
 use tonic::transport::{Channel, Endpoint};
 
-use crate::cluster::observed::{
-    ClusterView, DecommissionProgress, MemberView, NodeResponse, Preflight, RangeCounts,
-};
-
-/// How long a connection may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a question may take.
-const ASK_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long the first initialization may take; it writes and syncs a store.
-const INIT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How long a question about the departure of nodes may take; every range is asked for it.
-const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(10);
-/// After so long without a renewal a node that rests serves again.
-const DRAIN_SECONDS: u64 = 60;
 /// The maximum number of messages kept per node.
 const MESSAGES_MAX: usize = 5;
 
@@ -58,6 +47,7 @@ pub(crate) struct NodeAdmin {
     /// The address template, in which `{pod}`, `{cluster}`, `{namespace}` and `{podIP}` are
     /// replaced.
     template: String,
+    limits: Limits,
 }
 
 /// The error for an admin call that failed or timed out.
@@ -70,8 +60,8 @@ pub(crate) struct CallError {
 }
 
 impl NodeAdmin {
-    pub(crate) fn new(template: String) -> NodeAdmin {
-        NodeAdmin { template }
+    pub(crate) fn new(template: String, limits: Limits) -> NodeAdmin {
+        NodeAdmin { template, limits }
     }
 
     /// Returns the address of the node in `slot`, whose pod has the IP address `ip`.
@@ -86,7 +76,15 @@ impl NodeAdmin {
         NodeAddress { address, advertised: format!("{}:{RPC_PORT}", slot.host(namespace)) }
     }
 
+    /// Returns the address of the gateway node, which receives a reconcile's admin calls.
+    pub(crate) fn gateway(&self, namespace: &str, observed: &Observed) -> Option<NodeAddress> {
+        let (slot, _) = observed.gateway()?;
+        let pod = observed.slots.get(slot)?.pod.as_ref()?;
+        Some(self.target(namespace, slot, pod.ip.as_deref()?))
+    }
+
     async fn connect(
+        &self,
         call: &'static str,
         address: &str,
         limit: Duration,
@@ -98,7 +96,7 @@ impl NodeAdmin {
         };
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| failed(&error))?
-            .connect_timeout(CONNECT_TIMEOUT)
+            .connect_timeout(self.limits.connect_timeout)
             .timeout(limit);
         let connected = tokio::time::timeout(limit, endpoint.connect()).await;
         match connected {
@@ -108,10 +106,11 @@ impl NodeAdmin {
     }
 
     /// Requests a node's identity and its view of the cluster.
-    pub(crate) async fn ask(&self, target: &NodeAddress) -> NodeResponse {
+    pub(crate) async fn status(&self, target: &NodeAddress) -> NodeResponse {
         let response = async {
-            let mut client = NodeAdmin::connect(STATUS_CALL, &target.address, ASK_TIMEOUT).await?;
-            status(&mut client, target).await
+            let mut client =
+                self.connect(STATUS_CALL, &target.address, self.limits.status_timeout).await?;
+            self.verified_status(&mut client, target).await
         };
         match response.await {
             Ok(response) => node_response(response),
@@ -132,14 +131,14 @@ impl NodeAdmin {
     ) -> Result<(), CallError> {
         let call = "Init";
         let address = &target.address;
-        let mut client = NodeAdmin::connect(call, address, INIT_TIMEOUT).await?;
-        let found = status(&mut client, target).await?.answered_by_store_uuid;
+        let mut client = self.connect(call, address, self.limits.init_timeout).await?;
+        let found = self.verified_status(&mut client, target).await?.answered_by_store_uuid;
         if found != store_uuid {
             let message = format!("the node has store {found}, not {store_uuid}, which was chosen");
             return Err(CallError { call, address: address.clone(), message });
         }
         let request = client.init(InitRequest { cluster_id: cluster_id.to_owned() });
-        match tokio::time::timeout(INIT_TIMEOUT, request).await {
+        match tokio::time::timeout(self.limits.init_timeout, request).await {
             Ok(Ok(_)) => Ok(()),
             Ok(Err(status)) => Err(call_failed(call, address, &status)),
             Err(elapsed) => {
@@ -158,7 +157,7 @@ impl NodeAdmin {
         let call = |mut client: AdminClient<Channel>| async move {
             client.decommission_preflight(request).await
         };
-        Ok(preflight_result(&call_verified("DecommissionPreflight", target, call).await?))
+        Ok(preflight_result(&self.call_verified("DecommissionPreflight", target, call).await?))
     }
 
     /// Returns the stored membership of `node` and the progress of its decommission.
@@ -172,7 +171,7 @@ impl NodeAdmin {
         let call = |mut client: AdminClient<Channel>| async move {
             client.decommission_progress(request).await
         };
-        let mut found = call_verified(name, target, call).await?.nodes.into_iter();
+        let mut found = self.call_verified(name, target, call).await?.nodes.into_iter();
         let found = found.find(|found| found.node_id == node).ok_or_else(|| CallError {
             call: name,
             address: target.address.clone(),
@@ -198,7 +197,7 @@ impl NodeAdmin {
         let request = DecommissionRequest { nodes: vec![node], target: to.into(), generation };
         let call =
             |mut client: AdminClient<Channel>| async move { client.decommission(request).await };
-        call_verified("Decommission", target, call).await?;
+        self.call_verified("Decommission", target, call).await?;
         Ok(())
     }
 
@@ -206,12 +205,12 @@ impl NodeAdmin {
     pub(crate) async fn drain(&self, target: &NodeAddress, node: u32) -> Result<(), CallError> {
         let request = DrainRequest {
             node,
-            ttl_seconds: DRAIN_SECONDS,
+            ttl_seconds: self.limits.drain_ttl.as_secs(),
             reason: "spec.maintenance".to_owned(),
             ..DrainRequest::default()
         };
         let call = |mut client: AdminClient<Channel>| async move { client.drain(request).await };
-        call_verified("Drain", target, call).await?;
+        self.call_verified("Drain", target, call).await?;
         Ok(())
     }
 
@@ -219,34 +218,57 @@ impl NodeAdmin {
     pub(crate) async fn undrain(&self, target: &NodeAddress, node: u32) -> Result<(), CallError> {
         let request = UndrainRequest { node, ..UndrainRequest::default() };
         let call = |mut client: AdminClient<Channel>| async move { client.undrain(request).await };
-        call_verified("Undrain", target, call).await?;
+        self.call_verified("Undrain", target, call).await?;
         Ok(())
     }
 
     /// Returns all nodes that the target node currently knows.
     pub(crate) async fn members(&self, target: &NodeAddress) -> Result<Vec<MemberView>, CallError> {
-        let mut client = NodeAdmin::connect(STATUS_CALL, &target.address, ASK_TIMEOUT).await?;
-        Ok(members(status(&mut client, target).await?.nodes))
+        let mut client =
+            self.connect(STATUS_CALL, &target.address, self.limits.status_timeout).await?;
+        Ok(members(self.verified_status(&mut client, target).await?.nodes))
     }
-}
 
-/// Connects, verifies the node's identity, and makes one call with a timeout.
-async fn call_verified<T, F, A>(
-    call: &'static str,
-    target: &NodeAddress,
-    ask: F,
-) -> Result<T, CallError>
-where
-    F: FnOnce(AdminClient<Channel>) -> A,
-    A: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
-{
-    let mut client = NodeAdmin::connect(call, &target.address, DEPARTURE_TIMEOUT).await?;
-    status(&mut client, target).await?;
-    match tokio::time::timeout(DEPARTURE_TIMEOUT, ask(client)).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(call_failed(call, &target.address, &status)),
-        Err(elapsed) => {
-            Err(CallError { call, address: target.address.clone(), message: elapsed.to_string() })
+    /// Connects, verifies the node's identity, and makes one call with a timeout.
+    async fn call_verified<T, F, A>(
+        &self,
+        call: &'static str,
+        target: &NodeAddress,
+        send: F,
+    ) -> Result<T, CallError>
+    where
+        F: FnOnce(AdminClient<Channel>) -> A,
+        A: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
+    {
+        let mut client = self.connect(call, &target.address, self.limits.call_timeout).await?;
+        self.verified_status(&mut client, target).await?;
+        match tokio::time::timeout(self.limits.call_timeout, send(client)).await {
+            Ok(Ok(response)) => Ok(response.into_inner()),
+            Ok(Err(status)) => Err(call_failed(call, &target.address, &status)),
+            Err(elapsed) => Err(CallError {
+                call,
+                address: target.address.clone(),
+                message: elapsed.to_string(),
+            }),
+        }
+    }
+
+    /// Requests the cluster status over an open connection and verifies the responder's identity.
+    async fn verified_status(
+        &self,
+        client: &mut AdminClient<Channel>,
+        target: &NodeAddress,
+    ) -> Result<ClusterStatusResponse, CallError> {
+        let address = &target.address;
+        let request = client.cluster_status(ClusterStatusRequest {});
+        match tokio::time::timeout(self.limits.status_timeout, request).await {
+            Ok(Ok(response)) => verify_responder(response.into_inner(), target),
+            Ok(Err(status)) => Err(call_failed(STATUS_CALL, address, &status)),
+            Err(elapsed) => Err(CallError {
+                call: STATUS_CALL,
+                address: address.clone(),
+                message: elapsed.to_string(),
+            }),
         }
     }
 }
@@ -310,24 +332,6 @@ fn membership(membership: admin::Membership) -> Membership {
 
 /// The name of the status RPC, for error messages.
 const STATUS_CALL: &str = "ClusterStatus";
-
-/// Requests the cluster status over an open connection and verifies the responder's identity.
-async fn status(
-    client: &mut AdminClient<Channel>,
-    target: &NodeAddress,
-) -> Result<ClusterStatusResponse, CallError> {
-    let address = &target.address;
-    let request = client.cluster_status(ClusterStatusRequest {});
-    match tokio::time::timeout(ASK_TIMEOUT, request).await {
-        Ok(Ok(response)) => verify_responder(response.into_inner(), target),
-        Ok(Err(status)) => Err(call_failed(STATUS_CALL, address, &status)),
-        Err(elapsed) => Err(CallError {
-            call: STATUS_CALL,
-            address: address.clone(),
-            message: elapsed.to_string(),
-        }),
-    }
-}
 
 /// Rejects a response that does not come from the intended node.
 fn verify_responder(
@@ -439,7 +443,7 @@ mod tests {
     fn addresses_follow_the_template() {
         let slot = SlotName::new("prod", "a", 3);
         let called = |template: &str, ip: &str| {
-            NodeAdmin::new(template.to_owned()).target("db", &slot, ip).address
+            NodeAdmin::new(template.to_owned(), Limits::default()).target("db", &slot, ip).address
         };
         let default = default_address_template();
         assert_eq!(called(&default, "10.0.0.1"), "10.0.0.1:26258");
@@ -506,7 +510,7 @@ mod tests {
 
     #[test]
     fn a_response_from_the_wrong_node_is_rejected() {
-        let admin = NodeAdmin::new(default_address_template());
+        let admin = NodeAdmin::new(default_address_template(), Limits::default());
         let target = admin.target("db", &SlotName::new("prod", "a", 3), "10.0.0.1");
         let from = |address: &str| ClusterStatusResponse {
             answered_by_address: address.to_owned(),

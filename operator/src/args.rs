@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand};
+use crdb_operator_core::Limits;
 
 use crate::fault::FaultPoint;
 
@@ -17,6 +18,9 @@ pub(crate) struct Args {
     /// Logs one JSON object per line.
     #[arg(long, env = "CRDB_OPERATOR_LOG_JSON", global = true)]
     pub(crate) log_json: bool,
+    /// Overrides timeouts and intervals, as `name=milliseconds,...`, for tests.
+    #[arg(long, env = "CRDB_OPERATOR_LIMITS", default_value = "", global = true, hide = true)]
+    pub(crate) limits: Limits,
     #[command(subcommand)]
     pub(crate) command: Command,
 }

@@ -14,19 +14,13 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
+use crdb_operator_core::Limits;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::Client;
 use kube::api::{Api, PostParams};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-
-/// How long a record counts without being renewed.
-const LEASE_DURATION: Duration = Duration::from_secs(15);
-/// How long the leader may fail to renew before it gives up.
-const RENEW_DEADLINE: Duration = Duration::from_secs(10);
-/// Time between two looks.
-const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
 /// The observed state of the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,14 +75,21 @@ pub(crate) struct Election {
     api: Api<Lease>,
     name: String,
     me: String,
+    limits: Limits,
     /// The last observed resourceVersion, and the time it was first observed.
     last: Option<(String, Instant)>,
 }
 
 impl Election {
-    pub(crate) fn new(client: Client, namespace: &str, name: &str, me: String) -> Election {
+    pub(crate) fn new(
+        client: Client,
+        namespace: &str,
+        name: &str,
+        me: String,
+        limits: Limits,
+    ) -> Election {
         let api = Api::namespaced(client, namespace);
-        Election { api, name: name.to_owned(), me, last: None }
+        Election { api, name: name.to_owned(), me, limits, last: None }
     }
 
     /// Returns a handle with which reconciles confirm leadership.
@@ -99,7 +100,7 @@ impl Election {
     /// Waits until this process is the leader. Returns false if `stop` is cancelled first.
     pub(crate) async fn acquire(&mut self, stop: &CancellationToken) -> bool {
         loop {
-            match tokio::time::timeout(RENEW_DEADLINE, self.attempt()).await {
+            match tokio::time::timeout(self.limits.leader_renew_deadline, self.attempt()).await {
                 Ok(Ok(true)) => return true,
                 Ok(Ok(false)) => {}
                 Ok(Err(error)) => tracing::warn!(%error, "leader election"),
@@ -107,35 +108,36 @@ impl Election {
             }
             tokio::select! {
                 () = stop.cancelled() => return false,
-                () = tokio::time::sleep(RETRY_PERIOD) => {}
+                () = tokio::time::sleep(self.limits.leader_retry_interval) => {}
             }
         }
     }
 
     /// Renews the Lease until `stop`. An error means that another process may be the leader.
     pub(crate) async fn hold(&mut self, stop: &CancellationToken) -> anyhow::Result<()> {
-        let mut renewed = Instant::now();
+        let (deadline, mut renewed) = (self.limits.leader_renew_deadline, Instant::now());
         loop {
             tokio::select! {
                 () = stop.cancelled() => return Ok(()),
-                () = tokio::time::sleep(RETRY_PERIOD) => {}
+                () = tokio::time::sleep(self.limits.leader_retry_interval) => {}
             }
-            let left = RENEW_DEADLINE.saturating_sub(renewed.elapsed());
+            let left = deadline.saturating_sub(renewed.elapsed());
             match tokio::time::timeout(left, self.attempt()).await {
                 Ok(Ok(true)) => renewed = Instant::now(),
                 Ok(Ok(false)) => bail!("lost the lease {}: another process holds it", self.name),
                 Ok(Err(error)) => tracing::warn!(%error, "the lease could not be renewed"),
                 Err(_) => {}
             }
-            if renewed.elapsed() >= RENEW_DEADLINE {
-                bail!("the lease {} could not be renewed in {RENEW_DEADLINE:?}", self.name);
+            if renewed.elapsed() >= deadline {
+                bail!("the lease {} could not be renewed in {deadline:?}", self.name);
             }
         }
     }
 
     /// Releases the Lease, so that the next leader need not wait for it to expire.
     pub(crate) async fn release(&mut self) -> anyhow::Result<()> {
-        let released = tokio::time::timeout(RENEW_DEADLINE, self.clear_holder()).await;
+        let released =
+            tokio::time::timeout(self.limits.leader_renew_deadline, self.clear_holder()).await;
         released.context("the API server does not answer")?
     }
 
@@ -168,7 +170,7 @@ impl Election {
             ),
             spec: Some(LeaseSpec {
                 holder_identity: Some(self.me.clone()),
-                lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
+                lease_duration_seconds: i32::try_from(self.limits.leader_lease.as_secs()).ok(),
                 acquire_time: if acquired { Some(now.clone()) } else { old.acquire_time },
                 renew_time: Some(now),
                 lease_transitions: Some(transitions + i32::from(acquired && found.is_some())),
@@ -208,7 +210,7 @@ impl Election {
         let seconds = spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         LeaseRecord {
             holder: spec.holder_identity,
-            duration: seconds.map_or(LEASE_DURATION, Duration::from_secs),
+            duration: seconds.map_or(self.limits.leader_lease, Duration::from_secs),
             unchanged: since.elapsed(),
         }
     }
@@ -221,7 +223,7 @@ mod tests {
     fn seen(holder: &str, unchanged: u64) -> LeaseRecord {
         LeaseRecord {
             holder: Some(holder.to_owned()),
-            duration: LEASE_DURATION,
+            duration: Limits::default().leader_lease,
             unchanged: Duration::from_secs(unchanged),
         }
     }
@@ -235,7 +237,7 @@ mod tests {
             std::future::ready(response.map_err(Box::<dyn std::error::Error + Send + Sync>::from))
         });
         let client = Client::new(service, "ns");
-        Election::new(client, "ns", "lease", "me".to_owned()).leadership()
+        Election::new(client, "ns", "lease", "me".to_owned(), Limits::default()).leadership()
     }
 
     #[tokio::test]

@@ -13,7 +13,6 @@ mod fault;
 mod http;
 mod leader;
 mod proxy;
-mod quantity;
 mod run;
 mod smoke_test;
 mod telemetry;
@@ -32,9 +31,9 @@ fn main() -> ExitCode {
     let result = telemetry::start_logs(&args.log, args.log_json).and_then(|()| {
         runtime.block_on(async {
             match args.command {
-                Command::Run(options) => run::run(options).await,
-                Command::Proxy(options) => proxy::run(options).await,
-                Command::SmokeTest(options) => smoke_test::run(options).await,
+                Command::Run(options) => run::run(options, &args.limits).await,
+                Command::Proxy(options) => proxy::run(options, &args.limits).await,
+                Command::SmokeTest(options) => smoke_test::run(options, &args.limits).await,
             }
         })
     });

@@ -3,9 +3,10 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::Context as _;
+use crdb_operator_core::Limits;
+use crdb_operator_core::build::OperatorIdentity;
 use futures::future::join_all;
 use kube::Client;
 use kube::runtime::events::Reporter;
@@ -14,20 +15,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::NodeAdmin;
 use crate::args::RunOptions;
-use crate::cluster::{self, OperatorIdentity, Table};
+use crate::cluster::{self, ClusterStates};
 use crate::fault::FaultPoints;
 use crate::http::{self, HttpState};
 use crate::leader::Election;
 use crate::telemetry::Metrics;
 
-/// Time between two looks for the custom resource definitions.
-const CRD_POLL: Duration = Duration::from_secs(2);
-
-/// How long one such look may take.
-const CRD_TIMEOUT: Duration = Duration::from_secs(10);
-
 /// Runs until a signal arrives or one of the parts fails.
-pub(crate) async fn run(options: RunOptions) -> anyhow::Result<()> {
+pub(crate) async fn run(options: RunOptions, limits: &Limits) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     let client = Client::try_default().await.context("no access to the Kubernetes API")?;
     let metrics = Metrics::new();
@@ -40,7 +35,7 @@ pub(crate) async fn run(options: RunOptions) -> anyhow::Result<()> {
         result
     };
     let lead = async {
-        let result = lead(&options, client, metrics, ready, stop.clone()).await;
+        let result = lead(&options, limits, client, metrics, ready, stop.clone()).await;
         stop.cancel();
         result
     };
@@ -67,19 +62,21 @@ async fn wait_for_signal(stop: &CancellationToken) -> anyhow::Result<()> {
 /// Waits for the CRDs and for leadership, then runs the controllers until `stop`.
 async fn lead(
     options: &RunOptions,
+    limits: &Limits,
     client: Client,
     metrics: Metrics,
     ready: Arc<AtomicBool>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    if !wait_for_definitions(&client, &stop).await {
+    if !wait_for_definitions(&client, limits, &stop).await {
         return Ok(());
     }
-    let operator = identity(options, &client).await?;
+    let operator = identity(options, limits, &client).await?;
     ready.store(true, Ordering::Relaxed);
     let me = options.identity.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
     let lease = &options.lease;
-    let mut election = Election::new(client.clone(), &options.namespace, lease, me.clone());
+    let mut election =
+        Election::new(client.clone(), &options.namespace, lease, me.clone(), *limits);
     tracing::info!(lease, identity = me, "waiting to lead");
     if !election.acquire(&stop).await {
         return Ok(());
@@ -90,18 +87,13 @@ async fn lead(
     let ctx = Arc::new(cluster::Context {
         reporter,
         client,
-        admin: NodeAdmin::new(options.node_address.clone()),
+        admin: NodeAdmin::new(options.node_address.clone(), *limits),
         leadership: election.leadership(),
         operator,
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),
-        failures: Table::new(),
-        writes: Table::new(),
-        preflights: Table::new(),
-        unavailable: Table::new(),
-        rests: Table::new(),
-        written: Table::new(),
-        touches: Table::new(),
+        limits: *limits,
+        clusters: ClusterStates::default(),
     });
     let mut scopes: Vec<Option<String>> =
         options.watch_namespaces.iter().cloned().map(Some).collect();
@@ -129,8 +121,12 @@ async fn lead(
 }
 
 /// Collects the facts about this installation that the built objects depend on.
-async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<OperatorIdentity> {
-    let request = tokio::time::timeout(CRD_TIMEOUT, client.apiserver_version()).await;
+async fn identity(
+    options: &RunOptions,
+    limits: &Limits,
+    client: &Client,
+) -> anyhow::Result<OperatorIdentity> {
+    let request = tokio::time::timeout(limits.discovery_timeout, client.apiserver_version()).await;
     let unknown = "the API server does not tell its version";
     let version = request.context(unknown)?.context(unknown)?.git_version;
     let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
@@ -143,12 +139,12 @@ async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<Opera
 }
 
 /// Waits until the API server serves the CRDs. Returns false if `stop` is cancelled first.
-async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool {
+async fn wait_for_definitions(client: &Client, limits: &Limits, stop: &CancellationToken) -> bool {
     let group = format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION);
     let mut logged = false;
     loop {
         let request = client.list_api_group_resources(&group);
-        match tokio::time::timeout(CRD_TIMEOUT, request).await {
+        match tokio::time::timeout(limits.discovery_timeout, request).await {
             Ok(Ok(list)) if list.resources.iter().any(|found| found.kind == "CrdbCluster") => {
                 return true;
             }
@@ -164,7 +160,7 @@ async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool
         }
         tokio::select! {
             () = stop.cancelled() => return false,
-            () = tokio::time::sleep(CRD_POLL) => {}
+            () = tokio::time::sleep(limits.crd_poll_interval) => {}
         }
     }
 }

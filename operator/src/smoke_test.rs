@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail, ensure};
 use crdb_api::v1alpha1::CrdbCluster;
 use crdb_api::{conditions, keys, names};
+use crdb_operator_core::Limits;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
@@ -22,14 +23,12 @@ use tokio_postgres::NoTls;
 
 use crate::args::SmokeTestOptions;
 
-const POLL: Duration = Duration::from_secs(1);
-
 /// Runs the test; the cluster is removed in any case.
-pub(crate) async fn run(options: SmokeTestOptions) -> anyhow::Result<()> {
+pub(crate) async fn run(options: SmokeTestOptions, limits: &Limits) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let client = Client::try_default().await.context("no access to the Kubernetes API")?;
-    let test = SmokeTest { client, options };
+    let test = SmokeTest { client, options, poll_interval: limits.smoke_test_poll_interval };
     test.remove().await.context("removing what an earlier run left")?;
     let result = tokio::select! {
         result = test.make_and_use() => result,
@@ -46,6 +45,7 @@ pub(crate) async fn run(options: SmokeTestOptions) -> anyhow::Result<()> {
 struct SmokeTest {
     client: Client,
     options: SmokeTestOptions,
+    poll_interval: Duration,
 }
 
 impl SmokeTest {
@@ -97,7 +97,7 @@ impl SmokeTest {
                     .collect();
                 bail!("not Available within {:?}: {}", self.options.timeout, summary.join("; "));
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(self.poll_interval).await;
         }
     }
 
@@ -117,7 +117,7 @@ impl SmokeTest {
                 Err(error) if Instant::now() >= deadline => {
                     return Err(error).with_context(|| format!("connecting to {host}"));
                 }
-                Err(_) => tokio::time::sleep(POLL).await,
+                Err(_) => tokio::time::sleep(self.poll_interval).await,
             }
         };
         let work = async {
@@ -166,7 +166,7 @@ impl SmokeTest {
             if Instant::now() >= deadline {
                 bail!("still there after {:?}: {}", self.options.timeout, left.join(", "));
             }
-            tokio::time::sleep(POLL).await;
+            tokio::time::sleep(self.poll_interval).await;
         }
     }
 

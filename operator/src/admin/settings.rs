@@ -2,13 +2,29 @@
 
 use std::collections::BTreeMap;
 
+use crdb_operator_core::observed::Observed;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{SetSettingRequest, SettingsRequest};
 use tonic::transport::Channel;
 
-use super::{CallError, NodeAddress, NodeAdmin, call_verified};
+use super::{CallError, NodeAddress, NodeAdmin};
 
 impl NodeAdmin {
+    /// Returns the node to use for cluster settings. A node that is not ready may still report the
+    /// defaults, and a write based on those would undo what users have set.
+    pub(crate) fn settings_gateway(
+        &self,
+        namespace: &str,
+        observed: &Observed,
+    ) -> Option<NodeAddress> {
+        let candidates = observed.responses.iter().filter_map(|(slot, response)| {
+            let pod = observed.slots.get(slot)?.pod.as_ref()?;
+            (pod.ready && !pod.terminating && !response.view()?.is_outage()).then_some((slot, pod))
+        });
+        let (slot, pod) = candidates.max_by_key(|(_, pod)| pod.stable)?;
+        Some(self.target(namespace, slot, pod.ip.as_deref()?))
+    }
+
     /// Returns the values of all cluster settings, by name.
     pub(crate) async fn settings(
         &self,
@@ -16,7 +32,7 @@ impl NodeAdmin {
     ) -> Result<BTreeMap<String, String>, CallError> {
         let request = SettingsRequest::default();
         let call = |mut client: AdminClient<Channel>| async move { client.settings(request).await };
-        let found = call_verified("Settings", target, call).await?.settings;
+        let found = self.call_verified("Settings", target, call).await?.settings;
         Ok(found.into_iter().map(|setting| (setting.name, setting.value)).collect())
     }
 
@@ -30,6 +46,6 @@ impl NodeAdmin {
         let request = SetSettingRequest { name: name.to_owned(), value: Some(value.to_owned()) };
         let call =
             |mut client: AdminClient<Channel>| async move { client.set_setting(request).await };
-        call_verified("SetSetting", target, call).await.map(drop)
+        self.call_verified("SetSetting", target, call).await.map(drop)
     }
 }

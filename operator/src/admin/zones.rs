@@ -1,11 +1,12 @@
 //! Admin calls for zone configurations, and conversions between their protobuf and CRD types.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crdb_api::keys;
-use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings, ZoneState, ZoneStatus};
+use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings, ZoneState};
 use crdb_api::zones::{Constraint, TableName, ZoneTarget};
+use crdb_operator_core::observed::{Conformance, StoredZoneConfig, ZoneConfigsView};
+use crdb_operator_core::outcome::ZoneConfigError;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::zone_target::Target as Object;
 use crdb_proto::{admin, kv};
@@ -13,40 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::{
-    CallError, MESSAGES_MAX, NodeAddress, NodeAdmin, call_failed, describe_ranges, status,
-};
-
-/// How long one call may take. The report on conformance asks every range.
-const CALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// A zone configuration stored in the database.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct StoredZoneConfig {
-    pub(crate) settings: ZoneSettings,
-    /// Whether the configuration carries the operator's ownership marker.
-    pub(crate) ours: bool,
-}
-
-/// The error for a zone configuration change that the database did not accept.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct ZoneConfigError {
-    /// The state to report: `Pending` unless the database definitely refused the change.
-    pub(crate) state: ZoneState,
-    pub(crate) message: String,
-}
-
-impl From<Status> for ZoneConfigError {
-    fn from(status: Status) -> ZoneConfigError {
-        let state = match status.code() {
-            Code::NotFound => ZoneState::TargetMissing,
-            Code::InvalidArgument => ZoneState::Rejected,
-            Code::FailedPrecondition => ZoneState::UserManaged,
-            _ => ZoneState::Pending,
-        };
-        ZoneConfigError { state, message: status.message().to_owned() }
-    }
-}
+use super::{CallError, MESSAGES_MAX, NodeAddress, NodeAdmin, call_failed, describe_ranges};
 
 /// A connection to a node whose identity has been verified.
 pub(crate) struct ZoneAdmin {
@@ -54,13 +22,17 @@ pub(crate) struct ZoneAdmin {
     address: String,
 }
 
-impl ZoneAdmin {
-    pub(crate) async fn connect(node: &NodeAddress) -> Result<ZoneAdmin, CallError> {
-        let mut client = NodeAdmin::connect("ZoneConfigs", &node.address, CALL_TIMEOUT).await?;
-        status(&mut client, node).await?;
+impl NodeAdmin {
+    /// Opens a connection for calls about zone configurations.
+    pub(crate) async fn zones(&self, node: &NodeAddress) -> Result<ZoneAdmin, CallError> {
+        let mut client =
+            self.connect("ZoneConfigs", &node.address, self.limits.call_timeout).await?;
+        self.verified_status(&mut client, node).await?;
         Ok(ZoneAdmin { client, address: node.address.clone() })
     }
+}
 
+impl ZoneAdmin {
     /// Returns all stored configurations, except built-in zones that have their initial values.
     pub(crate) async fn stored(
         &mut self,
@@ -83,51 +55,69 @@ impl ZoneAdmin {
         target: &ZoneTarget,
         settings: &ZoneSettings,
     ) -> Result<(), ZoneConfigError> {
+        let invalid = |message| ZoneConfigError { state: ZoneState::Rejected, message };
         let request = admin::SetZoneConfigRequest {
             target: Some(encode_target(target.clone())),
-            config: Some(encode_settings(settings).map_err(Status::invalid_argument)?),
+            config: Some(encode_settings(settings).map_err(invalid)?),
             replace: true,
             owner: keys::MANAGER.to_owned(),
             take_over: settings.take_over,
         };
-        self.client.set_zone_config(request).await?;
+        self.client.set_zone_config(request).await.map_err(|status| change_failed(&status))?;
         Ok(())
     }
 
     /// Removes a configuration if the operator owns it.
     pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), ZoneConfigError> {
         let (target, owner) = (Some(encode_target(target.clone())), keys::MANAGER.to_owned());
-        self.client.delete_zone_config(admin::DeleteZoneConfigRequest { target, owner }).await?;
+        self.client
+            .delete_zone_config(admin::DeleteZoneConfigRequest { target, owner })
+            .await
+            .map_err(|status| change_failed(&status))?;
         Ok(())
     }
 
-    /// Fills in how far the ranges of each row have followed their configuration.
-    pub(crate) async fn measure(&mut self, rows: &mut [ZoneStatus]) -> Result<(), CallError> {
-        let response = self.client.conformance(admin::ConformanceRequest::default()).await;
-        let response =
-            response.map_err(|status| call_failed("Conformance", &self.address, &status))?;
-        let reports = response.into_inner().zones.into_iter();
-        let mut reports: BTreeMap<String, _> = reports
-            .filter_map(|mut zone| Some((decode_target(zone.target.take()?)?.to_string(), zone)))
-            .collect();
-        for row in rows {
-            if let Some(report) = reports.remove(&row.target) {
-                fill(row, report);
+    /// Adds the conformance report to the stored configurations. It is empty if the call fails.
+    pub(crate) async fn with_conformance(
+        &mut self,
+        stored: BTreeMap<ZoneTarget, StoredZoneConfig>,
+    ) -> ZoneConfigsView {
+        let reports = match self.client.conformance(admin::ConformanceRequest::default()).await {
+            Ok(response) => response.into_inner().zones,
+            Err(status) => {
+                let error = call_failed("Conformance", &self.address, &status);
+                tracing::debug!(%error, "cannot read the conformance report");
+                Vec::new()
             }
-        }
-        Ok(())
+        };
+        let conformance = reports.into_iter().filter_map(|mut report| {
+            Some((decode_target(report.target.take()?)?, decode_conformance(report)))
+        });
+        ZoneConfigsView { stored, conformance: conformance.collect() }
     }
 }
 
-fn fill(row: &mut ZoneStatus, report: admin::ZoneConformance) {
+fn change_failed(status: &Status) -> ZoneConfigError {
+    let state = match status.code() {
+        Code::NotFound => ZoneState::TargetMissing,
+        Code::InvalidArgument => ZoneState::Rejected,
+        Code::FailedPrecondition => ZoneState::UserManaged,
+        _ => ZoneState::Pending,
+    };
+    ZoneConfigError { state, message: status.message().to_owned() }
+}
+
+fn decode_conformance(report: admin::ZoneConformance) -> Conformance {
     let second = i64::try_from(report.applied_at_nanos / 1_000_000_000).ok().filter(|at| *at > 0);
-    row.applied_time = second.and_then(|at| jiff::Timestamp::from_second(at).ok()).map(Time);
-    row.ranges_to_go = Some(report.ranges_to_go);
-    row.under_replicated = report.ranges.unwrap_or_default().under_replicated;
     let violations = report.violations.iter().filter(|it| it.kind.ends_with("constraint"));
     let violations = violations.map(|it| describe_ranges(&it.constraint, it.ranges, &it.range_ids));
-    row.violations = violations.take(MESSAGES_MAX).collect();
-    row.unsatisfiable = report.unsatisfiable;
+    Conformance {
+        applied_time: second.and_then(|at| jiff::Timestamp::from_second(at).ok()).map(Time),
+        ranges_to_go: report.ranges_to_go,
+        under_replicated: report.ranges.unwrap_or_default().under_replicated,
+        violations: violations.take(MESSAGES_MAX).collect(),
+        unsatisfiable: report.unsatisfiable,
+    }
 }
 
 fn encode_target(target: ZoneTarget) -> admin::ZoneTarget {

@@ -26,6 +26,7 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use crdb_api::names::{HTTP_PORT, PROXY_STATS_PORT, SQL_PORT};
 use crdb_balancer::{Endpoint, Locality, Proxy};
+use crdb_operator_core::Limits;
 use crdb_proto::RETIRE_HEADER;
 use program::ProxyKind;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -35,14 +36,6 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-/// Time between two looks at the endpoints file, or at the sessions of a draining proxy.
-const POLL: Duration = Duration::from_millis(250);
-/// How long after SIGTERM Kubernetes may still send new connections here.
-const UNROUTED_AFTER: Duration = Duration::from_secs(5);
-/// Time between two requests to a node to end the sessions of this proxy.
-const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
-/// How long a readiness probe, or such a request, may take.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// PostgreSQL's SSLRequest, to which a node responds with one byte without opening a session.
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
@@ -107,7 +100,7 @@ impl Options {
 }
 
 /// Runs the proxy until it has drained after SIGTERM, or fails.
-pub(crate) async fn run(options: Options) -> Result<()> {
+pub(crate) async fn run(options: Options, limits: &Limits) -> Result<()> {
     let terminate = signal(SignalKind::terminate())?;
     let proxy = Proxy {
         sql: options.listen(options.sql_port),
@@ -122,24 +115,29 @@ pub(crate) async fn run(options: Options) -> Result<()> {
     let loaded = watch::Sender::new(endpoints);
     tokio::select! {
         status = child.wait() => bail!("the proxy ended by itself: {}", status?),
-        served = serve_readiness(&options, draining.clone()) => served?,
-        () = follow_endpoints(&options, &proxy, &loaded) => {}
-        () = retire_sessions(&options, &loaded, &draining), if options.proxy_protocol => {}
-        () = drain(&options, terminate, &draining) => {}
+        served = serve_readiness(&options, limits, draining.clone()) => served?,
+        () = follow_endpoints(&options, limits, &proxy, &loaded) => {}
+        () = retire_sessions(&options, limits, &loaded, &draining), if options.proxy_protocol => {}
+        () = drain(&options, limits, terminate, &draining) => {}
     }
     child.kill().await.context("cannot stop the proxy")
 }
 
 /// Polls the endpoints file and loads each change into the proxy, retrying failures. Never returns.
-async fn follow_endpoints(options: &Options, proxy: &Proxy, loaded: &watch::Sender<Vec<Endpoint>>) {
+async fn follow_endpoints(
+    options: &Options,
+    limits: &Limits,
+    proxy: &Proxy,
+    loaded: &watch::Sender<Vec<Endpoint>>,
+) {
     let mut last_failure = None;
     loop {
-        sleep(POLL).await;
+        sleep(limits.proxy_poll_interval).await;
         let update = async {
             let endpoints = options.read_endpoints()?;
             if endpoints != *loaded.borrow() {
                 ensure!(!endpoints.is_empty(), "the new list has no nodes");
-                options.program.update(&options.work_dir, proxy, &endpoints).await?;
+                options.program.update(&options.work_dir, proxy, &endpoints, limits).await?;
                 tracing::info!(nodes = endpoints.len(), "the endpoints changed");
                 loaded.send_replace(endpoints);
             }
@@ -153,13 +151,18 @@ async fn follow_endpoints(options: &Options, proxy: &Proxy, loaded: &watch::Send
     }
 }
 
-async fn serve_readiness(options: &Options, draining: CancellationToken) -> Result<()> {
+async fn serve_readiness(
+    options: &Options,
+    limits: &Limits,
+    draining: CancellationToken,
+) -> Result<()> {
     let sql = SocketAddr::new(options.address, options.sql_port);
+    let request_timeout = limits.proxy_request_timeout;
     let ready = move || async move {
         if draining.is_cancelled() {
             return (StatusCode::SERVICE_UNAVAILABLE, "draining");
         }
-        match timeout(PROBE_TIMEOUT, handshake(sql)).await {
+        match timeout(request_timeout, handshake(sql)).await {
             Ok(Ok(b'N' | b'S')) => (StatusCode::OK, "ok"),
             _ => (StatusCode::SERVICE_UNAVAILABLE, "no node answers through this proxy"),
         }
@@ -177,7 +180,12 @@ async fn handshake(address: SocketAddr) -> std::io::Result<u8> {
 }
 
 /// Waits for SIGTERM, and then until no session is left or `--stop-seconds` have passed.
-async fn drain(options: &Options, mut terminate: Signal, draining: &CancellationToken) {
+async fn drain(
+    options: &Options,
+    limits: &Limits,
+    mut terminate: Signal,
+    draining: &CancellationToken,
+) {
     terminate.recv().await;
     draining.cancel();
     tracing::info!(seconds = options.stop_seconds, "SIGTERM: waiting for the sessions to end");
@@ -185,9 +193,9 @@ async fn drain(options: &Options, mut terminate: Signal, draining: &Cancellation
     let table = if options.address.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
     let sessions = || std::fs::read_to_string(table).map(|it| established(&it, options.sql_port));
     let drained = async {
-        sleep(UNROUTED_AFTER).await;
+        sleep(limits.proxy_unroute_delay).await;
         while !matches!(sessions(), Ok(0)) {
-            sleep(POLL).await;
+            sleep(limits.proxy_poll_interval).await;
         }
     };
     if timeout(Duration::from_secs(options.stop_seconds), drained).await.is_err() {
@@ -199,6 +207,7 @@ async fn drain(options: &Options, mut terminate: Signal, draining: &Cancellation
 /// when a session is between transactions. Never returns.
 async fn retire_sessions(
     options: &Options,
+    limits: &Limits,
     loaded: &watch::Sender<Vec<Endpoint>>,
     draining: &CancellationToken,
 ) {
@@ -211,13 +220,14 @@ async fn retire_sessions(
         let nodes: Vec<_> = loaded.borrow().iter().map(address).collect();
         let requests = nodes.into_iter().map(|node| async move {
             let send = async { TcpStream::connect(node).await?.write_all(RETIRE_HEADER).await };
-            if let Err(error) = timeout(PROBE_TIMEOUT, send).await.unwrap_or_else(|e| Err(e.into()))
+            if let Err(error) =
+                timeout(limits.proxy_request_timeout, send).await.unwrap_or_else(|e| Err(e.into()))
             {
                 tracing::warn!(%node, %error, "cannot reach a node; trying again");
             }
         });
         futures::future::join_all(requests).await;
-        sleep(RETIRE_INTERVAL).await;
+        sleep(limits.proxy_retire_interval).await;
     }
 }
 

@@ -2,10 +2,10 @@
 
 use std::fs;
 use std::path::Path;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_balancer::{Endpoint, Proxy, envoy, haproxy};
+use crdb_operator_core::Limits;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::UnixStream;
 use tokio::process::{Child, Command};
@@ -16,8 +16,6 @@ const HAPROXY_CONFIG: &str = "haproxy.cfg";
 const HAPROXY_MASTER: &str = "master.sock";
 /// The temporary file that is renamed into place.
 const STAGED: &str = "staged";
-/// How long HAProxy may take to accept a reload.
-const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A supported proxy.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
@@ -64,13 +62,15 @@ impl ProxyKind {
         dir: &Path,
         proxy: &Proxy,
         endpoints: &[Endpoint],
+        limits: &Limits,
     ) -> Result<()> {
         self.install(dir, proxy, endpoints).await?;
         match self {
             // Envoy watches for the rename.
             ProxyKind::Envoy => Ok(()),
             ProxyKind::Haproxy => {
-                let reloaded = tokio::time::timeout(RELOAD_TIMEOUT, reload_haproxy(dir)).await;
+                let reloaded =
+                    tokio::time::timeout(limits.proxy_reload_timeout, reload_haproxy(dir)).await;
                 reloaded.context("HAProxy does not answer")?.context("cannot reload HAProxy")
             }
         }

@@ -46,7 +46,8 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     ("crdb-api", &[]),
-    ("crdb-operator", &["crdb-api", "crdb-balancer", "crdb-proto"]),
+    ("crdb-operator-core", &["crdb-api", "crdb-balancer", "crdb-settings"]),
+    ("crdb-operator", &["crdb-api", "crdb-balancer", "crdb-operator-core", "crdb-proto"]),
     ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell"]),
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
@@ -61,7 +62,7 @@ const ONLY: &[(&str, &[&str])] = &[
     ("crdb-rocks", &["crdb-server"]),
     ("raft", &["crdb-raftstore"]),
     ("kube", &["crdb-operator", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
-    ("k8s-openapi", &["crdb-operator", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
+    ("k8s-openapi", &["crdb-operator", "crdb-operator-core", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
 ];
 /// Licences that a dependency may be had under.
 const LICENCES: &[&str] = &[

@@ -1,0 +1,175 @@
+//! Derives Kubernetes events from a change of status.
+//!
+//! Only transitions produce events, and each incident produces one. For example, a node's failure
+//! is reported once from its row, and not again for every condition that it affects.
+
+use crdb_api::conditions;
+use crdb_api::v1alpha1::{
+    CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType, ZoneState,
+    ZoneStatus,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use crate::plan::without_scheduler;
+
+/// A Kubernetes event to publish for a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterEvent {
+    /// Whether the event's type is Warning rather than Normal.
+    pub warning: bool,
+    /// The machine-readable reason, in CamelCase.
+    pub reason: String,
+    /// The operation that the event is about.
+    pub action: &'static str,
+    /// The message for the user.
+    pub note: String,
+}
+
+/// Returns the events for a change of status from `old` to `new`.
+pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEvent> {
+    let mut events = Vec::new();
+    if let Some(operation) = &new.operation
+        && old.operation.as_ref().is_none_or(|before| before.start_time != operation.start_time)
+    {
+        let (reason, note) = match operation.type_ {
+            OperationType::Bootstrap => {
+                ("BootstrapStarted", format!("initializing {}", operation.slot))
+            }
+            OperationType::ReplacePod => {
+                ("PodReplaced", format!("replacing the broken pod of {}", operation.slot))
+            }
+            OperationType::RestartPod => ("PodRestarted", format!("restarting {}", operation.slot)),
+            OperationType::Drain => {
+                ("DrainStarted", format!("{} rests, as spec.maintenance says", node(operation)))
+            }
+            OperationType::Undrain => ("DrainEnded", format!("{} serves again", node(operation))),
+            OperationType::Decommission => {
+                ("DecommissionStarted", format!("{} leaves the cluster", node(operation)))
+            }
+            OperationType::Recommission => {
+                ("Recommissioned", format!("{} stays in the cluster", node(operation)))
+            }
+            OperationType::RemoveSlot => {
+                let text = "is no member: deleting its StatefulSet, not its volume";
+                ("SlotRemoved", format!("{} {text}", node(operation)))
+            }
+            OperationType::DeleteVolume => {
+                ("VolumeDeleted", format!("deleting the volume of {}, which left", node(operation)))
+            }
+            OperationType::ReplaceClaim => {
+                let text = "never got a volume: making it anew, as the spec says now";
+                ("ClaimReplaced", format!("the claim of {} {text}", operation.slot))
+            }
+        };
+        let reason = reason.to_owned();
+        events.push(ClusterEvent {
+            warning: false,
+            reason,
+            action: operation.type_.as_str(),
+            note,
+        });
+    }
+    events.extend(new.node_rows.iter().filter_map(|row| node_down_event(old, new, row)));
+    events.extend(new.zone_configs.iter().filter_map(|row| zone_config_event(old, row)));
+    let was_ready = conditions::is_true(&old.conditions, conditions::READY);
+    for condition in &new.conditions {
+        let before = conditions::find(&old.conditions, &condition.type_);
+        let flipped = before.is_none_or(|before| {
+            // Each change in the handling of a lost node deserves an event.
+            let lost = condition.reason == "NodeLost"
+                && without_scheduler(&before.message) != without_scheduler(&condition.message);
+            (&before.status, &before.reason) != (&condition.status, &condition.reason) || lost
+        });
+        // The event for Ready already implies that Degraded has cleared.
+        let follows = condition.type_ == conditions::DEGRADED
+            && condition.status != "True"
+            && !(was_ready && conditions::is_true(&new.conditions, conditions::READY));
+        if flipped && !(follows && before.is_some()) {
+            events.extend(condition_event(condition, before.is_none()));
+        }
+    }
+    events
+}
+
+/// Returns the event for a node that stopped being live, unless the operator is restarting it.
+fn node_down_event(
+    old: &CrdbClusterStatus,
+    new: &CrdbClusterStatus,
+    row: &NodeRow,
+) -> Option<ClusterEvent> {
+    let is_down = |row: &NodeRow| matches!(row.liveness, Liveness::Suspect | Liveness::Dead);
+    let before = old.node_rows.iter().find(|before| before.node_id == row.node_id)?;
+    let restarts = [old, new].iter().filter_map(|status| status.operation.as_ref()).any(|it| {
+        let restart = matches!(it.type_, OperationType::RestartPod | OperationType::ReplacePod);
+        restart && it.slot == row.name
+    });
+    let left = row.membership == Some(Membership::Decommissioned);
+    let died = row.node_id.is_some() && is_down(row) && !is_down(before) && !left && !restarts;
+    died.then(|| ClusterEvent {
+        warning: true,
+        reason: "NodeDown".to_owned(),
+        action: "Reconcile",
+        note: format!("n{} ({}) is not alive", row.node_id.unwrap_or_default(), row.name),
+    })
+}
+
+/// Returns the event for a declared zone configuration that was written (also to repair drift) or
+/// that a user manages.
+fn zone_config_event(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<ClusterEvent> {
+    let before = old.zone_configs.iter().find(|before| before.target == row.target);
+    let entered = before.is_none_or(|before| before.state != row.state);
+    let rewritten =
+        before.is_some_and(|it| it.applied_time.is_some() && it.applied_time < row.applied_time);
+    let (warning, reason, text) = match row.state {
+        ZoneState::Applied if entered || rewritten => (false, "ZoneConfigApplied", "as declared"),
+        ZoneState::UserManaged if entered => (true, "ZoneConfigUserManaged", row.message.as_str()),
+        _ => return None,
+    };
+    let note = format!("{}: {text}", row.target);
+    Some(ClusterEvent { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
+}
+
+fn node(operation: &Operation) -> String {
+    let id = operation.node_id.map(|id| format!("n{id} ")).unwrap_or_default();
+    format!("{id}({})", operation.slot)
+}
+
+fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
+    let holds = condition.status == "True";
+    let (warning, publish) = match condition.type_.as_str() {
+        // Other conditions report why the cluster is not ready.
+        conditions::READY => (condition.reason == "SpecInvalid", holds),
+        conditions::AVAILABLE => (!holds, holds || !first),
+        conditions::DEGRADED if condition.reason == "NodeDown" => (true, false),
+        conditions::DEGRADED => (holds, holds || !first),
+        conditions::INITIALIZED => (false, holds),
+        conditions::DECOMMISSIONING => {
+            // Normal progress is reported by the events of the operations.
+            let reason = condition.reason.as_str();
+            let stuck = ["Blocked", "Stalled", "StaleIntent"].contains(&reason);
+            (stuck, stuck || reason == "AwaitingFinalize")
+        }
+        conditions::LOAD_BALANCER_READY => {
+            let failing = condition.reason == "ProxyFailing";
+            (failing, failing || condition.reason == "Switching")
+        }
+        conditions::CONSTRAINTS_SATISFIED => (true, condition.reason == "Unsatisfiable"),
+        conditions::EVICTION_ALLOWED => (true, condition.reason == "EvictionBlocked"),
+        conditions::CERTIFICATES_VALID => (true, first),
+        conditions::STORAGE_READY => {
+            (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)
+        }
+        _ => (false, false),
+    };
+    // A pause is not worth an event.
+    let publish =
+        publish && !(condition.type_ == conditions::READY && condition.reason == "Paused");
+    let note = if condition.message.is_empty() {
+        format!("{} is {}", condition.type_, condition.status)
+    } else {
+        condition.message.clone()
+    };
+    (publish || condition.reason == "SpecInvalid" && condition.type_ == conditions::READY).then(
+        || ClusterEvent { warning, reason: condition.reason.clone(), action: "Reconcile", note },
+    )
+}

@@ -1,0 +1,145 @@
+//! All timeouts and intervals of the operator. Only tests change them, through the hidden option
+//! `--limits`.
+
+use std::str::FromStr;
+use std::time::Duration;
+
+use crdb_settings::LimitError;
+
+/// The lowest value of a limit. Zero would turn a poll into a busy loop.
+const MIN: Duration = Duration::from_millis(10);
+
+crdb_settings::limits! {
+    /// The operator's timeouts and intervals.
+    pub struct Limits {
+        // Scheduling of reconciles.
+        /// The window within which changes to a cluster are merged into one reconcile.
+        pub debounce: Duration = Duration::from_millis(300), min MIN;
+        /// The requeue delay after a step or a write conflict, and while nodes are about to
+        /// respond.
+        pub requeue_soon: Duration = Duration::from_secs(1), min MIN;
+        /// The requeue delay while replicas move or a rolling restart runs.
+        pub requeue_active: Duration = Duration::from_secs(2), min MIN;
+        /// The requeue delay while pods start, ranges recover or a name is taken.
+        pub requeue_waiting: Duration = Duration::from_secs(5), min MIN;
+        /// The requeue delay during maintenance, and while a decommission or a zone configuration
+        /// is blocked. Such a reconcile queries every range.
+        pub requeue_blocked: Duration = Duration::from_secs(10), min MIN;
+        /// The requeue delay of a settled or halted cluster.
+        pub requeue_settled: Duration = Duration::from_secs(30), min MIN;
+        /// The requeue delay of a cluster with an invalid spec, whose availability is still
+        /// reported.
+        pub requeue_invalid: Duration = Duration::from_secs(60), min MIN;
+        /// The interval at which one database node is polled between reconciles.
+        pub health_poll_interval: Duration = Duration::from_secs(2), min MIN;
+        /// The delay after the first failed reconcile. It doubles with each further failure.
+        pub backoff_min: Duration = Duration::from_secs(2), min MIN;
+        /// The maximum delay after failed reconciles.
+        pub backoff_max: Duration = Duration::from_secs(300), min MIN;
+        /// The maximum delay after a failed step. Its cause, such as a node that is starting,
+        /// usually passes within seconds.
+        pub step_backoff_max: Duration = Duration::from_secs(15), min MIN;
+        /// The timeout of a reconcile, because requests to a vanished API server never end.
+        /// Querying a hundred unresponsive nodes takes less than a minute.
+        pub reconcile_timeout: Duration = Duration::from_secs(180), min MIN;
+
+        // Caching.
+        /// The interval at which unchanged objects are applied again, because some kinds are not
+        /// watched.
+        pub reapply_interval: Duration = Duration::from_secs(300), min MIN;
+        /// The lifetime of cached preflight results for nodes that are not being decommissioned.
+        pub preflight_cache_ttl: Duration = Duration::from_secs(20), min MIN;
+        /// The minimum interval between status writes that change only volatile counters.
+        pub status_refresh: Duration = Duration::from_secs(300), min MIN;
+        /// The value of `status_refresh` while an operation is running.
+        pub status_refresh_busy: Duration = Duration::from_secs(10), min MIN;
+
+        // Health of pods and ranges.
+        /// The time for which a pod must be Ready to count as stable.
+        pub min_ready: Duration = Duration::from_secs(10), min MIN;
+        /// The time after which a kubelet that has not corrected or terminated a pod counts as
+        /// unresponsive.
+        pub kubelet_timeout: Duration = Duration::from_secs(15), min MIN;
+        /// The time for which ranges may lack a leaseholder before the cluster counts as
+        /// unavailable.
+        pub lease_failover: Duration = Duration::from_secs(10), min MIN;
+        /// The time after which an exhausted disruption budget produces an event. Every restart
+        /// exhausts it briefly.
+        pub eviction_blocked_after: Duration = Duration::from_secs(30), min MIN;
+        /// The time after a node failure during which zone configurations are skipped, because
+        /// requests to its ranges would hang and delay the status.
+        pub zone_config_pause: Duration = Duration::from_secs(15), min MIN;
+
+        // Calls to database nodes.
+        /// The timeout for connecting to a node.
+        pub connect_timeout: Duration = Duration::from_secs(2), min MIN;
+        /// The timeout of a status request.
+        pub status_timeout: Duration = Duration::from_secs(3), min MIN;
+        /// The timeout of other admin calls, some of which query every range.
+        pub call_timeout: Duration = Duration::from_secs(10), min MIN;
+        /// The timeout of `Init`, which writes and syncs a store.
+        pub init_timeout: Duration = Duration::from_secs(30), min MIN;
+        /// The timeout for reading all zone configurations, and that for writing them. The next
+        /// reconcile continues with the rest.
+        pub zone_config_timeout: Duration = Duration::from_secs(20), min MIN;
+        /// The time after which a maintenance drain ends unless it is renewed.
+        pub drain_ttl: Duration = Duration::from_secs(60), min Duration::from_secs(1);
+
+        // Startup and leader election.
+        /// The timeout of a discovery request to the API server.
+        pub discovery_timeout: Duration = Duration::from_secs(10), min MIN;
+        /// The interval at which a starting operator checks for the CRDs.
+        pub crd_poll_interval: Duration = Duration::from_secs(2), min MIN;
+        /// The time after which a Lease that was not renewed expires.
+        pub leader_lease: Duration = Duration::from_secs(15), min Duration::from_secs(1);
+        /// The time after which a leader that cannot renew its Lease exits.
+        pub leader_renew_deadline: Duration = Duration::from_secs(10), min MIN;
+        /// The interval between attempts to acquire or renew the Lease.
+        pub leader_retry_interval: Duration = Duration::from_secs(2), min MIN;
+
+        // The `proxy` and `smoke-test` subcommands.
+        /// The interval at which the endpoints file, and the sessions of a draining proxy, are
+        /// checked.
+        pub proxy_poll_interval: Duration = Duration::from_millis(250), min MIN;
+        /// The time after SIGTERM during which Kubernetes may still route new connections to a
+        /// proxy.
+        pub proxy_unroute_delay: Duration = Duration::from_secs(5), min MIN;
+        /// The interval between requests to a node to close a draining proxy's sessions.
+        pub proxy_retire_interval: Duration = Duration::from_secs(1), min MIN;
+        /// The timeout of such a request, and of a readiness check through the proxy.
+        pub proxy_request_timeout: Duration = Duration::from_secs(4), min MIN;
+        /// The timeout for HAProxy to accept a reload.
+        pub proxy_reload_timeout: Duration = Duration::from_secs(10), min MIN;
+        /// The interval at which the smoke test checks its cluster.
+        pub smoke_test_poll_interval: Duration = Duration::from_secs(1), min MIN;
+    }
+}
+
+/// Parses overrides of the defaults, as `name=milliseconds,...`.
+impl FromStr for Limits {
+    type Err = LimitError;
+
+    fn from_str(text: &str) -> Result<Limits, LimitError> {
+        let mut limits = Limits::default();
+        for pair in crdb_settings::limit_pairs(text) {
+            let (name, milliseconds) = pair?;
+            limits.set(name, milliseconds)?;
+        }
+        Ok(limits)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn overrides_change_only_the_named_limits() {
+        assert_eq!("".parse(), Ok(Limits::default()));
+        let debounce = Duration::from_millis(20);
+        assert_eq!("debounce=50,debounce=20".parse(), Ok(Limits { debounce, ..Limits::default() }));
+        for invalid in ["debounce=0", "debounce", "debounc=20"] {
+            assert!(invalid.parse::<Limits>().is_err(), "{invalid}");
+        }
+    }
+}

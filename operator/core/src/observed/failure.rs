@@ -1,0 +1,38 @@
+//! The failures that keep the pod of a node or a proxy from running.
+
+/// A pod failure that will not resolve by waiting.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PodFailure {
+    /// The kind of failure.
+    pub kind: PodFailureKind,
+    /// The details, as Kubernetes reports them.
+    pub message: String,
+}
+
+/// The kind of a pod failure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodFailureKind {
+    /// The scheduler finds no machine for the pod.
+    Unschedulable,
+    /// The image cannot be pulled.
+    ImagePull,
+    /// The container cannot be created.
+    ContainerConfig,
+    /// The process exits repeatedly.
+    CrashLoop,
+    /// The process is repeatedly killed for using too much memory.
+    OutOfMemory,
+}
+
+impl PodFailureKind {
+    /// Returns the reason with which conditions report this failure.
+    pub(crate) fn reason(self) -> &'static str {
+        match self {
+            PodFailureKind::Unschedulable => "PodUnschedulable",
+            PodFailureKind::ImagePull => "ImagePullFailed",
+            PodFailureKind::ContainerConfig => "ContainerConfigError",
+            PodFailureKind::CrashLoop => "CrashLooping",
+            PodFailureKind::OutOfMemory => "OutOfMemory",
+        }
+    }
+}

@@ -1,0 +1,494 @@
+//! The observed state of a cluster: its Kubernetes objects and the responses of its nodes.
+//!
+//! This is plain data. The operator fills it in at the start of a reconcile and never changes it
+//! afterwards; tests construct it without a cluster.
+
+mod balancer;
+mod failure;
+mod zone_configs;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::time::Duration;
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+pub use self::balancer::{BalancerView, ProxyPod};
+pub use self::failure::{PodFailure, PodFailureKind};
+pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
+
+/// Whether at least `duration` has passed between two Kubernetes timestamps.
+pub fn has_elapsed(since: &Time, now: &Time, duration: Duration) -> bool {
+    Duration::try_from(now.0.duration_since(since.0)).is_ok_and(|elapsed| elapsed >= duration)
+}
+
+/// The kinds of object that the operator creates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[expect(missing_docs, reason = "the variants are Kubernetes kinds")]
+pub enum Kind {
+    ServiceAccount,
+    Service,
+    NetworkPolicy,
+    PodDisruptionBudget,
+    StatefulSet,
+    PersistentVolumeClaim,
+    ConfigMap,
+    Deployment,
+}
+
+impl fmt::Display for Kind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+/// Everything that one reconcile observed.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Observed {
+    /// The UIDs of the objects that this cluster controls, by kind and name.
+    pub owned: BTreeMap<(Kind, String), String>,
+    /// Slots that have a StatefulSet of this cluster.
+    pub slots: BTreeMap<SlotName, SlotView>,
+    /// Volume claims that carry this cluster's labels.
+    pub volumes: BTreeMap<SlotName, VolumeView>,
+    /// Slots whose StatefulSet is gone but whose pod is still terminating.
+    pub terminating_pods: BTreeSet<SlotName>,
+    /// The status response of each node whose container is running.
+    pub responses: BTreeMap<SlotName, NodeResponse>,
+    /// The time for which some ranges have been reported as unavailable.
+    pub unavailable_for: Duration,
+    /// The address that the cloud provider assigned to the SQL Service.
+    pub external_address: Option<String>,
+    /// The state of the load balancer.
+    pub balancer: BalancerView,
+    /// The zone configurations, or `None` if they could not be read.
+    pub zone_configs: Option<ZoneConfigsView>,
+    /// The results of the decommission preflight check, by node id.
+    pub preflights: BTreeMap<u32, Preflight>,
+    /// The progress of decommissioning nodes, by node id.
+    pub progress: BTreeMap<u32, DecommissionProgress>,
+}
+
+impl Observed {
+    /// Fills in decommissioned memberships from volume marks, for nodes whose liveness records the
+    /// responder has not read yet. Otherwise, after a restart of all nodes, the slots of
+    /// long-decommissioned nodes would be recreated.
+    pub fn infer_decommissioned_from_marks(&mut self) {
+        let left =
+            self.volumes.values().map(|volume| &volume.mark).filter(|mark| {
+                mark.membership.as_deref() == Some(Membership::Decommissioned.as_str())
+            });
+        let left: BTreeSet<&String> = left.filter_map(|mark| mark.store_uuid.as_ref()).collect();
+        for response in self.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            let ClusterView { nodes, unread, .. } = view.as_mut();
+            let guessed = nodes.iter_mut().filter(|node| unread.contains(&node.node_id));
+            for node in guessed.filter(|node| left.contains(&node.store_uuid)) {
+                node.membership = Membership::Decommissioned;
+            }
+        }
+    }
+
+    /// Ignores stalls that began after `second` (Unix time). The database reports a stall after one
+    /// minute, but a cluster's policy may allow longer.
+    pub fn ignore_stalls_after(&mut self, second: i64) {
+        for progress in self.progress.values_mut() {
+            progress.stalled_since.take_if(|since| *since > second);
+        }
+    }
+
+    /// Returns the cluster as the gateway node sees it.
+    pub fn view(&self) -> Option<&ClusterView> {
+        self.gateway().map(|(_, view)| view)
+    }
+
+    /// Returns the gateway node, which receives this reconcile's admin calls, and its view of the
+    /// cluster.
+    ///
+    /// Active nodes are preferred to decommissioning ones, and those to decommissioned ones, which
+    /// the others ignore. Next comes the node that sees the most live nodes, then the first slot.
+    pub fn gateway(&self) -> Option<(&SlotName, &ClusterView)> {
+        let all =
+            self.responses.values().filter_map(NodeResponse::view).flat_map(|view| &view.nodes);
+        let (mut leaving, mut decommissioned) = (BTreeSet::new(), BTreeSet::new());
+        for node in all {
+            match node.membership {
+                Membership::Active => {}
+                Membership::Decommissioning => drop(leaving.insert(node.node_id)),
+                Membership::Decommissioned => drop(decommissioned.insert(node.node_id)),
+            }
+        }
+        let mut best = None;
+        for (slot, response) in &self.responses {
+            let NodeResponse::Member { node_id, view, .. } = response else { continue };
+            let rank = (!decommissioned.contains(node_id), !leaving.contains(node_id), view.live());
+            if best.as_ref().is_none_or(|(highest, _)| rank > *highest) {
+                best = Some((rank, (slot, view.as_ref())));
+            }
+        }
+        best.map(|(_, gateway)| gateway)
+    }
+
+    /// Whether the database responds, all members are live and all ranges are fully replicated.
+    pub(crate) fn is_healthy(&self) -> bool {
+        self.view().is_some_and(|view| {
+            let intact = |ranges: RangeCounts| ranges.unavailable + ranges.under_replicated == 0;
+            let mut members =
+                view.nodes.iter().filter(|node| node.membership != Membership::Decommissioned);
+            view.ranges.is_none_or(intact) && members.all(|node| node.liveness == Liveness::Live)
+        })
+    }
+
+    /// Returns the slots of members that did not respond in this reconcile. The database still
+    /// reports a node as live for seconds after a crash.
+    pub(crate) fn unresponsive_slots(&self, cluster: &str) -> Vec<SlotName> {
+        let nodes = self.view().into_iter().flat_map(|view| &view.nodes);
+        let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
+        let slots = members.filter_map(|node| SlotName::from_address(cluster, &node.address));
+        let responded =
+            |slot: &SlotName| self.responses.get(slot).and_then(NodeResponse::view).is_some();
+        slots.filter(|slot| !responded(slot)).collect()
+    }
+
+    /// Returns the database's record of the node in a slot.
+    pub fn member(&self, slot: &SlotName) -> Option<&MemberView> {
+        let view = self.view()?;
+        if let Some(NodeResponse::Member { store_uuid, .. }) = self.responses.get(slot) {
+            return view.by_store(store_uuid);
+        }
+        let volume = self.volumes.get(slot).and_then(|volume| volume.mark.store_uuid.as_ref());
+        if let Some(store) = volume {
+            return view.by_store(store);
+        }
+        // A node with a new store has its predecessor's address and a higher id.
+        let here = view.nodes.iter().filter(|node| {
+            SlotName::from_address(&slot.cluster, &node.address).as_ref() == Some(slot)
+        });
+        here.max_by_key(|node| node.node_id)
+    }
+}
+
+/// The result of the decommission preflight check for one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Preflight {
+    /// The verdict and its reasons, as the status reports them.
+    pub status: RemovalStatus,
+    /// The membership generation on which the verdict is based.
+    pub generation: u64,
+    /// The number of ranges under repair, which may still change the verdict.
+    pub in_repair: u64,
+}
+
+/// The progress of a decommissioning node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct DecommissionProgress {
+    /// The number of replicas left on the node.
+    pub replicas: u64,
+    /// The number of leases left on the node.
+    pub leases: u64,
+    /// The number of replicas when the decommission started.
+    pub start_replicas: u64,
+    /// The rate at which data leaves the node.
+    pub bytes_per_second: u64,
+    /// The estimated time until the node is empty.
+    pub eta_seconds: u64,
+    /// The start of a stall in Unix seconds, if replicas have stopped moving.
+    pub stalled_since: Option<i64>,
+    /// The reasons why replicas cannot move.
+    pub blockers: Vec<String>,
+}
+
+/// The volume claim template of a StatefulSet.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClaimTemplate {
+    /// The storage class, or `None` for the default one.
+    pub class: Option<String>,
+    /// The requested size, if it can be parsed.
+    pub bytes: Option<u64>,
+}
+
+/// A slot's StatefulSet and pod.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct SlotView {
+    /// The StatefulSet's UID, used as the precondition for deleting it.
+    pub uid: String,
+    /// Revision of the StatefulSet's template.
+    pub revision: String,
+    /// The restart request in the pod template, or empty.
+    pub restart: String,
+    /// The volume claim template, or `None` for ephemeral storage.
+    pub claim: Option<ClaimTemplate>,
+    /// The StatefulSet's creation time in Unix seconds.
+    pub created: i64,
+    /// The slot's pod.
+    pub pod: Option<PodView>,
+}
+
+/// A slot's pod.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PodView {
+    /// The pod's UID, used as the precondition for deleting it.
+    pub uid: String,
+    /// The revision of the template from which the pod was created.
+    pub revision: String,
+    /// The restart request with which the pod was created, or empty.
+    pub restart: String,
+    /// The Kubernetes node on which the pod is scheduled.
+    pub machine: Option<String>,
+    /// The pod's IP address.
+    pub ip: Option<String>,
+    /// Whether the node's container runs.
+    pub running: bool,
+    /// Whether the node's container ever ran, so that ephemeral storage may hold data.
+    pub ran: bool,
+    /// Whether the pod is Ready.
+    pub ready: bool,
+    /// Whether the pod has been Ready for at least `Limits::min_ready`.
+    pub stable: bool,
+    /// Whether the pod is being deleted.
+    pub terminating: bool,
+    /// Whether the kubelet is unresponsive: it has not corrected the pod's Ready condition, or has
+    /// not terminated the pod in time.
+    pub kubelet_unresponsive: bool,
+    /// The failure that keeps the pod from running, if any.
+    pub failure: Option<PodFailure>,
+}
+
+/// A slot's volume claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeView {
+    /// The claim's UID, used as the precondition for writing to it.
+    pub uid: String,
+    /// Whether a volume is bound to the claim.
+    pub bound: bool,
+    /// Whether the claim has never had a volume.
+    pub never_bound: bool,
+    /// The claim's creation time in Unix seconds.
+    pub created: i64,
+    /// Whether the claim's bound volume is gone.
+    pub lost: bool,
+    /// The requested storage class.
+    pub class: Option<String>,
+    /// Whether the claim is being deleted.
+    pub terminating: bool,
+    /// The operator's annotations on the claim.
+    pub mark: VolumeMark,
+}
+
+impl VolumeView {
+    /// Whether the volume may hold the store of a member.
+    pub fn may_hold_member(&self) -> bool {
+        !self.mark.is_abandoned()
+    }
+}
+
+/// The annotations and labels with which the operator identifies the store on a volume claim.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VolumeMark {
+    /// The id of the cluster to which the store belongs.
+    pub cluster_id: Option<String>,
+    /// The id of the store's node.
+    pub node_id: Option<u32>,
+    /// The store's UUID.
+    pub store_uuid: Option<String>,
+    /// The node's last known membership, or [`NEVER_JOINED`].
+    pub membership: Option<String>,
+    /// Whether the claim has the cluster and slot labels.
+    pub labelled: bool,
+    /// Whether deletion of the claim is allowed.
+    pub released: bool,
+    /// Whether the policy said to delete the claim at the time its node was decommissioned.
+    pub disposal: bool,
+}
+
+/// The membership in the volume mark of a node that never joined the cluster.
+pub const NEVER_JOINED: &str = "NeverJoined";
+
+impl VolumeMark {
+    /// Whether the volume's node was decommissioned or never joined.
+    pub fn is_abandoned(&self) -> bool {
+        let left = Membership::Decommissioned.as_str();
+        self.membership.as_deref().is_some_and(|found| found == left || found == NEVER_JOINED)
+    }
+}
+
+/// A node's response to the status request.
+#[derive(Clone, Debug, PartialEq)]
+#[expect(missing_docs, reason = "the fields identify the responding node")]
+pub enum NodeResponse {
+    /// The request failed.
+    Unreachable(String),
+    /// The node is waiting for `Init`.
+    Uninitialized { store_uuid: String },
+    /// The node belongs to a cluster.
+    Member { node_id: u32, store_uuid: String, view: Box<ClusterView> },
+}
+
+impl NodeResponse {
+    /// Returns the node's view of the cluster, if it is a member.
+    pub fn view(&self) -> Option<&ClusterView> {
+        match self {
+            NodeResponse::Member { view, .. } => Some(view),
+            NodeResponse::Unreachable(_) | NodeResponse::Uninitialized { .. } => None,
+        }
+    }
+}
+
+/// The cluster as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct ClusterView {
+    /// The cluster's id.
+    pub cluster_id: String,
+    /// The cluster version that gates new formats.
+    pub active_version: String,
+    /// All known nodes, including decommissioned ones.
+    pub nodes: Vec<MemberView>,
+    /// Nodes whose liveness records the responder has not read since it started, and which it
+    /// therefore assumes to be active.
+    pub unread: BTreeSet<u32>,
+    /// The range counts, if the node reported them.
+    pub ranges: Option<RangeCounts>,
+}
+
+impl ClusterView {
+    fn live(&self) -> usize {
+        self.nodes.iter().filter(|node| node.liveness == Liveness::Live).count()
+    }
+
+    /// Whether at least half of the members are down. The remaining nodes then cannot judge which
+    /// nodes are lost.
+    pub fn is_outage(&self) -> bool {
+        let members = self.nodes.iter().filter(|n| n.membership != Membership::Decommissioned);
+        let (down, all) = members.fold((0, 0), |(down, all), node| {
+            (down + usize::from(node.liveness != Liveness::Live), all + 1)
+        });
+        down * 2 >= all
+    }
+
+    /// Whether a newer node has taken over the address of `node`.
+    pub fn has_successor(&self, node: &MemberView) -> bool {
+        let mut later = self.nodes.iter().filter(|other| other.node_id > node.node_id);
+        later.any(|other| other.address == node.address)
+    }
+
+    /// Counts the nodes that are not decommissioned, and so may hold votes.
+    pub fn members(&self) -> usize {
+        let left = Membership::Decommissioned;
+        self.nodes.iter().filter(|node| node.membership != left).count()
+    }
+
+    /// Returns the node that has the given store.
+    pub fn by_store(&self, store_uuid: &str) -> Option<&MemberView> {
+        self.nodes.iter().find(|node| node.store_uuid == store_uuid)
+    }
+}
+
+/// A node as the database knows it.
+#[derive(Clone, Debug, PartialEq)]
+pub struct MemberView {
+    /// The node's id.
+    pub node_id: u32,
+    /// The advertised RPC address, which contains the name of the slot.
+    pub address: String,
+    /// The UUID of the node's store.
+    pub store_uuid: String,
+    /// The build tag of the node's binary.
+    pub version: String,
+    /// The node's liveness status.
+    pub liveness: Liveness,
+    /// The time since the node's liveness expired, or zero if it is live.
+    pub downtime: Duration,
+    /// The membership from the responder's cache, which may be stale.
+    pub membership: Membership,
+    /// Whether the node is shedding its leases and SQL clients.
+    pub draining: bool,
+    /// The number of replicas on the node.
+    pub replicas: u64,
+    /// The number of leases on the node, or zero if it is not live.
+    pub leases: u64,
+    /// The disk space that the node's store uses.
+    pub used_bytes: u64,
+}
+
+/// Cluster-wide range counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RangeCounts {
+    /// The number of ranges.
+    pub total: u64,
+    /// The number of ranges without quorum or leaseholder.
+    pub unavailable: u64,
+    /// The number of ranges with too few replicas.
+    pub under_replicated: u64,
+    /// The number of ranges that violate their zone's constraints.
+    pub constraint_violations: u64,
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_api::names::RPC_PORT;
+
+    use super::*;
+
+    #[test]
+    fn a_stall_counts_only_once_it_is_old_enough() {
+        let stalled = |since| DecommissionProgress {
+            stalled_since: Some(since),
+            ..DecommissionProgress::default()
+        };
+        let progress = [(1, stalled(100)), (2, stalled(101))].into();
+        let mut observed = Observed { progress, ..Observed::default() };
+        observed.ignore_stalls_after(100);
+        assert_eq!(
+            observed.progress,
+            [(1, stalled(100)), (2, DecommissionProgress::default())].into()
+        );
+    }
+
+    #[test]
+    fn volume_marks_stand_in_for_unread_liveness_records() {
+        let slot = |number| SlotName::new("prod", "a", number);
+        let node = |node_id: u32| MemberView {
+            node_id,
+            address: format!("{}:{RPC_PORT}", slot(node_id).host("db")),
+            store_uuid: format!("store-{node_id}"),
+            version: String::new(),
+            liveness: Liveness::Suspect,
+            downtime: Duration::ZERO,
+            membership: Membership::Active,
+            draining: false,
+            replicas: 0,
+            leases: 0,
+            used_bytes: 0,
+        };
+        let volume = |node_id: u32, membership: &str| {
+            let store_uuid = Some(format!("store-{node_id}"));
+            let mark = VolumeMark {
+                store_uuid,
+                membership: Some(membership.to_owned()),
+                ..VolumeMark::default()
+            };
+            (slot(node_id), VolumeView { mark, ..VolumeView::default() })
+        };
+        let memberships = |unread: &[u32]| {
+            let unread = unread.iter().copied().collect();
+            let view =
+                ClusterView { nodes: vec![node(1), node(2)], unread, ..ClusterView::default() };
+            let (node_id, store_uuid) = (1, "store-1".to_owned());
+            let response = NodeResponse::Member { node_id, store_uuid, view: Box::new(view) };
+            let mut observed = Observed {
+                responses: [(slot(1), response)].into(),
+                volumes: [volume(1, "Active"), volume(2, "Decommissioned")].into(),
+                ..Observed::default()
+            };
+            observed.infer_decommissioned_from_marks();
+            let nodes = observed.view().unwrap().nodes.iter();
+            nodes.map(|node| node.membership).collect::<Vec<_>>()
+        };
+        use Membership::{Active, Decommissioned};
+        assert_eq!(memberships(&[1, 2]), [Active, Decommissioned]);
+        // A record that has been read wins: the node was recommissioned, and its mark is stale.
+        assert_eq!(memberships(&[1]), [Active, Active]);
+    }
+}

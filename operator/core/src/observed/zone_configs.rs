@@ -1,0 +1,55 @@
+//! The observed zone configurations of a database, and their conformance.
+
+use std::collections::BTreeMap;
+
+use crdb_api::v1alpha1::{ZoneSettings, ZoneState};
+use crdb_api::zones::ZoneTarget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+/// The zone configurations in the database.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ZoneConfigsView {
+    /// The stored configurations, without built-in zones that have their initial values.
+    pub stored: BTreeMap<ZoneTarget, StoredZoneConfig>,
+    /// The conformance report, or empty if it was not needed or could not be read.
+    pub conformance: BTreeMap<ZoneTarget, Conformance>,
+}
+
+impl ZoneConfigsView {
+    /// Compares a declared configuration with the stored one.
+    pub(crate) fn state(&self, target: &ZoneTarget, declared: &ZoneSettings) -> ZoneState {
+        match self.stored.get(target) {
+            Some(it) if !it.ours && !declared.take_over => ZoneState::UserManaged,
+            Some(it)
+                if it.ours && declared.differences(target, &it.settings.fields()).is_empty() =>
+            {
+                ZoneState::Applied
+            }
+            _ => ZoneState::Pending,
+        }
+    }
+}
+
+/// A zone configuration stored in the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredZoneConfig {
+    /// The fields that the configuration sets itself.
+    pub settings: ZoneSettings,
+    /// Whether the configuration carries the operator's ownership marker.
+    pub ours: bool,
+}
+
+/// The extent to which a zone's ranges conform to its configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Conformance {
+    /// The time at which the configuration was applied.
+    pub applied_time: Option<Time>,
+    /// The number of ranges that do not conform yet.
+    pub ranges_to_go: u64,
+    /// The number of under-replicated ranges.
+    pub under_replicated: u64,
+    /// The violated constraints, each with some of its ranges.
+    pub violations: Vec<String>,
+    /// The reason why the configuration cannot be satisfied, or empty.
+    pub unsatisfiable: String,
+}

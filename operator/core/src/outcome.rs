@@ -1,0 +1,50 @@
+//! The results of acting on a plan, from which the status is computed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdb_api::v1alpha1::ZoneState;
+use crdb_api::zones::ZoneTarget;
+
+use crate::observed::ZoneConfigsView;
+
+/// The results of all writes of one reconcile. The default is that of a read-only reconcile.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// The result of applying the objects. After a name conflict, the planned step is skipped.
+    pub applied: Applied,
+    /// The error of the step, once it has failed often enough to be reported.
+    pub step_error: Option<String>,
+    /// The result of changing the zone configurations.
+    pub zone_configs: ZoneConfigOutcome,
+}
+
+/// The result of applying a cluster's objects.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Applied {
+    /// Descriptions of foreign objects that have a needed name. If there are any, nothing was
+    /// applied.
+    pub conflicts: Vec<String>,
+    /// The API server's errors for the objects that it rejected.
+    pub rejected: Vec<String>,
+    /// The names of the StatefulSets that were applied.
+    pub stateful_sets: BTreeSet<String>,
+}
+
+/// The result of changing zone configurations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ZoneConfigOutcome {
+    /// The errors of the changes that failed.
+    pub errors: BTreeMap<ZoneTarget, ZoneConfigError>,
+    /// The configurations after the writes, if they differ from the observed ones. The database's
+    /// response to a write does not include them.
+    pub read_back: Option<ZoneConfigsView>,
+}
+
+/// The error for a zone configuration change that the database did not accept.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ZoneConfigError {
+    /// The state to report: `Pending` unless the database definitely refused the change.
+    pub state: ZoneState,
+    /// The database's error message.
+    pub message: String,
+}

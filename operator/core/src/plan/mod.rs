@@ -1,0 +1,181 @@
+//! The plan of one reconcile, as plain data. [`crate::planner`] computes it, and nothing changes it
+//! afterwards.
+
+mod balancer;
+mod decommission;
+mod loss;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::ZoneSettings;
+use crdb_api::zones::ZoneTarget;
+
+pub(crate) use self::balancer::deployment_prefix;
+pub use self::balancer::{BalancerPlan, Zone};
+pub use self::decommission::{DecommissionCause, PlannedDecommission};
+pub use self::loss::Loss;
+pub(crate) use self::loss::{SCHEDULER, without_scheduler};
+use crate::observed::{Observed, VolumeMark};
+
+/// The decisions of one reconcile.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Plan {
+    /// All slots of the cluster, including those that are to be decommissioned.
+    pub slots: Vec<PlannedSlot>,
+    /// Slots that still exist although their node is decommissioned.
+    pub decommissioned: Vec<SlotName>,
+    /// The target number of nodes, by pool.
+    pub wanted: BTreeMap<String, u32>,
+    /// The lost nodes.
+    pub losses: Vec<Loss>,
+    /// The slots and UIDs of pods to mark as not ready, because their nodes are not live.
+    pub unready_pods: Vec<(SlotName, String)>,
+    /// The pending and running decommissions.
+    pub decommissions: Vec<PlannedDecommission>,
+    /// The reasons why entries of `spec.decommission` are ignored.
+    pub ignored: Vec<String>,
+    /// The highest slot number consumed so far, by pool. A new slot counts only once its
+    /// StatefulSet is written; otherwise each rejected write would consume a number.
+    pub last_slots: BTreeMap<String, u32>,
+    /// Id of the cluster, if it has one.
+    pub cluster_id: Option<String>,
+    /// Whether the cluster was bootstrapped.
+    pub initialized: bool,
+    /// The number of nodes that may hold votes.
+    pub members: usize,
+    /// The reason why nothing may be changed, if there is one.
+    pub halt: Option<Halt>,
+    /// Whether the reconcile only reports, because it is halted or the spec pauses it. The plan
+    /// then has no step, and its other writes are not carried out.
+    pub read_only: bool,
+    /// Slots whose StatefulSet is to be deleted and recreated, and so must not be applied.
+    pub recreated: BTreeSet<SlotName>,
+    /// The single disruptive step of this reconcile.
+    pub step: Step,
+    /// The volume marks to write.
+    pub marks: Vec<(SlotName, VolumeMark)>,
+    /// The reason why the bootstrap cannot start yet.
+    pub waiting: Option<String>,
+    /// The nodes under maintenance, whose drains are to be renewed.
+    pub drained: Vec<u32>,
+    /// The progress message of a rolling restart.
+    pub restarting: Option<String>,
+    /// The planned load balancer.
+    pub balancer: BalancerPlan,
+    /// The changes to zone configurations.
+    pub zone_configs: ZoneConfigPlan,
+    /// The delay until the next reconcile, unless the outcome calls for an earlier one.
+    pub requeue_after: Duration,
+}
+
+impl Plan {
+    /// Whether the spec or the loss policy wants the slot's node decommissioned.
+    pub fn leaves(&self, slot: &SlotName) -> bool {
+        self.decommissions.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
+    }
+
+    /// Whether the cluster has a disruption budget. A single node has none, because it could never
+    /// be evicted.
+    pub fn has_budget(&self) -> bool {
+        self.initialized && self.members > 1
+    }
+
+    /// Whether the list of members is known. If no node responds, a slot without a known member
+    /// may still have one.
+    pub(crate) fn knows_members(&self, observed: &Observed) -> bool {
+        observed.view().is_some() || !self.initialized
+    }
+
+    /// Whether a slot is being removed before its node has joined.
+    pub(crate) fn never_joins(&self, slot: &SlotName) -> bool {
+        self.decommissions.iter().any(|it| it.slot == *slot && it.node_id.is_none())
+    }
+}
+
+/// A slot of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedSlot {
+    /// The slot's name.
+    pub slot: SlotName,
+    /// The pod template revision that the spec calls for.
+    pub revision: String,
+}
+
+/// The reason why a reconcile must change nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Halt {
+    /// The reason for the conditions.
+    pub reason: HaltReason,
+    /// The message for the conditions, which says what the user must do.
+    pub message: String,
+}
+
+/// The kind of a halt, which is reported as the reason of a condition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HaltReason {
+    /// The spec cannot be carried out.
+    SpecInvalid,
+    /// The volumes, nodes and status disagree about the cluster id or a store.
+    StaleVolume,
+    /// The store chosen for the bootstrap is gone.
+    BootstrapVolumeLost,
+}
+
+impl HaltReason {
+    pub(crate) fn as_str(self) -> &'static str {
+        match self {
+            HaltReason::SpecInvalid => "SpecInvalid",
+            HaltReason::StaleVolume => "StaleVolume",
+            HaltReason::BootstrapVolumeLost => "BootstrapVolumeLost",
+        }
+    }
+}
+
+/// A disruptive action. It is recorded in the status before it is executed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the fields identify the step's target")]
+pub enum Step {
+    /// No step is needed or possible.
+    #[default]
+    None,
+    /// Initializes the first node.
+    Bootstrap { slot: SlotName, cluster_id: String, store_uuid: String },
+    /// Deletes a pod that is down, so that it is recreated from the current template.
+    ReplacePod { slot: SlotName, pod_uid: String },
+    /// Evicts a running pod, so that it is recreated.
+    RestartPod { slot: SlotName, pod_uid: String },
+    /// Drains a node's leases and SQL clients for maintenance.
+    Drain { slot: SlotName, node_id: u32 },
+    /// Ends a node's drain.
+    Undrain { slot: SlotName, node_id: u32 },
+    /// Starts moving a node's replicas away, unless a membership changed since `generation`.
+    StartDecommission { slot: SlotName, node_id: u32, generation: u64 },
+    /// Cancels a node's decommission.
+    Recommission { slot: SlotName, node_id: u32 },
+    /// Marks an empty node as decommissioned.
+    Finalize { slot: SlotName, node_id: u32 },
+    /// Deletes the StatefulSet of a node that is decommissioned or never joined.
+    RemoveSlot { slot: SlotName, uid: String, node_id: Option<u32> },
+    /// Deletes the volume claim of a decommissioned node.
+    DeleteVolume { slot: SlotName, uid: String, node_id: u32, store_uuid: String },
+    /// Deletes a never-bound claim and the pod that waits for it.
+    ReplaceClaim { slot: SlotName, uid: String, pod_uid: Option<String> },
+}
+
+/// The changes to zone configurations.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ZoneConfigPlan {
+    /// The configurations to write, parents first.
+    pub writes: Vec<(ZoneTarget, ZoneSettings)>,
+    /// The configurations to discard after the writes, children first.
+    pub discards: Vec<ZoneTarget>,
+}
+
+impl ZoneConfigPlan {
+    /// Whether there is nothing to write or discard.
+    pub fn is_empty(&self) -> bool {
+        self.writes.is_empty() && self.discards.is_empty()
+    }
+}

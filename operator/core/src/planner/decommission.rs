@@ -1,0 +1,317 @@
+//! Determines the state of each decommission and chooses the next step.
+//!
+//! ```text
+//! Active --StartDecommission--> Decommissioning --(no replicas) Finalize--> Decommissioned
+//!    ^                                |                                           |
+//!    +--------- Recommission ---------+         RemoveSlot, then DeleteVolume if the policy says so
+//! ```
+//!
+//! If the database refuses a decommission, nothing changes and its reason is reported.
+//!
+//! Invariants:
+//! 1. At most `maxParallel` nodes move replicas at a time, all in one zone. A node that is blocked,
+//!    stalled or awaiting finalization does not hold up the others.
+//! 2. A slot is removed only after its volume is marked as decommissioned, so that no later
+//!    reconcile mistakes the volume for a member's.
+//! 3. A volume is deleted only if the policy said Delete when its node was decommissioned and still
+//!    does.
+
+use std::collections::BTreeSet;
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{
+    CrdbClusterStatus, DecommissionState as State, DepartureSource, Finalization, Liveness,
+    Membership, OperationType, RemovalVerdict, VolumePolicy,
+};
+
+use crate::observed::{MemberView, NodeResponse, Observed};
+use crate::plan::{DecommissionCause, Plan, PlannedDecommission, Step};
+use crate::validate::Desired;
+
+/// Sets the state of every decommission, and chooses a step if the plan has none yet.
+pub(super) fn plan_decommissions(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    plan: &mut Plan,
+) {
+    let mut decommissions = std::mem::take(&mut plan.decommissions);
+    let leaving =
+        decommissions.iter().filter(|it| it.holds_slot).map(|it| it.slot.clone()).collect();
+    let mut moving: Vec<PlannedDecommission> =
+        decommissions.iter().filter(|it| moves(observed, it)).cloned().collect();
+    let mut steps = Vec::new();
+    for slot in &plan.decommissioned {
+        steps.extend(remove_decommissioned_slot(observed, slot));
+    }
+    for decommission in &mut decommissions {
+        let busy = ahead_of(desired, &moving, decommission).map(PlannedDecommission::name);
+        let busy = busy.or_else(|| plan.decommissioned.first().map(ToString::to_string));
+        let planner = DecommissionPlanner {
+            status,
+            observed,
+            plan,
+            leaving: &leaving,
+            busy: busy.as_deref(),
+        };
+        let (state, message, step) = planner.next(decommission);
+        (decommission.state, decommission.message) = (state, message);
+        if matches!(step, Some(Step::StartDecommission { .. })) {
+            moving.push(decommission.clone());
+        }
+        steps.extend(step);
+    }
+    plan.decommissions = decommissions;
+    for slot in plan.decommissioned.clone() {
+        let node_id = observed.member(&slot).map(|node| node.node_id);
+        plan.decommissions.push(PlannedDecommission {
+            slot,
+            holds_slot: true,
+            node_id,
+            cause: DecommissionCause::Surplus,
+            kept: None,
+            state: State::RemovingSlot,
+            message: "it has left; its StatefulSet goes".to_owned(),
+        });
+    }
+    steps.extend(disposal(desired, observed, plan));
+    if plan.step == Step::None {
+        // Cancelling a decommission takes priority over advancing one.
+        let first = steps.iter().position(|step| matches!(step, Step::Recommission { .. }));
+        plan.step = steps.into_iter().nth(first.unwrap_or(0)).unwrap_or_default();
+    }
+}
+
+/// Returns the running decommission that `next` has to wait for, if any.
+fn ahead_of<'a>(
+    desired: &Desired,
+    moving: &'a [PlannedDecommission],
+    next: &PlannedDecommission,
+) -> Option<&'a PlannedDecommission> {
+    let limit = desired.spec.decommission_policy.max_parallel;
+    if u32::try_from(moving.len()).unwrap_or(u32::MAX) >= limit {
+        return moving.first();
+    }
+    let zone =
+        |it: &PlannedDecommission| desired.pool(&it.slot.pool).and_then(|pool| pool.zone.as_ref());
+    moving.iter().find(|other| {
+        other.slot.pool != next.slot.pool && (zone(next).is_none() || zone(other) != zone(next))
+    })
+}
+
+/// Whether the node's replicas are moving or about to move.
+fn moves(observed: &Observed, decommission: &PlannedDecommission) -> bool {
+    let member = decommission.node_id.and_then(|id| node(observed, id));
+    if member.is_none_or(|member| member.membership != Membership::Decommissioning) {
+        return false;
+    }
+    let progress = decommission.node_id.and_then(|id| observed.progress.get(&id));
+    progress.is_none_or(|progress| {
+        let waits = is_manual(decommission) || decommission.cause == DecommissionCause::Database;
+        progress.stalled_since.is_none() && (progress.replicas > 0 || !waits)
+    })
+}
+
+fn is_manual(decommission: &PlannedDecommission) -> bool {
+    matches!(&decommission.cause, DecommissionCause::Listed(entry) if entry.finalize == Finalization::Manual)
+}
+
+fn node(observed: &Observed, node_id: u32) -> Option<&MemberView> {
+    observed.view()?.nodes.iter().find(|node| node.node_id == node_id)
+}
+
+/// Returns the step that removes a decommissioned node's slot, once its volume is marked.
+fn remove_decommissioned_slot(observed: &Observed, slot: &SlotName) -> Option<Step> {
+    let marked = observed.volumes.get(slot).is_none_or(|volume| volume.mark.is_abandoned());
+    let view = observed.slots.get(slot).filter(|_| marked)?;
+    let member = observed.member(slot)?;
+    Some(Step::RemoveSlot {
+        slot: slot.clone(),
+        uid: view.uid.clone(),
+        node_id: Some(member.node_id),
+    })
+}
+
+/// Returns the step that deletes a decommissioned node's volume, if the policy says so.
+fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step> {
+    if desired.spec.deletion_policy.when_decommissioned != VolumePolicy::Delete {
+        return None;
+    }
+    let view = observed.view()?;
+    observed.volumes.iter().find_map(|(slot, volume)| {
+        let mark = &volume.mark;
+        let node = view.by_store(mark.store_uuid.as_ref()?)?;
+        let left = node.membership == Membership::Decommissioned
+            && mark.membership.as_deref() == Some(node.membership.as_str())
+            && mark.node_id == Some(node.node_id)
+            && mark.cluster_id.is_some()
+            && mark.cluster_id == plan.cluster_id;
+        let used = observed.slots.contains_key(slot) || observed.terminating_pods.contains(slot);
+        let free = mark.disposal && !volume.terminating && !used;
+        (left && free).then(|| Step::DeleteVolume {
+            slot: slot.clone(),
+            uid: volume.uid.clone(),
+            node_id: node.node_id,
+            store_uuid: node.store_uuid.clone(),
+        })
+    })
+}
+
+/// The inputs for choosing the next step of one decommission.
+struct DecommissionPlanner<'a> {
+    status: &'a CrdbClusterStatus,
+    observed: &'a Observed,
+    plan: &'a Plan,
+    /// The slots whose nodes are to be decommissioned.
+    leaving: &'a BTreeSet<SlotName>,
+    /// The name of the node whose decommission must finish first.
+    busy: Option<&'a str>,
+}
+
+type NextAction = (State, String, Option<Step>);
+
+impl DecommissionPlanner<'_> {
+    fn next(&self, decommission: &PlannedDecommission) -> NextAction {
+        let Some(node_id) = decommission.node_id else { return self.never_joined(decommission) };
+        let Some(member) = node(self.observed, node_id) else {
+            return (State::Preflight, "no node of the database answers".to_owned(), None);
+        };
+        let slot = decommission.slot.clone();
+        match (&decommission.cause, member.membership) {
+            (DecommissionCause::Revoked, _) => {
+                let text = "it stays: the spec does not have it leave any more".to_owned();
+                (State::Preflight, text, Some(Step::Recommission { slot, node_id }))
+            }
+            (_, Membership::Active) => self.start(decommission, member),
+            (_, Membership::Decommissioning) => self.advance(decommission, node_id),
+            (_, Membership::Decommissioned) => {
+                (State::RemovingSlot, "it has left".to_owned(), None)
+            }
+        }
+    }
+
+    /// Handles a slot that became unwanted before its node joined the cluster.
+    fn never_joined(&self, decommission: &PlannedDecommission) -> NextAction {
+        let wait = |text: &str| (State::Preflight, text.to_owned(), None);
+        let bootstraps = self.status.operation.as_ref();
+        let bootstraps = bootstraps.is_some_and(|it| it.type_ == OperationType::Bootstrap);
+        if !self.plan.initialized && bootstraps {
+            return wait("the cluster is being initialized");
+        }
+        if !self.plan.knows_members(self.observed) {
+            return wait("no node of the database answers");
+        }
+        let slot = &decommission.slot;
+        if matches!(self.observed.responses.get(slot), Some(NodeResponse::Member { .. })) {
+            return wait("it has just joined, and the other nodes have still to hear of it");
+        }
+        let volume = self.observed.volumes.get(slot);
+        let marked = volume.is_none_or(|volume| volume.mark.is_abandoned());
+        if !marked && let Some(store) = volume.and_then(|volume| volume.mark.store_uuid.as_ref()) {
+            let text = format!(
+                "its volume holds store {store}, of which the database knows nothing; nothing is changed"
+            );
+            return (State::Blocked, text, None);
+        }
+        let step = self.observed.slots.get(slot).filter(|_| marked).map(|view| Step::RemoveSlot {
+            slot: slot.clone(),
+            uid: view.uid.clone(),
+            node_id: None,
+        });
+        (State::RemovingSlot, "it never joined; its StatefulSet goes".to_owned(), step)
+    }
+
+    /// Decides whether an active node may start decommissioning.
+    fn start(&self, decommission: &PlannedDecommission, member: &MemberView) -> NextAction {
+        let wait = |text: String| (State::Preflight, text, None);
+        if let Some(text) = &decommission.kept {
+            return wait(text.clone());
+        }
+        let entry = match &decommission.cause {
+            DecommissionCause::Listed(entry) => Some(entry),
+            DecommissionCause::Surplus
+            | DecommissionCause::Lost
+            | DecommissionCause::Database
+            | DecommissionCause::Revoked => None,
+        };
+        let mut lost = self.plan.losses.iter().filter(|loss| loss.removed_by_policy);
+        if entry.is_some_and(|entry| entry.source == DepartureSource::Live)
+            && member.liveness != Liveness::Live
+            && !lost.any(|loss| loss.node_id == member.node_id)
+        {
+            let text = "it is not alive, and may come back; if it never will, set source: Dead in its \
+                        entry of spec.decommission";
+            return (State::Blocked, text.to_owned(), None);
+        }
+        let replaced = decommission.cause == DecommissionCause::Lost && decommission.holds_slot;
+        if (replaced || entry.is_some_and(|entry| entry.replace))
+            && let Some(text) = self.replacement(decommission)
+        {
+            return wait(text);
+        }
+        if let Some(busy) = self.busy {
+            return wait(format!("it waits until {busy} has left"));
+        }
+        let node_id = member.node_id;
+        let Some(preflight) = self.observed.preflights.get(&node_id) else {
+            return wait("the database does not say whether it can leave".to_owned());
+        };
+        let reasons = preflight.status.messages.join("; ");
+        // Only live nodes wait: repairing the ranges of a down node may require its decommission.
+        if preflight.in_repair > 0 && member.liveness == Liveness::Live {
+            let text = format!("ranges that lack replicas get them first: {}", preflight.in_repair);
+            return wait(text);
+        }
+        if preflight.status.verdict == RemovalVerdict::Refused {
+            return (State::Blocked, format!("nothing is changed: {reasons}"), None);
+        }
+        let reasons = if reasons.is_empty() { "it can leave".to_owned() } else { reasons };
+        let (slot, generation) = (decommission.slot.clone(), preflight.generation);
+        (State::Preflight, reasons, Some(Step::StartDecommission { slot, node_id, generation }))
+    }
+
+    /// Returns why the replacement of a node is not ready yet, or `None` if it is.
+    fn replacement(&self, decommission: &PlannedDecommission) -> Option<String> {
+        let pool = &decommission.slot.pool;
+        let slots = self.plan.slots.iter().map(|planned| &planned.slot);
+        let mut staying = slots.filter(|slot| slot.pool == *pool && !self.leaving.contains(slot));
+        let lost = decommission.cause == DecommissionCause::Lost;
+        let missing = staying.find(|slot| {
+            let member = self.observed.member(slot);
+            // A lost node does not wait for other down nodes to return.
+            member.is_none_or(|node| !lost && node.liveness != Liveness::Live)
+        });
+        missing.map(|slot| format!("{slot} has to be there first"))
+    }
+
+    /// Handles a node that is already decommissioning.
+    fn advance(&self, decommission: &PlannedDecommission, node_id: u32) -> NextAction {
+        let Some(progress) = self.observed.progress.get(&node_id) else {
+            let text = "the database does not say how far it is".to_owned();
+            return (State::MovingReplicas, text, None);
+        };
+        if progress.replicas == 0 {
+            if decommission.cause == DecommissionCause::Database {
+                let text = "it is empty; whoever asked the database to have it leave ends that";
+                return (State::AwaitingFinalize, text.to_owned(), None);
+            }
+            if is_manual(decommission) {
+                let text = "it is empty, and leaves for good when finalize is set to Automatic in its \
+                            entry of spec.decommission";
+                return (State::AwaitingFinalize, text.to_owned(), None);
+            }
+            let step = Step::Finalize { slot: decommission.slot.clone(), node_id };
+            return (State::MovingReplicas, "it is empty".to_owned(), Some(step));
+        }
+        let start = progress.start_replicas.max(progress.replicas);
+        let mut text = format!("{} of {start} replicas are left", progress.replicas);
+        if !progress.blockers.is_empty() {
+            text = format!("{text}: {}", progress.blockers.join("; "));
+        }
+        if progress.stalled_since.is_some() {
+            return (State::Stalled, text, None);
+        }
+        let state = if progress.leases > 0 { State::DrainingLeases } else { State::MovingReplicas };
+        (state, text, None)
+    }
+}

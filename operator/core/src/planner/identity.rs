@@ -1,0 +1,73 @@
+//! Checks that the status, the volumes and the nodes all belong to the same database.
+
+use std::collections::BTreeSet;
+
+use crdb_api::conditions;
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::CrdbClusterStatus;
+
+use crate::observed::{NodeResponse, Observed, VolumeView};
+use crate::plan::PlannedSlot;
+
+/// Whether the cluster was bootstrapped, according to the Initialized condition, which never
+/// reverts, or to any node or volume that belongs to a cluster.
+pub(crate) fn is_initialized(status: &CrdbClusterStatus, observed: &Observed) -> bool {
+    conditions::is_true(&status.conditions, conditions::INITIALIZED)
+        || observed.responses.values().any(|response| response.view().is_some())
+        || live_volumes(observed).any(|(_, volume)| volume.mark.cluster_id.is_some())
+}
+
+fn live_volumes(observed: &Observed) -> impl Iterator<Item = (&SlotName, &VolumeView)> {
+    observed.volumes.iter().filter(|(_, volume)| volume.may_hold_member())
+}
+
+/// Returns the cluster id on which the status, volumes and nodes agree, or describes the conflict.
+pub(super) fn cluster_id(
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+) -> Result<Option<String>, String> {
+    let mut claims: Vec<(String, String)> = Vec::new();
+    if let Some(id) = &status.cluster_id {
+        claims.push((id.clone(), "status.clusterID".to_owned()));
+    }
+    for (slot, volume) in live_volumes(observed) {
+        if let Some(id) = &volume.mark.cluster_id {
+            claims.push((id.clone(), format!("the volume of {slot}")));
+        }
+    }
+    for (slot, response) in &observed.responses {
+        if let Some(view) = response.view() {
+            claims.push((view.cluster_id.clone(), format!("the node in {slot}")));
+        }
+    }
+    let distinct: BTreeSet<&String> = claims.iter().map(|(id, _)| id).collect();
+    if distinct.len() > 1 {
+        let sources: Vec<String> =
+            claims.iter().map(|(id, source)| format!("{source} says {id}")).collect();
+        return Err(format!(
+            "different clusters meet here: {}; nothing is changed. Remove the volumes that do not \
+             belong to this cluster, or delete this object and declare it under another name",
+            sources.join(", ")
+        ));
+    }
+    Ok(distinct.into_iter().next().cloned())
+}
+
+/// Describes the first node whose store differs from the one in its volume's mark.
+pub(super) fn replaced_store(slots: &[PlannedSlot], observed: &Observed) -> Option<String> {
+    slots.iter().find_map(|planned| {
+        let marked = observed.volumes.get(&planned.slot)?.mark.store_uuid.as_ref()?;
+        let found = match observed.responses.get(&planned.slot)? {
+            NodeResponse::Unreachable(_) => return None,
+            NodeResponse::Uninitialized { store_uuid }
+            | NodeResponse::Member { store_uuid, .. } => store_uuid,
+        };
+        (marked != found).then(|| {
+            format!(
+                "the volume of {} held store {marked}, the node reports store {found}: the data on \
+                 it was replaced; nothing is changed",
+                planned.slot
+            )
+        })
+    })
+}

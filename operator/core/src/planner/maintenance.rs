@@ -1,0 +1,48 @@
+//! Drains the nodes listed in `spec.maintenance`. They shed leases and SQL clients but keep their
+//! data and votes.
+//!
+//! A drain expires unless it is renewed, so every reconcile renews those in `Plan::drained`.
+//!
+//! Invariants:
+//! 1. A drain starts only while every node responds and every range is fully replicated.
+//! 2. A drain that the operator did not start is neither renewed nor ended. The drain of a down
+//!    node is not renewed either; it starts again when the node is back.
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
+
+use crate::observed::Observed;
+use crate::plan::{Plan, PlannedDecommission, Step};
+use crate::validate::Desired;
+
+/// Lists the drains to renew, and chooses the next node to drain or undrain.
+pub(super) fn plan_maintenance(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    plan: &mut Plan,
+) {
+    let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
+    let ours = |node_id: u32| {
+        status.node_rows.iter().any(|row| row.node_id == Some(node_id) && row.maintenance)
+    };
+    let busy = plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
+    let is_whole = observed.is_healthy() && observed.unresponsive_slots(&desired.name).is_empty();
+    let mut steps = Vec::new();
+    for node in nodes.iter().filter(|node| node.membership == Membership::Active) {
+        let Some(slot) = SlotName::from_address(&desired.name, &node.address) else { continue };
+        let node_id = node.node_id;
+        let wanted = desired.spec.maintenance.iter().any(|entry| {
+            entry.node_id == node_id && plan.cluster_id.as_ref() == Some(&entry.cluster_id)
+        });
+        match (wanted, node.draining) {
+            (true, true) if node.liveness == Liveness::Live => plan.drained.push(node_id),
+            (true, false) if !busy && is_whole => steps.push(Step::Drain { slot, node_id }),
+            (false, true) if ours(node_id) => steps.insert(0, Step::Undrain { slot, node_id }),
+            _ => {}
+        }
+    }
+    if plan.step == Step::None {
+        plan.step = steps.into_iter().next().unwrap_or_default();
+    }
+}

@@ -1,0 +1,312 @@
+//! Decides everything that one reconcile does: which slots exist, which cluster id applies, and at
+//! most one disruptive step.
+//!
+//! [`plan`] is deterministic. It reads no clock: elapsed times are part of the observation. The
+//! operator executes the plan without further choices, and the next reconcile plans from scratch.
+//! The stages run in this order, and the first one that needs a step gets it:
+//!
+//! ```text
+//! identity      volumes, nodes and status must agree on one cluster id, or the plan halts
+//! loss          which nodes are lost, and which of those to decommission
+//! roster        which slots exist, and which nodes are to be decommissioned
+//! bootstrap     once all initial slots wait for Init, initialize the first slot of the first pool
+//! claims        recreate a never-bound volume claim after the storage spec changed
+//! repair        replace a pod that is down and has an outdated template
+//! decommission  advance or cancel a decommission
+//! maintenance   drain or undrain a node
+//! restart       restart the next pod of a rolling restart
+//! balancer      choose the target of the SQL Service, and configure the proxies
+//! zone_configs  write and discard zone configurations
+//! ```
+//!
+//! Invariants:
+//! 1. No cluster id is chosen while a node or a volume of the cluster carries one.
+//! 2. `Init` is called on one slot only. The slot and its store are recorded first, and neither
+//!    another slot nor a new store in that slot is ever initialized instead.
+//! 3. Slot numbers increase and are never reused. A number is consumed only when the slot's
+//!    StatefulSet is written, so after a rejected write the same number is planned again.
+//! 4. A running pod is stopped only if the database says that its node is decommissioned, if it
+//!    never joined and is unwanted, or if a restart was requested.
+
+mod balancer;
+mod claims;
+mod decommission;
+mod identity;
+mod loss;
+mod maintenance;
+mod queries;
+mod restart;
+mod roster;
+mod settings;
+mod zone_configs;
+
+use std::time::Duration;
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{
+    CrdbClusterStatus, Membership, Operation, OperationType, Reconcile, VolumePolicy,
+};
+
+pub(crate) use self::identity::is_initialized;
+pub use self::queries::DecommissionQueries;
+pub use self::zone_configs::can_read_zone_configs;
+use crate::Limits;
+use crate::observed::{ClusterView, NEVER_JOINED, NodeResponse, Observed, VolumeMark};
+use crate::plan::{Halt, HaltReason, Plan, PlannedDecommission, Step};
+use crate::validate::Desired;
+
+/// Plans one reconcile. `fresh_id` is a random UUID, used if the cluster has no id yet.
+pub fn plan(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    fresh_id: &str,
+    limits: &Limits,
+) -> Plan {
+    let mut plan = Plan { initialized: is_initialized(status, observed), ..Plan::default() };
+    if let Err(halt) = plan_membership(desired, status, observed, fresh_id, &mut plan) {
+        return Plan {
+            halt: Some(halt),
+            read_only: true,
+            decommissions: Vec::new(),
+            requeue_after: limits.requeue_settled,
+            ..plan
+        };
+    }
+    plan.marks = marks(desired, &plan, observed);
+    plan.unready_pods = loss::unready_pods(observed);
+    claims::plan_claims(desired, status, observed, &mut plan);
+    if plan.step == Step::None {
+        plan_repair(desired, status, observed, &mut plan);
+    }
+    decommission::plan_decommissions(desired, status, observed, &mut plan);
+    maintenance::plan_maintenance(desired, status, observed, &mut plan);
+    restart::plan_restart(desired, observed, &mut plan);
+    balancer::plan_balancer(desired, status, observed, &mut plan);
+    plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
+    plan.requeue_after = requeue_after(desired, observed, &plan, limits);
+    match desired.spec.reconcile {
+        Reconcile::Enabled => plan,
+        Reconcile::Paused => Plan { read_only: true, step: Step::None, ..plan },
+    }
+}
+
+/// Runs the stages that can halt the plan: identity, loss, roster and bootstrap.
+fn plan_membership(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    fresh_id: &str,
+    plan: &mut Plan,
+) -> Result<(), Halt> {
+    let halt = |reason| move |message| Halt { reason, message };
+    // Identity comes first: no step is safe while a volume may belong to another cluster.
+    plan.cluster_id.clone_from(&status.cluster_id);
+    plan.cluster_id =
+        identity::cluster_id(status, observed).map_err(halt(HaltReason::StaleVolume))?;
+    plan.losses = loss::losses(desired, status, observed);
+    let roster =
+        roster::roster(desired, status, observed, plan.cluster_id.as_deref(), &plan.losses)
+            .map_err(halt(HaltReason::SpecInvalid))?;
+    plan.slots = roster.slots;
+    plan.decommissioned = roster.decommissioned;
+    plan.decommissions = roster.decommissions;
+    plan.ignored = roster.ignored;
+    plan.wanted = roster.wanted;
+    plan.last_slots = roster.last_slots;
+    if let Some(message) = identity::replaced_store(&plan.slots, observed) {
+        return Err(Halt { reason: HaltReason::StaleVolume, message });
+    }
+    plan.members = observed.view().map_or(0, ClusterView::members).max(plan.slots.len());
+    if !plan.initialized {
+        plan_bootstrap(desired, status, observed, fresh_id, plan)
+            .map_err(halt(HaltReason::BootstrapVolumeLost))?;
+    }
+    Ok(())
+}
+
+/// Returns the delay until the next reconcile. Progress inside the database changes no Kubernetes
+/// object, so no watch reports it and it has to be polled.
+fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &Limits) -> Duration {
+    let soon = plan.step != Step::None || (!plan.initialized && all_run(plan, observed));
+    let active = plan.restarting.is_some()
+        || plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
+    let waiting = !plan.initialized || !all_ready(plan, observed) || !observed.is_healthy();
+    let blocked = !plan.decommissions.is_empty() || !desired.spec.maintenance.is_empty();
+    let delays = [
+        (soon, limits.requeue_soon),
+        (active, limits.requeue_active),
+        (waiting, limits.requeue_waiting),
+        (blocked, limits.requeue_blocked),
+    ];
+    let delays = delays.into_iter().filter_map(|(applies, delay)| applies.then_some(delay));
+    delays.fold(limits.requeue_settled, Duration::min)
+}
+
+/// Chooses the bootstrap step when every initial slot waits for Init.
+fn plan_bootstrap(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    fresh_id: &str,
+    plan: &mut Plan,
+) -> Result<(), String> {
+    let recorded = status.operation.as_ref();
+    let recorded = recorded.filter(|operation| operation.type_ == OperationType::Bootstrap);
+    // The recorded store may be initialized already; choosing another could make two clusters.
+    if let Some(operation) = recorded {
+        let target = plan.slots.iter().find(|p| p.slot.stateful_set() == operation.slot);
+        let (Some(target), Some(cluster_id)) = (target, plan.cluster_id.clone()) else {
+            return Err(format!(
+                "{} was to be initialized and is not declared any more: delete this object and \
+                 declare the cluster again",
+                operation.slot
+            ));
+        };
+        match observed.responses.get(&target.slot) {
+            Some(NodeResponse::Uninitialized { store_uuid })
+                if operation.store_uuid.as_ref() == Some(store_uuid) =>
+            {
+                plan.step = Step::Bootstrap {
+                    slot: target.slot.clone(),
+                    cluster_id,
+                    store_uuid: store_uuid.clone(),
+                };
+            }
+            Some(NodeResponse::Uninitialized { store_uuid }) => {
+                return Err(format!(
+                    "the store of {} was replaced ({} by {store_uuid}) after it was chosen to be \
+                     initialized; it may have been initialized before. Delete this object and \
+                     declare the cluster again",
+                    target.slot,
+                    operation.store_uuid.as_deref().unwrap_or("unknown")
+                ));
+            }
+            Some(NodeResponse::Unreachable(_) | NodeResponse::Member { .. }) | None => {
+                plan.waiting = Some(format!("{} does not answer", target.slot));
+            }
+        }
+        return Ok(());
+    }
+    let unresponsive: Vec<String> = plan
+        .slots
+        .iter()
+        .filter(|p| !plan.leaves(&p.slot))
+        .filter(|p| {
+            !matches!(observed.responses.get(&p.slot), Some(NodeResponse::Uninitialized { .. }))
+        })
+        .map(|p| p.slot.to_string())
+        .collect();
+    if !unresponsive.is_empty() {
+        plan.waiting = Some(format!("no answer yet from {}", unresponsive.join(", ")));
+        return Ok(());
+    }
+    let first_pool = desired.spec.pools.iter().find(|pool| pool.nodes > 0);
+    let first_pool = first_pool.map(|pool| pool.name.as_str());
+    let mut staying = plan.slots.iter().filter(|p| !plan.leaves(&p.slot));
+    let first = staying.find(|p| Some(p.slot.pool.as_str()) == first_pool);
+    if let Some(first) = first
+        && let Some(NodeResponse::Uninitialized { store_uuid }) =
+            observed.responses.get(&first.slot)
+    {
+        let cluster_id = plan.cluster_id.clone().unwrap_or_else(|| fresh_id.to_owned());
+        plan.step = Step::Bootstrap {
+            slot: first.slot.clone(),
+            cluster_id,
+            store_uuid: store_uuid.clone(),
+        };
+    }
+    Ok(())
+}
+
+/// Whether every slot's container is running. Its node will then respond soon, and no watch event
+/// announces that.
+fn all_run(plan: &Plan, observed: &Observed) -> bool {
+    plan.slots.iter().all(|planned| {
+        let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
+        pod.is_some_and(|pod| pod.running)
+    })
+}
+
+fn all_ready(plan: &Plan, observed: &Observed) -> bool {
+    plan.slots.iter().all(|planned| {
+        let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
+        pod.is_some_and(|pod| pod.ready)
+    })
+}
+
+/// Replaces a pod that is down and has an outdated template, once its StatefulSet has the current
+/// template.
+fn plan_repair(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    plan: &mut Plan,
+) {
+    // The recorded bootstrap names the only store that may be initialized, so no other step may
+    // overwrite that record before it completes.
+    let bootstraps = |operation: &Operation| operation.type_ == OperationType::Bootstrap;
+    if !plan.initialized && status.operation.as_ref().is_some_and(bootstraps) {
+        return;
+    }
+    for planned in &plan.slots {
+        let Some(view) = observed.slots.get(&planned.slot) else { continue };
+        let Some(pod) = &view.pod else { continue };
+        let outdated = pod.revision != planned.revision && view.revision == planned.revision;
+        let down = !pod.ready && !pod.terminating && (!plan.initialized || pod.failure.is_some());
+        if !outdated || !down {
+            continue;
+        }
+        let pool = desired.pool(&planned.slot.pool);
+        let ephemeral = pool.is_some_and(|pool| desired.spec.storage_of(pool).ephemeral);
+        if ephemeral && plan.initialized && pod.ran {
+            continue;
+        }
+        plan.step = Step::ReplacePod { slot: planned.slot.clone(), pod_uid: pod.uid.clone() };
+        return;
+    }
+}
+
+/// Returns the volume marks that need to be written.
+fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
+    let mut marks = Vec::new();
+    for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned) {
+        let Some(volume) = observed.volumes.get(slot) else { continue };
+        if volume.terminating {
+            continue;
+        }
+        let mut mark = volume.mark.clone();
+        mark.labelled = true;
+        mark.released = !desired.spec.deletion_protection;
+        if let Some(NodeResponse::Member { node_id, store_uuid, view }) =
+            observed.responses.get(slot)
+        {
+            mark.cluster_id = Some(view.cluster_id.clone());
+            mark.node_id = Some(*node_id);
+            mark.store_uuid = Some(store_uuid.clone());
+        }
+        if let Some(node) = observed.member(slot) {
+            // For a volume whose store is unknown, record only that its node was decommissioned.
+            if mark.store_uuid.is_some() || node.membership == Membership::Decommissioned {
+                mark.membership = Some(node.membership.as_str().to_owned());
+            }
+        } else if plan.never_joins(slot)
+            && plan.knows_members(observed)
+            && mark.store_uuid.is_none()
+        {
+            mark.membership = Some(NEVER_JOINED.to_owned());
+        }
+        if !mark.is_abandoned() {
+            mark.disposal = false;
+        } else if !volume.mark.is_abandoned() {
+            // Record the policy in force at the time of the decommission; later changes do not
+            // apply.
+            let policy = desired.spec.deletion_policy.when_decommissioned;
+            mark.disposal = policy == VolumePolicy::Delete;
+        }
+        if mark != volume.mark {
+            marks.push((slot.clone(), mark));
+        }
+    }
+    marks
+}

@@ -1,0 +1,57 @@
+//! Selects the nodes for which the observation needs a preflight check or a progress report.
+//!
+//! Each preflight check queries every range, so a large cluster cannot afford one for each node.
+//! The selection follows from the roster, which does not depend on the results.
+
+use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
+
+use super::identity::{cluster_id, is_initialized, replaced_store};
+use super::loss::losses;
+use super::roster::{Roster, roster};
+use crate::observed::Observed;
+use crate::validate::Desired;
+
+/// The largest number of active nodes for which the status reports a preflight result for each.
+const REPORTED_NODES_MAX: usize = 16;
+
+/// The ids of the nodes to query about decommissioning.
+#[derive(Debug, Default)]
+pub struct DecommissionQueries {
+    /// Active nodes that are to be decommissioned. They need a fresh preflight check.
+    pub candidates: Vec<u32>,
+    /// The other active nodes. Their preflight results are only reported, and may be cached.
+    pub reported: Vec<u32>,
+    /// Decommissioning nodes, whose progress is needed.
+    pub decommissioning: Vec<u32>,
+}
+
+impl DecommissionQueries {
+    /// Selects the queries from the objects and status responses in `observed`. Returns `None` if
+    /// the cluster is not initialized or its plan will halt.
+    pub fn select(
+        desired: &Desired,
+        status: &CrdbClusterStatus,
+        observed: &Observed,
+    ) -> Option<DecommissionQueries> {
+        let id = cluster_id(status, observed).ok().filter(|_| is_initialized(status, observed))?;
+        let losses = losses(desired, status, observed);
+        let Roster { slots, decommissions, .. } =
+            roster(desired, status, observed, id.as_deref(), &losses).ok()?;
+        if replaced_store(&slots, observed).is_some() {
+            return None;
+        }
+        let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
+        let with = |membership: Membership| {
+            let nodes = nodes.iter().filter(move |node| node.membership == membership);
+            nodes.map(|node| node.node_id)
+        };
+        let wanted = |id: &u32| decommissions.iter().any(|it| it.node_id == Some(*id));
+        let (candidates, others): (Vec<u32>, Vec<u32>) = with(Membership::Active).partition(wanted);
+        let small = candidates.len() + others.len() <= REPORTED_NODES_MAX;
+        Some(DecommissionQueries {
+            candidates,
+            reported: if small { others } else { Vec::new() },
+            decommissioning: with(Membership::Decommissioning).collect(),
+        })
+    }
+}

@@ -1,0 +1,66 @@
+//! Plans the cluster settings that a load balancer depends on.
+//!
+//! Users can change these settings too. The operator only ever raises the initial wait. In the list
+//! of trusted proxies it owns the bare addresses and leaves entries in CIDR notation alone.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crdb_api::v1alpha1::LoadBalancerType;
+use jiff::SignedDuration;
+
+use crate::node_pod::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
+use crate::observed::BalancerView;
+
+const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
+const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
+/// The settings that limit the phases of a node's drain.
+const DRAIN_WAITS: [&str; 4] = [
+    INITIAL_WAIT,
+    "server.shutdown.connections.timeout",
+    "server.shutdown.transactions.timeout",
+    "server.shutdown.lease_transfer_iteration.timeout",
+];
+
+/// Returns the settings that differ from what the load balancer needs, with their new values.
+pub(super) fn changes(
+    wanted: LoadBalancerType,
+    view: &BalancerView,
+    members: usize,
+) -> Vec<(&'static str, String)> {
+    let mut changes = Vec::new();
+    if let Some(current) = view.settings.get(TRUSTED_CIDRS) {
+        let trusted = trusted(current, view);
+        if trusted != *current {
+            changes.push((TRUSTED_CIDRS, trusted));
+        }
+    }
+    let needed = match wanted {
+        // The time for the readiness probes to fail, plus a second for kube-proxy.
+        LoadBalancerType::Service => {
+            Duration::from_secs(u64::from(READINESS_FAILURES * READINESS_PERIOD_SECONDS) + 1)
+        }
+        LoadBalancerType::Envoy | LoadBalancerType::HAProxy => crdb_balancer::notice_period(),
+    };
+    // The clients of a single node have nowhere else to go.
+    if members > 1 && duration(view, INITIAL_WAIT).is_some_and(|current| current < needed) {
+        changes.push((INITIAL_WAIT, format!("{}ms", needed.as_millis())));
+    }
+    changes
+}
+
+fn trusted(current: &str, view: &BalancerView) -> String {
+    let of_users = current.split(',').filter(|entry| entry.contains('/')).map(str::to_owned);
+    let proxies: BTreeSet<_> = view.proxies.iter().filter_map(|pod| pod.ip).collect();
+    of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")
+}
+
+/// Returns the maximum duration of a node's drain, rounded up to seconds.
+pub(super) fn drain_seconds(view: &BalancerView) -> Option<u32> {
+    let sum: Option<Duration> = DRAIN_WAITS.iter().map(|name| duration(view, name)).sum();
+    u32::try_from(sum?.as_millis().div_ceil(1000)).ok()
+}
+
+fn duration(view: &BalancerView, name: &str) -> Option<Duration> {
+    view.settings.get(name)?.parse::<SignedDuration>().ok()?.try_into().ok()
+}

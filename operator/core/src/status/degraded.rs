@@ -1,0 +1,135 @@
+//! The Degraded condition, which names the node, pod or object at fault.
+
+use crdb_api::conditions::{self, State};
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{Liveness, Membership, OperationType};
+
+use super::inputs::{ConditionUpdate, StatusInputs};
+use crate::observed::{MemberView, NodeResponse, PodFailureKind, PodView};
+use crate::plan::HaltReason;
+
+impl StatusInputs<'_> {
+    pub(super) fn degraded(&self) -> ConditionUpdate {
+        let update = |reason, text: String| (conditions::DEGRADED, State::True, reason, text);
+        if let Some(halt) = &self.plan.halt
+            && halt.reason != HaltReason::SpecInvalid
+        {
+            return update(halt.reason.as_str(), halt.message.clone());
+        }
+        if !self.outcome.applied.conflicts.is_empty() {
+            return update("NameConflict", self.outcome.applied.conflicts.join("; "));
+        }
+        if let Some(text) = self.all_stores_lost() {
+            return update("NodeLost", text);
+        }
+        let lost = self.lost_nodes();
+        if !lost.is_empty() {
+            return update("NodeLost", lost.join("; "));
+        }
+        if !self.outcome.applied.rejected.is_empty() {
+            return update("ReconcileError", self.outcome.applied.rejected.join("; "));
+        }
+        for planned in &self.plan.slots {
+            let pod = self.pod(&planned.slot);
+            if let Some((reason, text)) = pod.and_then(|pod| self.failure(&planned.slot, pod)) {
+                return update(reason, text);
+            }
+        }
+        let down: Vec<String> = self.down_members().map(|node| self.name_of(node)).collect();
+        if !down.is_empty() {
+            return update("NodeDown", format!("not alive: {}", down.join(", ")));
+        }
+        if let Some(text) = &self.outcome.step_error {
+            return update("ReconcileError", text.clone());
+        }
+        (conditions::DEGRADED, State::False, "AsExpected", String::new())
+    }
+
+    /// Describes the loss of all stores: the cluster was initialized, yet every node waits for
+    /// `Init`.
+    pub(super) fn all_stores_lost(&self) -> Option<String> {
+        let empty = self.plan.slots.iter().all(|planned| {
+            let response = self.observed.responses.get(&planned.slot);
+            matches!(response, Some(NodeResponse::Uninitialized { .. }))
+        });
+        let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
+        (self.plan.initialized && empty && !self.plan.slots.is_empty()).then(|| {
+            format!(
+                "no node has a store of cluster {id}, which was initialized: the data is not here, \
+                 and no other cluster is made in its place. Bring the volumes back, or delete this \
+                 object and its volumes and declare the cluster again"
+            )
+        })
+    }
+
+    /// Describes each lost node, with the reason and the action that follows.
+    pub(super) fn lost_nodes(&self) -> Vec<String> {
+        let lost = self.down_members().filter_map(|node| {
+            let loss = self.plan.losses.iter().find(|loss| loss.node_id == node.node_id)?;
+            Some(format!("{}: {}", self.name_of(node), loss.message))
+        });
+        lost.collect()
+    }
+
+    /// Returns the members that are not live, except one that the operator is restarting.
+    fn down_members(&self) -> impl Iterator<Item = &MemberView> {
+        let nodes = self.observed.view().map_or(&[][..], |view| &view.nodes);
+        let restarts = self.before.operation.as_ref().filter(|operation| {
+            matches!(operation.type_, OperationType::RestartPod | OperationType::ReplacePod)
+        });
+        nodes.iter().filter(move |node| {
+            let slot = SlotName::from_address(&self.desired.name, &node.address);
+            let restarts = restarts.is_some_and(|operation| {
+                slot.is_some_and(|slot| slot.stateful_set() == operation.slot)
+            });
+            node.membership != Membership::Decommissioned
+                && node.liveness != Liveness::Live
+                && !restarts
+        })
+    }
+
+    fn name_of(&self, node: &MemberView) -> String {
+        let slot = SlotName::from_address(&self.desired.name, &node.address);
+        let place = slot.map_or_else(|| node.address.clone(), |slot| slot.to_string());
+        format!("n{} ({place})", node.node_id)
+    }
+
+    /// Returns the reason and message for a failing pod. For an unschedulable pod, the message
+    /// lists the spec's placement requirements.
+    fn failure(&self, slot: &SlotName, pod: &PodView) -> Option<(&'static str, String)> {
+        let failure = pod.failure.as_ref()?;
+        let (name, message) = (slot.pod(), &failure.message);
+        if failure.kind != PodFailureKind::Unschedulable {
+            return Some((failure.kind.reason(), format!("{name}: {message}")));
+        }
+        let claim = self.observed.volumes.get(slot).filter(|claim| !claim.bound);
+        let class = claim.map(|claim| match &claim.class {
+            Some(class) => format!("storage class {class}"),
+            None => "the default storage class, which there may not be".to_owned(),
+        });
+        // The scheduler mentions the claim if its storage class provisions no volume.
+        if let Some(class) = &class
+            && message.contains("PersistentVolumeClaim")
+        {
+            let claim = slot.volume_claim();
+            let text = format!("{name}: {claim} gets no volume of {class}: {message}");
+            return Some(("VolumePending", text));
+        }
+        let mut requirements = Vec::new();
+        if let Some(pool) = self.desired.pool(&slot.pool) {
+            match (&pool.zone, &pool.region) {
+                (Some(zone), _) => requirements.push(format!("in zone {zone}")),
+                (None, Some(region)) => requirements.push(format!("in region {region}")),
+                (None, None) => {}
+            }
+            let labels = pool.node_selector.iter();
+            requirements.extend(labels.map(|(key, value)| format!("with label {key}={value}")));
+        }
+        requirements.extend(class.map(|class| format!("with a volume of {class}")));
+        let requirements = match requirements.as_slice() {
+            [] => String::new(),
+            requirements => format!(" (it is to run {})", requirements.join(", ")),
+        };
+        Some(("PodUnschedulable", format!("{name} fits no machine{requirements}: {message}")))
+    }
+}

@@ -1,0 +1,51 @@
+//! The EvictionAllowed condition, which explains what a `kubectl drain` is waiting for.
+//!
+//! The API server refuses evictions without notifying the operator, whose namespaced role cannot
+//! see a cordon either. So the condition says what any eviction would wait for at this moment.
+
+use crdb_api::conditions::{self, EVICTION_ALLOWED, State};
+use crdb_api::v1alpha1::{DecommissionState, Membership, NodeRow};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::inputs::{ConditionUpdate, StatusInputs, ready_pods};
+use crate::observed::has_elapsed;
+
+impl StatusInputs<'_> {
+    pub(super) fn eviction_allowed(&self, rows: &[NodeRow], now: &Time) -> ConditionUpdate {
+        if self.plan.halt.is_some() {
+            return (EVICTION_ALLOWED, State::Unknown, "Unknown", String::new());
+        }
+        if !self.plan.has_budget() {
+            return (EVICTION_ALLOWED, State::True, "NoBudget", String::new());
+        }
+        if usize::try_from(ready_pods(self.observed)).is_ok_and(|n| n >= self.plan.members) {
+            return (EVICTION_ALLOWED, State::True, "BudgetAvailable", String::new());
+        }
+        let blocked_after = self.limits.eviction_blocked_after;
+        let before = conditions::find(&self.before.conditions, EVICTION_ALLOWED);
+        let blocked = before.is_some_and(|before| {
+            before.status == State::False.as_str()
+                && has_elapsed(&before.last_transition_time, now, blocked_after)
+        });
+        let members = rows.iter().filter(|row| row.membership != Some(Membership::Decommissioned));
+        let awaited: Vec<String> = members.filter(|row| !row.ready).map(awaited).collect();
+        let text = format!("evictions (kubectl drain) wait until {}", awaited.join(" and "));
+        let reason = if blocked { "EvictionBlocked" } else { "BudgetSpent" };
+        (EVICTION_ALLOWED, State::False, reason, text)
+    }
+}
+
+/// Describes what must happen before a node stops using up the disruption budget.
+fn awaited(row: &NodeRow) -> String {
+    let event = match row.decommission.as_ref().map(|found| found.state) {
+        Some(DecommissionState::AwaitingFinalize) => {
+            "has left (kubectl crdb finalize-decommission)"
+        }
+        Some(_) => "has left",
+        None if row.maintenance => "serves again (kubectl crdb undrain)",
+        // Another node has taken the slot, so this one will never return.
+        None if !row.pod.starts_with(&row.name) => "has left (kubectl crdb decommission)",
+        None => "is ready",
+    };
+    format!("{} {event}", row.name)
+}

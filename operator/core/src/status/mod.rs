@@ -1,0 +1,502 @@
+//! Computes a cluster's status from the observation, the plan and the outcome of acting on it.
+//!
+//! Values are computed afresh in each reconcile. The exceptions are transition times, the
+//! Initialized condition, which never reverts, and values that cannot be observed at the moment.
+//! [`worth_writing`] decides whether the result differs enough from the stored status.
+
+mod balancer;
+mod degraded;
+mod eviction;
+mod inputs;
+mod operation;
+mod replication;
+mod rows;
+mod zone_configs;
+
+use std::time::Duration;
+
+use crdb_api::conditions::{self, State, condition, set_condition};
+use crdb_api::names::{self, HTTP_PORT};
+use crdb_api::v1alpha1::{
+    CrdbCluster, CrdbClusterStatus, EndpointsStatus, Liveness, NodeCounts, NodeRow, PoolStatus,
+    RangeStatus, Reconcile, VersionStatus, ZoneState,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+pub use self::inputs::StatusInputs;
+use self::inputs::{ConditionUpdate, count, ready_pods};
+pub use self::operation::record;
+use self::rows::NODE_ROWS_MAX;
+#[cfg(test)]
+pub(crate) use self::zone_configs::zone_config_rows;
+use crate::Limits;
+use crate::observed::{ClusterView, Observed};
+use crate::outcome::Outcome;
+use crate::plan::{HaltReason, Plan, Step};
+use crate::planner::is_initialized;
+
+/// Returns the status for an invalid spec. Availability is still reported; other fields keep their
+/// values.
+pub fn invalid(
+    cluster: &CrdbCluster,
+    observed: &Observed,
+    violations: &[String],
+    limits: &Limits,
+    now: &Time,
+) -> CrdbClusterStatus {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    let generation = cluster.metadata.generation;
+    status.observed_generation = generation;
+    status.observed_time = Some(now.clone());
+    let initialized = is_initialized(&status, observed);
+    let message = violations.join("; ");
+    let mut updates = vec![
+        (conditions::READY, State::False, "SpecInvalid", message.clone()),
+        available(initialized, observed, limits),
+        (conditions::PROGRESSING, State::False, "SpecInvalid", message),
+    ];
+    if initialized && !conditions::is_true(&status.conditions, conditions::INITIALIZED) {
+        let text = "a node or a volume belongs to a cluster".to_owned();
+        updates.push((conditions::INITIALIZED, State::True, "Bootstrapped", text));
+    }
+    for (type_, state, reason, message) in updates {
+        let new = condition(type_, state, reason, message, generation, now);
+        set_condition(&mut status.conditions, new);
+    }
+    for type_ in conditions::ALL {
+        if conditions::find(&status.conditions, type_).is_none() {
+            let text = "not looked at: the spec is invalid";
+            let new = condition(type_, State::Unknown, "SpecInvalid", text, generation, now);
+            status.conditions.push(new);
+        }
+    }
+    status
+}
+
+/// Returns the stored status with Degraded set, for a reconcile that failed with the error `why`.
+pub fn failed(cluster: &CrdbCluster, why: String, now: &Time) -> CrdbClusterStatus {
+    let mut status = cluster.status.clone().unwrap_or_default();
+    let generation = cluster.metadata.generation;
+    let new = condition(conditions::DEGRADED, State::True, "ReconcileError", why, generation, now);
+    set_condition(&mut status.conditions, new);
+    status
+}
+
+/// Computes the status after a reconcile.
+pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
+    let &StatusInputs { desired, before, plan, .. } = inputs;
+    let mut rows = inputs.rows();
+    inputs.count_leases_once(&mut rows);
+    let mut status = CrdbClusterStatus {
+        observed_generation: desired.generation,
+        observed_time: Some(now.clone()),
+        cluster_id: before.cluster_id.clone().or_else(|| plan.cluster_id.clone()),
+        version: Some(inputs.version()),
+        nodes: Some(inputs.counts()),
+        ranges: inputs.ranges(),
+        endpoints: Some(inputs.endpoints()),
+        load_balancer: Some(inputs.balancer_status()),
+        operation: inputs.operation(now),
+        pools: inputs.pools(&rows),
+        zone_configs: inputs.zone_configs(),
+        conditions: before.conditions.clone(),
+        node_rows: rows,
+    };
+    // A halted plan lacks slots or decommissions, so keep what was known about them.
+    if plan.slots.is_empty() {
+        status.pools.clone_from(&before.pools);
+        status.node_rows.clone_from(&before.node_rows);
+    }
+    if plan.halt.is_some() {
+        status.operation.clone_from(&before.operation);
+        rows::keep_decommissions(&mut status.node_rows, &before.node_rows);
+    }
+    for (type_, state, reason, message) in inputs.conditions(&status, now) {
+        let new = condition(type_, state, reason, message, desired.generation, now);
+        set_condition(&mut status.conditions, new);
+    }
+    rows::truncate_rows(&mut status.node_rows, NODE_ROWS_MAX);
+    status
+}
+
+/// Returns the delay until the next reconcile: the plan's, adjusted for name conflicts and for zone
+/// configurations that are not in effect yet according to the new `status`.
+pub fn requeue_after(
+    plan: &Plan,
+    outcome: &Outcome,
+    status: &CrdbClusterStatus,
+    limits: &Limits,
+) -> Duration {
+    // The object that has the name is not watched, and may be about to be deleted.
+    let conflict = !outcome.applied.conflicts.is_empty();
+    let planned = if conflict { limits.requeue_waiting } else { plan.requeue_after };
+    let zones = status.zone_configs.iter().filter_map(|row| match row.ranges_to_go {
+        Some(1..) => Some(limits.requeue_active),
+        _ if row.state < ZoneState::Applied => Some(limits.requeue_blocked),
+        _ => None,
+    });
+    zones.fold(planned, Duration::min)
+}
+
+/// Whether to write a computed status. Changes to volatile counters alone are rate-limited; any
+/// other change is written at once.
+pub fn worth_writing(
+    old: &CrdbClusterStatus,
+    new: &CrdbClusterStatus,
+    since_last_write: Duration,
+    limits: &Limits,
+) -> bool {
+    if *old == (CrdbClusterStatus { observed_time: old.observed_time.clone(), ..new.clone() }) {
+        return old != new && since_last_write >= limits.status_refresh;
+    }
+    if without_counters(old) != without_counters(new) {
+        return true;
+    }
+    let interval =
+        if new.operation.is_some() { limits.status_refresh_busy } else { limits.status_refresh };
+    since_last_write >= interval
+}
+
+/// Returns a copy of the status without its volatile counters.
+fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
+    let mut status = status.clone();
+    status.observed_time = None;
+    for row in &mut status.node_rows {
+        row.ranges = 0;
+        row.leases = 0;
+        row.used_bytes = 0;
+        if let Some(progress) = &mut row.decommission {
+            progress.message.clear();
+            progress.remaining_replicas = 0;
+            progress.bytes_per_second = 0;
+            progress.eta_seconds = 0;
+        }
+    }
+    if let Some(ranges) = &mut status.ranges {
+        ranges.total = 0;
+        ranges.under_replicated = u64::from(ranges.under_replicated > 0);
+        ranges.constraint_violations = u64::from(ranges.constraint_violations > 0);
+    }
+    for condition in &mut status.conditions {
+        // The messages for these reasons contain counters.
+        let counts = ["UnderReplicated", "AllReplicated", "MovingReplicas", "DrainingLeases"];
+        if counts.contains(&condition.reason.as_str()) || condition.reason == "Decommissioning" {
+            condition.message.clear();
+        }
+    }
+    status
+}
+
+impl StatusInputs<'_> {
+    /// Counts nodes from the observation, because a halted plan has no slots.
+    fn counts(&self) -> NodeCounts {
+        let known = self.observed.view().map_or(&[][..], |view| &view.nodes);
+        let pools = self.desired.spec.pools.iter();
+        let ready = self.observed.slots.iter().filter(|(slot, view)| {
+            let stays = !self.plan.leaves(slot) && !self.plan.decommissioned.contains(slot);
+            stays && view.pod.as_ref().is_some_and(|pod| pod.ready)
+        });
+        NodeCounts {
+            desired: pools.map(|pool| self.wanted(&pool.name, pool.nodes)).sum(),
+            ready: count(ready),
+            live: count(known.iter().filter(|node| node.liveness == Liveness::Live)),
+        }
+    }
+
+    /// Returns a pool's target size, or the declared size if the plan has none.
+    fn wanted(&self, pool: &str, declared: u32) -> u32 {
+        self.plan.wanted.get(pool).copied().unwrap_or(declared)
+    }
+
+    fn pools(&self, rows: &[NodeRow]) -> Vec<PoolStatus> {
+        let pools = self.desired.spec.pools.iter();
+        let pools = pools.map(|pool| PoolStatus {
+            name: pool.name.clone(),
+            desired: self.wanted(&pool.name, pool.nodes),
+            ready: count(
+                rows.iter()
+                    .filter(|row| row.pool == pool.name && row.ready && row.decommission.is_none()),
+            ),
+            last_slot: self.last_slot(&pool.name),
+            zone: pool.zone.clone(),
+        });
+        pools.collect()
+    }
+
+    /// Returns the highest slot number used in a pool, including slots created in this reconcile.
+    fn last_slot(&self, pool: &str) -> u32 {
+        let before = self.plan.last_slots.get(pool).copied().unwrap_or(0);
+        let slots = self.plan.slots.iter().map(|planned| &planned.slot);
+        let made = slots
+            .filter(|slot| slot.pool == pool)
+            .filter(|slot| self.outcome.applied.stateful_sets.contains(&slot.stateful_set()));
+        made.map(|slot| slot.number).max().unwrap_or(0).max(before)
+    }
+
+    fn version(&self) -> VersionStatus {
+        let view = self.observed.view();
+        let live = view.map_or(&[][..], |view| &view.nodes).iter();
+        let live = live.filter(|node| node.liveness == Liveness::Live && !node.version.is_empty());
+        let known = self.before.version.clone().unwrap_or_default();
+        VersionStatus {
+            running: live
+                .map(|node| node.version.clone())
+                .min_by_key(|version| numbers(version))
+                .or(known.running),
+            active: view
+                .map(|view| view.active_version.clone())
+                .filter(|text| !text.is_empty())
+                .or(known.active),
+            target: self.desired.spec.version.clone(),
+        }
+    }
+
+    fn ranges(&self) -> Option<RangeStatus> {
+        let ranges = self.observed.view()?.ranges?;
+        Some(RangeStatus {
+            total: ranges.total,
+            under_replicated: ranges.under_replicated,
+            unavailable: ranges.unavailable,
+            constraint_violations: ranges.constraint_violations,
+        })
+    }
+
+    fn endpoints(&self) -> EndpointsStatus {
+        let (name, namespace) = (&self.desired.name, &self.desired.namespace);
+        let port = self.desired.spec.load_balancer.service.port;
+        EndpointsStatus {
+            sql: format!("{}.{namespace}.svc:{port}", names::sql_service(name)),
+            http: format!("{}.{namespace}.svc:{HTTP_PORT}", names::http_service(name)),
+            external: self.observed.external_address.as_ref().map(|host| format!("{host}:{port}")),
+        }
+    }
+
+    fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<ConditionUpdate> {
+        let ready = status.nodes.as_ref().map_or(0, |nodes| nodes.ready);
+        let wanted = status.nodes.as_ref().map_or(0, |nodes| nodes.desired);
+        let degraded = self.degraded();
+        vec![
+            self.ready(ready, wanted, &degraded),
+            available(self.plan.initialized, self.observed, self.limits),
+            self.progressing(ready, wanted),
+            degraded,
+            self.initialized(),
+            replication::fully_replicated(status),
+            replication::constraints_satisfied(status),
+            self.decommissioning(),
+            self.eviction_allowed(&status.node_rows, now),
+            self.storage_ready(),
+            self.certificates(),
+            self.load_balancer(ready),
+        ]
+    }
+
+    /// Computes the Ready condition. If nodes are not ready, it takes the reason of Degraded,
+    /// because `kubectl get` shows the reason of Ready.
+    fn ready(&self, ready: u32, wanted: u32, degraded: &ConditionUpdate) -> ConditionUpdate {
+        let text = format!("{ready} of {wanted} nodes are ready");
+        let all = State::from(ready == wanted && wanted > 0);
+        let (state, reason, text) = match &self.plan.halt {
+            Some(halt) if halt.reason == HaltReason::SpecInvalid => {
+                (State::False, halt.reason.as_str(), halt.message.clone())
+            }
+            _ if self.desired.spec.reconcile == Reconcile::Paused => {
+                (all, "Paused", format!("{text}; spec.reconcile is Paused, nothing is changed"))
+            }
+            _ if self.plan.initialized && all == State::True => (all, "AllNodesReady", text),
+            _ if degraded.1 == State::True => {
+                (State::False, degraded.2, format!("{text}: {}", degraded.3))
+            }
+            _ if !self.plan.initialized => (State::False, "Initializing", text),
+            _ => (all, "NotAllNodesReady", text),
+        };
+        (conditions::READY, state, reason, text)
+    }
+
+    fn progressing(&self, ready: u32, wanted: u32) -> ConditionUpdate {
+        let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
+        // The condition has room for one reason, so those that block all progress come first.
+        if let Some(halt) = &self.plan.halt {
+            return update(State::False, halt.reason.as_str(), halt.message.clone());
+        }
+        if !self.outcome.applied.conflicts.is_empty() {
+            return update(State::False, "NameConflict", self.outcome.applied.conflicts.join("; "));
+        }
+        if self.desired.spec.reconcile == Reconcile::Paused {
+            return update(State::False, "Idle", "spec.reconcile is Paused".to_owned());
+        }
+        if let Step::ReplacePod { slot, .. } = self.step() {
+            return update(State::True, "Repairing", format!("replacing the pod of {slot}"));
+        }
+        if !self.plan.initialized {
+            let waiting = self.plan.waiting.clone();
+            let text = waiting.unwrap_or_else(|| "initializing the first node".to_owned());
+            return update(State::True, "Initializing", text);
+        }
+        if let Some(text) = self.all_stores_lost() {
+            return update(State::False, "NodeLost", text);
+        }
+        if let Some(decommission) = self.plan.decommissions.iter().find(|it| it.is_in_progress()) {
+            let text = format!("{}: {}", decommission.name(), decommission.message);
+            return update(State::True, "Decommissioning", text);
+        }
+        let joined = self.plan.slots.iter().filter(|p| self.member(&p.slot).is_some()).count();
+        if joined < self.plan.slots.len() {
+            let text = format!("{joined} of {} nodes have joined", self.plan.slots.len());
+            return update(State::True, "ScalingUp", text);
+        }
+        if let Some(text) = &self.plan.restarting {
+            return update(State::True, "Restarting", text.clone());
+        }
+        let outdated: Vec<String> = self.outdated();
+        if !outdated.is_empty() {
+            return update(
+                State::False,
+                "Idle",
+                format!(
+                    "{} run with an older pod template and take the declared one when their pods \
+                     are replaced: a new spec.upgrade.restartRequest does that, one after the other",
+                    outdated.join(", ")
+                ),
+            );
+        }
+        if !self.plan.drained.is_empty() {
+            let nodes: Vec<String> = self.plan.drained.iter().map(|id| format!("n{id}")).collect();
+            let text = format!("at rest for maintenance: {}", nodes.join(", "));
+            return update(State::False, "Idle", text);
+        }
+        if ready < wanted {
+            let text = format!("{ready} of {wanted} nodes are ready");
+            return match self.lost_nodes().is_empty() {
+                true => update(State::True, "Restarting", text),
+                false => update(State::False, "Idle", format!("{text}: see Degraded")),
+            };
+        }
+        if !self.plan.decommissions.is_empty() {
+            let text = "nodes are to leave, and do not go on: see the condition Decommissioning";
+            return update(State::False, "Idle", text.to_owned());
+        }
+        update(State::False, "Idle", "everything is as declared".to_owned())
+    }
+
+    /// Computes the Decommissioning condition. A blocked decommission takes precedence over a
+    /// running one.
+    fn decommissioning(&self) -> ConditionUpdate {
+        let type_ = conditions::DECOMMISSIONING;
+        let decommissions = &self.plan.decommissions;
+        let Some(first) = decommissions.iter().map(|it| it.state).min() else {
+            return match self.plan.ignored.as_slice() {
+                [] => (type_, State::False, "None", "no node is to leave".to_owned()),
+                ignored => {
+                    let text = format!(
+                        "entries of spec.decommission have no effect: {}",
+                        ignored.join("; ")
+                    );
+                    (type_, State::False, "StaleIntent", text)
+                }
+            };
+        };
+        let parts = decommissions.iter().map(|it| format!("{}: {}", it.name(), it.message));
+        let ignored = self.plan.ignored.iter().map(|text| format!("ignored: {text}"));
+        let text = parts.chain(ignored).collect::<Vec<_>>().join("; ");
+        (type_, State::True, first.as_str(), text)
+    }
+
+    fn outdated(&self) -> Vec<String> {
+        let slots = self.plan.slots.iter().filter(|planned| {
+            self.pod(&planned.slot).is_some_and(|pod| pod.revision != planned.revision)
+        });
+        slots.map(|planned| planned.slot.to_string()).collect()
+    }
+
+    fn initialized(&self) -> ConditionUpdate {
+        if self.plan.initialized {
+            let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
+            return (conditions::INITIALIZED, State::True, "Bootstrapped", format!("cluster {id}"));
+        }
+        let text = self.plan.waiting.clone().unwrap_or_default();
+        (conditions::INITIALIZED, State::False, "WaitingForFirstNode", text)
+    }
+
+    fn storage_ready(&self) -> ConditionUpdate {
+        let mut pending = Vec::new();
+        let mut ephemeral = Vec::new();
+        let mut leaving = Vec::new();
+        for planned in &self.plan.slots {
+            let Some(pool) = self.desired.pool(&planned.slot.pool) else { continue };
+            if self.desired.spec.storage_of(pool).ephemeral {
+                ephemeral.push(planned.slot.to_string());
+                continue;
+            }
+            match self.observed.volumes.get(&planned.slot) {
+                Some(volume) if volume.terminating => leaving.push(planned.slot.volume_claim()),
+                Some(volume) if volume.bound => {}
+                _ => pending.push(planned.slot.volume_claim()),
+            }
+        }
+        let (state, reason, text) = if !leaving.is_empty() {
+            let text = format!("deleted, and gone when their pods stop: {}", leaving.join(", "));
+            (State::False, "Terminating", text)
+        } else if !pending.is_empty() {
+            (State::False, "Pending", format!("not bound yet: {}", pending.join(", ")))
+        } else if !ephemeral.is_empty() {
+            let text = format!("data is lost with the pod: {}", ephemeral.join(", "));
+            (State::True, "Ephemeral", text)
+        } else {
+            (State::True, "Bound", String::new())
+        };
+        (conditions::STORAGE_READY, state, reason, text)
+    }
+
+    fn certificates(&self) -> ConditionUpdate {
+        let text = "tls.mode is Disabled: traffic is not encrypted, nobody is authenticated";
+        (conditions::CERTIFICATES_VALID, State::False, "Disabled", text.to_owned())
+    }
+}
+
+/// Computes the Available condition: whether SQL can be served.
+fn available(initialized: bool, observed: &Observed, limits: &Limits) -> ConditionUpdate {
+    let ready = ready_pods(observed);
+    let update = |state, reason, text: String| (conditions::AVAILABLE, state, reason, text);
+    if !initialized {
+        return update(State::False, "NoSQLEndpoint", "not initialized yet".to_owned());
+    }
+    if ready == 0 {
+        return update(State::False, "NoSQLEndpoint", "no node is ready for SQL".to_owned());
+    }
+    match observed.view() {
+        None => update(
+            State::Unknown,
+            "Unknown",
+            "no node answers the operator; the database may serve all the same".to_owned(),
+        ),
+        Some(view) if view.ranges.is_some_and(|ranges| ranges.unavailable > 0) => {
+            let ranges = view.ranges.unwrap_or_default();
+            // A range whose leaseholder died still has quorum, and gets a new leaseholder in
+            // seconds.
+            if !view.is_outage() && observed.unavailable_for < limits.lease_failover {
+                let text = format!("{ready} nodes serve SQL; ranges have to find new leaseholders");
+                return update(State::True, "QuorumHealthy", text);
+            }
+            let text = format!("{} of {} ranges have no quorum", ranges.unavailable, ranges.total);
+            update(State::False, "RangesUnavailable", text)
+        }
+        Some(ClusterView { ranges: Some(_), .. }) => update(
+            State::True,
+            "QuorumHealthy",
+            format!("{ready} nodes serve SQL, every range has a quorum"),
+        ),
+        // A ready node holds a valid liveness record, which takes a quorum.
+        Some(ClusterView { ranges: None, .. }) => update(
+            State::True,
+            "QuorumHealthy",
+            format!("{ready} nodes serve SQL; the counts of ranges are not known"),
+        ),
+    }
+}
+
+/// Returns the numeric parts of a version as its sort key, so that v0.9.1 precedes v0.10.0.
+fn numbers(version: &str) -> Vec<u64> {
+    let parts = version.split(|c: char| !c.is_ascii_digit());
+    parts.filter(|part| !part.is_empty()).map(|part| part.parse().unwrap_or(u64::MAX)).collect()
+}

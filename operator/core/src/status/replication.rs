@@ -1,0 +1,76 @@
+//! The FullyReplicated and ConstraintsSatisfied conditions, which name the zones at fault.
+
+use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
+use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
+
+use super::inputs::ConditionUpdate;
+
+const NO_COUNTS: &str = "no node reported counts of ranges";
+
+pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
+    let Some(ranges) = &status.ranges else {
+        return (FULLY_REPLICATED, State::Unknown, "Unknown", NO_COUNTS.to_owned());
+    };
+    if ranges.under_replicated + ranges.unavailable == 0 {
+        let text = format!("{} ranges have all their replicas", ranges.total);
+        return (FULLY_REPLICATED, State::True, "AllReplicated", text);
+    }
+    let mut text = format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total);
+    let lacking =
+        |row: &ZoneStatus| (row.under_replicated > 0).then(|| row.under_replicated.to_string());
+    text.extend(list(status, lacking).map(|zones| format!(" ({zones})")));
+    (FULLY_REPLICATED, State::False, "UnderReplicated", text)
+}
+
+pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
+    let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
+    if let Some(text) = list(status, impossibility) {
+        return update(State::False, "Unsatisfiable", text);
+    }
+    let Some(ranges) = &status.ranges else {
+        return update(State::Unknown, "Unknown", NO_COUNTS.to_owned());
+    };
+    if let Some(text) = list(status, violations) {
+        return update(State::False, "Violating", text);
+    }
+    if ranges.constraint_violations > 0 {
+        let text = "replicas are in places that zone configurations do not allow";
+        return update(State::False, "Violating", text.to_owned());
+    }
+    if let Some(text) = list(status, uncertainty) {
+        return update(State::Unknown, "Unknown", text);
+    }
+    let remarks = list(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
+    update(State::True, "Satisfied", remarks.unwrap_or_default())
+}
+
+fn impossibility(row: &ZoneStatus) -> Option<String> {
+    if row.state == ZoneState::Rejected {
+        return Some(row.message.clone());
+    }
+    (!row.unsatisfiable.is_empty()).then(|| row.unsatisfiable.clone())
+}
+
+fn violations(row: &ZoneStatus) -> Option<String> {
+    (!row.violations.is_empty()).then(|| row.violations.join(", "))
+}
+
+fn uncertainty(row: &ZoneStatus) -> Option<String> {
+    match (row.state, row.ranges_to_go) {
+        (ZoneState::Pending, _) if row.message.is_empty() => Some("not written yet".to_owned()),
+        (ZoneState::Pending, _) => Some(row.message.clone()),
+        (ZoneState::Applied, None) => Some("not measured yet".to_owned()),
+        _ => None,
+    }
+}
+
+/// Lists `target: finding` for each zone that has a finding, or returns `None` if none has.
+fn list(
+    status: &CrdbClusterStatus,
+    finding: impl Fn(&ZoneStatus) -> Option<String>,
+) -> Option<String> {
+    let rows = status.zone_configs.iter();
+    let found: Vec<String> =
+        rows.filter_map(|row| Some(format!("{}: {}", row.target, finding(row)?))).collect();
+    (!found.is_empty()).then(|| found.join("; "))
+}

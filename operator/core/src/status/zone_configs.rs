@@ -1,0 +1,92 @@
+//! Builds `status.zoneConfigs`.
+
+use std::collections::BTreeMap;
+
+use crdb_api::v1alpha1::{ZONE_ROWS_MAX, ZoneState, ZoneStatus};
+use crdb_api::zones::{Declared, ZoneTarget};
+
+use super::inputs::StatusInputs;
+use crate::observed::ZoneConfigsView;
+use crate::outcome::ZoneConfigError;
+
+impl StatusInputs<'_> {
+    /// Returns the zone configuration rows. While the database cannot be read, the previous rows
+    /// are kept, unless the spec has changed.
+    pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
+        let outcome = &self.outcome.zone_configs;
+        let view = match outcome.read_back.as_ref().or(self.observed.zone_configs.as_ref()) {
+            Some(view) => view,
+            None if self.before.observed_generation == self.desired.generation => {
+                return self.before.zone_configs.clone();
+            }
+            None => &ZoneConfigsView::default(),
+        };
+        most_urgent(zone_config_rows(&Declared::of(&self.desired.spec), view, &outcome.errors))
+    }
+}
+
+/// Returns a row for each target that is declared or has a stored configuration.
+pub(crate) fn zone_config_rows(
+    declared: &Declared,
+    view: &ZoneConfigsView,
+    errors: &BTreeMap<ZoneTarget, ZoneConfigError>,
+) -> Vec<ZoneStatus> {
+    let undeclared = view.stored.keys().filter(|target| !declared.zones.contains_key(target));
+    let known = declared.zones.keys().chain(undeclared).map(|target| {
+        let found = view.stored.get(target);
+        let (state, message) = match (errors.get(target), declared.zones.get(target)) {
+            (Some(error), _) => (error.state, error.message.as_str()),
+            (None, Some(Err(why))) => (ZoneState::Rejected, why.as_str()),
+            (None, Some(Ok(settings))) => match view.state(target, settings) {
+                state @ ZoneState::UserManaged => {
+                    (state, "it was set by SQL and is left alone; takeOver: true replaces it")
+                }
+                state => (state, ""),
+            },
+            (None, None) if found.is_some_and(|it| it.ours) => {
+                (ZoneState::Pending, "it is discarded once every declaration is applied")
+            }
+            (None, None) => (ZoneState::Undeclared, ""),
+        };
+        let live = found.map(|it| it.settings.fields()).unwrap_or_default();
+        let row = ZoneStatus { live, ..row(&target.to_string(), state, message) };
+        let Some(conformance) = view.conformance.get(target).cloned() else { return row };
+        ZoneStatus {
+            applied_time: conformance.applied_time,
+            ranges_to_go: Some(conformance.ranges_to_go),
+            under_replicated: conformance.under_replicated,
+            violations: conformance.violations,
+            unsatisfiable: conformance.unsatisfiable,
+            ..row
+        }
+    });
+    let unreadable = declared.unreadable.iter();
+    known.chain(unreadable.map(|(text, why)| row(text, ZoneState::Rejected, why))).collect()
+}
+
+fn row(target: &str, state: ZoneState, message: &str) -> ZoneStatus {
+    ZoneStatus { target: target.into(), state, message: message.into(), ..ZoneStatus::default() }
+}
+
+/// Truncates the rows to the limit of the status, dropping those that need no attention first.
+fn most_urgent(mut rows: Vec<ZoneStatus>) -> Vec<ZoneStatus> {
+    rows.sort_by_key(|row| {
+        let done = row.ranges_to_go == Some(0) && row.unsatisfiable.is_empty();
+        (row.state.min(ZoneState::Applied), done, row.state)
+    });
+    rows.truncate(ZONE_ROWS_MAX);
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rows_that_need_attention_survive_the_cut() {
+        let done = ZoneStatus { ranges_to_go: Some(0), ..row("", ZoneState::Applied, "") };
+        let moving = ZoneStatus { ranges_to_go: Some(1), ..row("", ZoneState::Undeclared, "") };
+        let rows = most_urgent([vec![done; ZONE_ROWS_MAX], vec![moving.clone()]].concat());
+        assert_eq!((rows.len(), &rows[0]), (ZONE_ROWS_MAX, &moving));
+    }
+}

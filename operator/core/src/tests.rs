@@ -1,0 +1,9 @@
+//! Tests of whole reconciles: the golden scripts and the simulation.
+
+mod script;
+mod simulation;
+
+use script::run_script;
+use test_each_file::test_each_path;
+
+test_each_path! { in "operator/core/src/testscripts" as scripts => run_script }

@@ -1,0 +1,578 @@
+//! Runs the golden scripts in `testscripts/`. A script declares a cluster, sets up observations,
+//! and prints what is planned, built and reported.
+//!
+//! Setup commands:
+//! - Spec and status: `declare`, `spec` (sets a value at a JSON pointer), `forget-status`.
+//! - Kubernetes: `pod`, `volume`, `external`, `marked` (writes the planned volume marks), `written`
+//!   (writes the restart request to the StatefulSets).
+//! - Database: `response`, `ranges`, `liveness`, `membership`, `draining`, `verdict` (of a
+//!   preflight check), `progress` (of a decommission), `zone` (a stored zone configuration).
+//! - Outcomes: `conflict`, `reject` (a rejected write), `fail` (a failed step), `zone-error` (a
+//!   rejected zone configuration).
+//! - Time: `wait` (in seconds).
+//!
+//! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
+//! of one that fails at the API server); `status`, or its parts `conditions`, `rows`, `numbers` and
+//! `running`; `object` and `objects`; `record` (the status written before a step).
+
+mod balancer;
+mod show;
+mod zones;
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{
+    CrdbCluster, CrdbClusterStatus, Liveness, Membership, RemovalStatus, RemovalVerdict,
+};
+use goldenscript::Command;
+use serde_json::{Value, json};
+
+use self::show::show;
+use crate::Limits;
+use crate::build::{self, Object, OperatorIdentity};
+use crate::events::events;
+use crate::observed::{
+    ClaimTemplate, ClusterView, DecommissionProgress, Kind, MemberView, NodeResponse, Observed,
+    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, SlotView, VolumeMark, VolumeView,
+};
+use crate::outcome::Outcome;
+use crate::plan::Plan;
+use crate::planner::plan;
+use crate::status::{self, StatusInputs};
+use crate::validate::{Desired, validate};
+
+pub(super) fn run_script(path: &Path) {
+    goldenscript::run(&mut Scenario::default(), path).expect("the script runs");
+}
+
+const FRESH_ID: &str = "fresh";
+
+#[derive(Default)]
+struct Scenario {
+    object: Value,
+    status: CrdbClusterStatus,
+    observed: Observed,
+    members: BTreeMap<u32, MemberView>,
+    ranges: Option<RangeCounts>,
+    outcome: Outcome,
+    limits: Limits,
+    seconds: i64,
+}
+
+impl goldenscript::Runner for Scenario {
+    type Command = Command;
+
+    fn run(
+        &mut self,
+        command: &Command,
+        _: &goldenscript::Context,
+    ) -> Result<String, Box<dyn Error>> {
+        let mut args = command.consume_args();
+        let mut keys: BTreeMap<String, String> = BTreeMap::new();
+        while let Some((key, value)) = args.next_key() {
+            keys.insert(key.to_owned(), value.to_owned());
+        }
+        let mut words: Vec<String> = Vec::new();
+        while let Some(word) = args.next_pos() {
+            words.push(word.to_owned());
+        }
+        let words: Vec<&str> = words.iter().map(String::as_str).collect();
+        match (command.name.as_str(), words.as_slice()) {
+            ("declare", []) => self.declare(&keys),
+            ("spec", [pointer, value]) => self.set(pointer, serde_json::from_str(value)?),
+            ("pod", [slot, state]) => self.pod(slot, state, &keys)?,
+            ("response", [slot, response]) => self.response(slot, response, &keys)?,
+            ("volume", [slot]) => self.volume(slot, &keys)?,
+            ("external", [address]) => self.observed.external_address = Some((*address).to_owned()),
+            ("ranges", []) => {
+                self.ranges = Some(ranges(&keys)?);
+                self.observed.unavailable_for = Duration::from_secs(number(&keys, "for")?);
+            }
+            ("liveness", [node, state]) => self.liveness(node, state, &keys)?,
+            ("membership", [node, state]) => self.membership(node, state)?,
+            ("draining", [node, state]) => {
+                let member = self.members.get_mut(&node.parse()?).ok_or("no such node")?;
+                member.draining = *state == "yes";
+            }
+            ("verdict", [node, verdict]) => self.verdict(node, verdict, &keys)?,
+            ("progress", [node]) => self.progress(node, &keys)?,
+            ("lb", words) => return self.balancer(words, &keys),
+            ("zone", [target]) => self.zone(target, &keys)?,
+            ("zone-error", [target, message]) => self.zone_error(target, message)?,
+            ("wait", [seconds]) => self.seconds += seconds.parse::<i64>()?,
+            ("marked", []) => self.mark()?,
+            ("written", []) => {
+                let request = self.desired()?.spec.upgrade.restart_request;
+                self.observed.slots.values_mut().for_each(|view| view.restart.clone_from(&request));
+            }
+            ("conflict", [text]) => self.outcome.applied.conflicts = vec![(*text).to_owned()],
+            ("no-conflict", []) => self.outcome.applied.conflicts.clear(),
+            ("reject", [text]) => self.outcome.applied.rejected = vec![(*text).to_owned()],
+            ("no-reject", []) => self.outcome.applied.rejected.clear(),
+            ("fail", [text]) => self.outcome.step_error = Some((*text).to_owned()),
+            ("no-fail", []) => self.outcome.step_error = None,
+            ("broken", [text]) => return self.broken(text),
+            ("forget-status", []) => self.status = CrdbClusterStatus::default(),
+            ("plan", []) => return Ok(self.plan()),
+            ("record", []) => return self.record(),
+            ("reconcile", []) => return self.reconcile(),
+            ("status", []) => return Ok(serde_yaml::to_string(&self.status)?),
+            ("rows", []) => return Ok(serde_yaml::to_string(&self.status.node_rows)?),
+            ("numbers", []) => return Ok(serde_yaml::to_string(&self.status.pools)?),
+            ("running", []) => return Ok(serde_yaml::to_string(&self.status.version)?),
+            ("conditions", []) => return Ok(self.conditions()),
+            ("object", [kind, name]) => return self.object(kind, name),
+            ("objects", []) => return self.objects(),
+            (name, words) => return Err(format!("unknown: {name} {words:?}").into()),
+        }
+        Ok(String::new())
+    }
+}
+
+impl Scenario {
+    /// `declare name=prod pools=a:2,b:1`
+    fn declare(&mut self, keys: &BTreeMap<String, String>) {
+        let name = keys.get("name").map_or("prod", String::as_str);
+        let pools = keys.get("pools").map_or("a:1", String::as_str).split(',');
+        let pools: Vec<Value> = pools
+            .map(|pool| {
+                let (name, nodes) = pool.split_once(':').unwrap_or((pool, "1"));
+                let nodes: u32 = nodes.parse().unwrap_or(1);
+                json!({"name": name, "nodes": nodes})
+            })
+            .collect();
+        self.object = json!({
+            "apiVersion": "crdb.dev/v1alpha1",
+            "kind": "CrdbCluster",
+            "metadata": {"name": name, "namespace": "db", "uid": "uid-1", "generation": 1},
+            "spec": {
+                "version": "v0.1.0",
+                "profile": "Dev",
+                "tls": {"mode": "Disabled"},
+                "pools": pools,
+            },
+        });
+    }
+
+    fn set(&mut self, pointer: &str, value: Value) {
+        let (parent, key) = pointer.rsplit_once('/').unwrap_or(("", pointer));
+        if self.object.pointer(parent).is_none() {
+            self.set(parent, json!({}));
+        }
+        match self.object.pointer_mut(parent) {
+            Some(Value::Array(list)) => match key.parse::<usize>() {
+                Ok(index) if index < list.len() => list[index] = value,
+                _ => list.push(value),
+            },
+            Some(object) => object[key] = value,
+            None => {}
+        }
+    }
+
+    fn cluster(&self) -> Result<CrdbCluster, Box<dyn Error>> {
+        let mut cluster: CrdbCluster = serde_json::from_value(self.object.clone())?;
+        cluster.status = Some(self.status.clone());
+        Ok(cluster)
+    }
+
+    fn desired(&self) -> Result<Desired, Box<dyn Error>> {
+        validate(&self.cluster()?).map_err(|violations| violations.join("\n").into())
+    }
+
+    fn slot(&self, text: &str) -> Result<SlotName, Box<dyn Error>> {
+        let (pool, number) = text.rsplit_once('-').ok_or("a slot is POOL-NUMBER")?;
+        let name = self.object["metadata"]["name"].as_str().unwrap_or("prod");
+        Ok(SlotName::new(name, pool, number.parse()?))
+    }
+
+    /// `pod a-1 ready|running|silent|pending|gone|image-pull|crash|memory|unschedulable|slotless
+    /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [message=TEXT]`. A
+    /// `unresponsive` pod has an unresponsive kubelet.
+    fn pod(
+        &mut self,
+        slot: &str,
+        state: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let slot = self.slot(slot)?;
+        if state == "slotless" {
+            self.observed.slots.remove(&slot);
+            return Ok(());
+        }
+        let desired = self.desired()?;
+        let current = desired.pool(&slot.pool).map(|pool| build::revision(&desired, pool));
+        let before = self.observed.slots.get(&slot).cloned();
+        let kept = before.as_ref().map(|view| view.revision.clone());
+        let pick = |key: &str, kept: Option<String>| match keys.get(key).map(String::as_str) {
+            Some("declared") => current.clone().unwrap_or_default(),
+            Some(other) => other.to_owned(),
+            None => kept.or_else(|| current.clone()).unwrap_or_default(),
+        };
+        let pod_kept = before.as_ref().and_then(|v| v.pod.as_ref()).map(|p| p.revision.clone());
+        let revision = pick("template", kept);
+        let pod_revision = pick("made-from", pod_kept);
+        let failure = |kind, message: &str| Some(PodFailure { kind, message: message.to_owned() });
+        let failure = match state {
+            "image-pull" => failure(PodFailureKind::ImagePull, "ErrImagePull: not found"),
+            "crash" => failure(PodFailureKind::CrashLoop, "CrashLoopBackOff: back-off 10s"),
+            "memory" => failure(PodFailureKind::OutOfMemory, "it is killed"),
+            "unschedulable" => {
+                let message = keys.get("message").map_or("0/3 nodes are available", String::as_str);
+                failure(PodFailureKind::Unschedulable, message)
+            }
+            "ready" | "running" | "silent" | "pending" | "gone" => None,
+            other => return Err(format!("unknown state of a pod: {other}").into()),
+        };
+        let running = matches!(state, "ready" | "running" | "silent");
+        let uid = format!("set-{slot}");
+        let restart = desired.spec.upgrade.restart_request.clone();
+        let pod = (state != "gone").then(|| PodView {
+            uid: keys.get("uid").cloned().unwrap_or_else(|| format!("pod-{slot}")),
+            revision: pod_revision,
+            restart: keys.get("restart").cloned().unwrap_or_default(),
+            machine: running.then(|| "w1".to_owned()),
+            ip: running.then(|| "10.0.0.1".to_owned()),
+            running,
+            ran: running || state == "crash",
+            ready: state == "ready",
+            stable: state == "ready" && !keys.contains_key("new"),
+            terminating: false,
+            kubelet_unresponsive: state == "silent",
+            failure,
+        });
+        let claim = desired.pool(&slot.pool).and_then(|pool| {
+            let storage = desired.spec.storage_of(pool);
+            let template = ClaimTemplate {
+                class: storage.data.storage_class_name.clone(),
+                bytes: crate::quantity::bytes(&storage.data.size.0),
+            };
+            (!storage.ephemeral).then_some(template)
+        });
+        let (claim, created) = match before {
+            Some(view) => (view.claim, view.created),
+            None => (claim, 1),
+        };
+        let view = SlotView { uid, revision, restart, claim, created, pod };
+        self.observed.slots.insert(slot, view);
+        Ok(())
+    }
+
+    /// `response a-1 uninitialized|unreachable|member store=.. [cluster=.. node=.. version=..]`
+    fn response(
+        &mut self,
+        slot: &str,
+        response: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let slot = self.slot(slot)?;
+        let store_uuid = keys.get("store").cloned().unwrap_or_else(|| format!("store-{slot}"));
+        let response = match response {
+            "unreachable" => NodeResponse::Unreachable("connection refused".to_owned()),
+            "uninitialized" => NodeResponse::Uninitialized { store_uuid },
+            "member" => {
+                let node_id = keys.get("node").ok_or("node=")?.parse()?;
+                let member = MemberView {
+                    node_id,
+                    address: format!("{}:26258", slot.host("db")),
+                    store_uuid: store_uuid.clone(),
+                    version: keys.get("version").map_or("v0.1.0", String::as_str).to_owned(),
+                    liveness: Liveness::Live,
+                    downtime: Duration::ZERO,
+                    membership: Membership::Active,
+                    draining: false,
+                    replicas: 7,
+                    leases: 2,
+                    used_bytes: 1000,
+                };
+                self.members.insert(node_id, member);
+                let cluster_id = keys.get("cluster").cloned();
+                let cluster_id = cluster_id.unwrap_or_else(|| FRESH_ID.to_owned());
+                let view = ClusterView { cluster_id, ..ClusterView::default() };
+                NodeResponse::Member { node_id, store_uuid, view: Box::new(view) }
+            }
+            other => return Err(format!("unknown response: {other}").into()),
+        };
+        self.observed.responses.insert(slot, response);
+        Ok(())
+    }
+
+    /// Gives every member's response the same view of the cluster.
+    fn spread_view(&mut self) {
+        for response in self.observed.responses.values_mut() {
+            if let NodeResponse::Member { view, .. } = response {
+                view.nodes = self.members.values().cloned().collect();
+                view.ranges = self.ranges;
+                view.active_version = "v0.1".to_owned();
+            }
+        }
+    }
+
+    fn volume(
+        &mut self,
+        slot: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let slot = self.slot(slot)?;
+        let node_id = keys.get("node").map(|id| id.parse()).transpose()?;
+        let mark = VolumeMark {
+            cluster_id: keys.get("cluster").cloned(),
+            node_id,
+            store_uuid: keys.get("store").cloned(),
+            membership: keys.get("membership").cloned(),
+            labelled: keys.get("labelled").is_none_or(|value| value == "true"),
+            released: false,
+            disposal: keys.get("disposal").is_some_and(|value| value == "true"),
+        };
+        let uid = format!("volume-{slot}");
+        let bound = keys.get("bound").is_none_or(|bound| bound == "true");
+        let terminating = keys.get("terminating").is_some_and(|value| value == "true");
+        let lost = keys.get("lost").is_some_and(|value| value == "true");
+        let class = keys.get("class").cloned();
+        let (never_bound, created) = (!bound && !lost, i64::try_from(number(keys, "created")?)?);
+        let volume = VolumeView {
+            uid,
+            bound,
+            never_bound,
+            created: if keys.contains_key("created") { created } else { 1 },
+            lost,
+            class,
+            terminating,
+            mark,
+        };
+        self.observed.volumes.insert(slot, volume);
+        Ok(())
+    }
+
+    /// `liveness 2 live|suspect|dead [downtime=SECONDS]`
+    fn liveness(
+        &mut self,
+        node: &str,
+        state: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let member = self.members.get_mut(&node.parse()?).ok_or("no such node")?;
+        member.liveness = match state {
+            "live" => Liveness::Live,
+            "suspect" => Liveness::Suspect,
+            "dead" => Liveness::Dead,
+            other => return Err(format!("unknown liveness: {other}").into()),
+        };
+        member.downtime = Duration::from_secs(number(keys, "away")?);
+        Ok(())
+    }
+
+    fn membership(&mut self, node: &str, state: &str) -> Result<(), Box<dyn Error>> {
+        let member = self.members.get_mut(&node.parse()?).ok_or("no such node")?;
+        member.membership = match state {
+            "active" => Membership::Active,
+            "decommissioning" => Membership::Decommissioning,
+            "decommissioned" => Membership::Decommissioned,
+            other => return Err(format!("unknown membership: {other}").into()),
+        };
+        Ok(())
+    }
+
+    /// `verdict 2 ready|degraded|refused [message=..] [repair=N] [generation=N]`
+    fn verdict(
+        &mut self,
+        node: &str,
+        verdict: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let verdict = match verdict {
+            "ready" => RemovalVerdict::Ready,
+            "degraded" => RemovalVerdict::Degraded,
+            "refused" => RemovalVerdict::Refused,
+            other => return Err(format!("unknown verdict: {other}").into()),
+        };
+        let status =
+            RemovalStatus { verdict, messages: keys.get("message").cloned().into_iter().collect() };
+        let (generation, in_repair) = (number(keys, "generation")?, number(keys, "repair")?);
+        self.observed.preflights.insert(node.parse()?, Preflight { status, generation, in_repair });
+        Ok(())
+    }
+
+    /// `progress 2 left=N [of=N] [leases=N] [rate=N] [eta=N] [stalled=SECONDS] [blocker=..]`
+    fn progress(
+        &mut self,
+        node: &str,
+        keys: &BTreeMap<String, String>,
+    ) -> Result<(), Box<dyn Error>> {
+        let progress = DecommissionProgress {
+            replicas: number(keys, "left")?,
+            leases: number(keys, "leases")?,
+            start_replicas: number(keys, "of")?,
+            bytes_per_second: number(keys, "rate")?,
+            eta_seconds: number(keys, "eta")?,
+            stalled_since: keys.get("stalled").map(|text| text.parse()).transpose()?,
+            blockers: keys.get("blocker").cloned().into_iter().collect(),
+        };
+        self.observed.progress.insert(node.parse()?, progress);
+        Ok(())
+    }
+
+    /// Writes the planned volume marks, as a reconcile does before its step.
+    fn mark(&mut self) -> Result<(), Box<dyn Error>> {
+        for (slot, mark) in self.planned()?.1.marks {
+            self.observed.volumes.get_mut(&slot).ok_or("no such volume")?.mark = mark;
+        }
+        Ok(())
+    }
+
+    fn planned(&mut self) -> Result<(Desired, Plan), String> {
+        self.spread_view();
+        let desired = self.desired().map_err(|error| format!("invalid: {error}\n"))?;
+        let plan = plan(&desired, &self.status, &self.observed, FRESH_ID, &self.limits);
+        Ok((desired, plan))
+    }
+
+    fn plan(&mut self) -> String {
+        match self.planned() {
+            Ok((_, plan)) => show(&plan),
+            Err(error) => error,
+        }
+    }
+
+    fn now(&mut self) -> k8s_openapi::apimachinery::pkg::apis::meta::v1::Time {
+        self.seconds += 1;
+        let now = jiff::Timestamp::from_second(self.seconds).expect("a small number");
+        k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now)
+    }
+
+    fn record(&mut self) -> Result<String, Box<dyn Error>> {
+        let (_, plan) = self.planned()?;
+        let now = self.now();
+        let Some(recorded) = status::record(&self.status, &plan, &now) else {
+            return Ok("nothing to record\n".to_owned());
+        };
+        self.status = recorded;
+        Ok(serde_yaml::to_string(&json!({
+            "clusterID": self.status.cluster_id,
+            "operation": self.status.operation,
+        }))?)
+    }
+
+    /// Runs a reconcile. Its step is recorded but does not change the observations.
+    fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
+        let now = self.now();
+        let Ok((desired, plan)) = self.planned() else {
+            let cluster = self.cluster()?;
+            let violations = validate(&cluster).err().unwrap_or_default();
+            let new = status::invalid(&cluster, &self.observed, &violations, &self.limits, &now);
+            return Ok(self.publish(new));
+        };
+        self.outcome.applied.stateful_sets.clear();
+        let acts = !plan.read_only && self.outcome.applied.conflicts.is_empty();
+        if acts && self.outcome.applied.rejected.is_empty() {
+            let sets = self.built()?.apply;
+            let sets = sets.iter().map(Object::id).filter(|(kind, _)| *kind == Kind::StatefulSet);
+            self.outcome.applied.stateful_sets = sets.map(|(_, name)| name).collect();
+        }
+        let recorded = status::record(&self.status, &plan, &now).filter(|_| acts);
+        let inputs = StatusInputs {
+            desired: &desired,
+            before: recorded.as_ref().unwrap_or(&self.status),
+            observed: &self.observed,
+            plan: &plan,
+            outcome: &self.outcome,
+            limits: &self.limits,
+        };
+        let new = status::status(&inputs, &now);
+        Ok(self.publish(new))
+    }
+
+    /// Reports reconciles that fail repeatedly at the API server.
+    fn broken(&mut self, text: &str) -> Result<String, Box<dyn Error>> {
+        let now = self.now();
+        let new = status::failed(&self.cluster()?, text.to_owned(), &now);
+        Ok(self.publish(new))
+    }
+
+    fn publish(&mut self, new: CrdbClusterStatus) -> String {
+        let mut text = String::new();
+        let soon = std::time::Duration::from_secs(20);
+        if !status::worth_writing(&self.status, &new, soon, &self.limits) {
+            writeln!(text, "nothing worth writing").expect("a string takes all");
+            return text;
+        }
+        for event in events(&self.status, &new) {
+            let type_ = if event.warning { "Warning" } else { "Normal" };
+            writeln!(text, "{type_} {} {}: {}", event.reason, event.action, event.note)
+                .expect("a string takes all");
+        }
+        self.status = new;
+        text
+    }
+
+    fn conditions(&self) -> String {
+        let mut text = String::new();
+        for c in &self.status.conditions {
+            let since = c.last_transition_time.0.as_second();
+            writeln!(text, "{}={} {} @{since} {}", c.type_, c.status, c.reason, c.message)
+                .expect("a string takes all");
+        }
+        text
+    }
+
+    fn built(&mut self) -> Result<build::Objects, Box<dyn Error>> {
+        let (desired, plan) = self.planned()?;
+        let operator = OperatorIdentity {
+            namespace: "crdb-system".to_owned(),
+            kubernetes_minor: 34,
+            envoy_image: "crdb-envoy:v0.1.0".to_owned(),
+            haproxy_image: "crdb-haproxy:v0.1.0".to_owned(),
+        };
+        Ok(build::build(&desired, &plan, &operator))
+    }
+
+    fn objects(&mut self) -> Result<String, Box<dyn Error>> {
+        let built = self.built()?;
+        let mut text = String::new();
+        for object in &built.apply {
+            let (kind, name) = object.id();
+            writeln!(text, "apply {kind} {name}")?;
+        }
+        let written: Vec<(Kind, String)> = built.apply.iter().map(Object::id).collect();
+        for (kind, name) in built.keep.iter().filter(|id| !written.contains(id)) {
+            writeln!(text, "keep {kind} {name}")?;
+        }
+        Ok(text)
+    }
+
+    fn object(&mut self, kind: &str, name: &str) -> Result<String, Box<dyn Error>> {
+        for object in self.built()?.apply {
+            let (found, found_name) = object.id();
+            if found.to_string() != kind || found_name != name {
+                continue;
+            }
+            return Ok(match object {
+                Object::ServiceAccount(object) => serde_yaml::to_string(&object)?,
+                Object::Service(object) => serde_yaml::to_string(&object)?,
+                Object::NetworkPolicy(object) => serde_yaml::to_string(&object)?,
+                Object::PodDisruptionBudget(object) => serde_yaml::to_string(&object)?,
+                Object::ConfigMap(object) => serde_yaml::to_string(&object)?,
+                Object::Deployment(object) => serde_yaml::to_string(&object)?,
+                Object::StatefulSet(object) => serde_yaml::to_string(&object)?,
+            });
+        }
+        Err(format!("no {kind} {name} is applied").into())
+    }
+}
+
+fn number(keys: &BTreeMap<String, String>, key: &str) -> Result<u64, Box<dyn Error>> {
+    Ok(keys.get(key).map_or(Ok(0), |text| text.parse())?)
+}
+
+fn ranges(keys: &BTreeMap<String, String>) -> Result<RangeCounts, Box<dyn Error>> {
+    Ok(RangeCounts {
+        total: number(keys, "total")?,
+        unavailable: number(keys, "unavailable")?,
+        under_replicated: number(keys, "under")?,
+        constraint_violations: number(keys, "violations")?,
+    })
+}

@@ -1,0 +1,272 @@
+//! Validates a cluster's spec and prepares it for planning.
+//!
+//! The API server checks most of these rules too. But admission can be disabled, an object can be
+//! older than a rule, and some rules need the whole pod template.
+
+use crdb_api::keys::RESERVED_PREFIX;
+use crdb_api::v1alpha1::{
+    CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
+    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, Pool, Profile, ServiceType, SqlService, TlsMode,
+    is_reserved_flag,
+};
+use k8s_openapi::api::core::v1::PodTemplateSpec;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+
+use crate::node_pod::GRACE_PERIOD_SECONDS;
+use crate::pod_template;
+
+/// A validated cluster spec, with the identity of its object.
+#[derive(Clone, Debug)]
+pub struct Desired {
+    /// The name of the CrdbCluster.
+    pub name: String,
+    /// The namespace of the CrdbCluster and of all its objects.
+    pub namespace: String,
+    /// The generation of the spec.
+    pub generation: Option<i64>,
+    /// The spec, unchanged.
+    pub spec: CrdbClusterSpec,
+    /// The user's pod template, which is merged over every node's pod.
+    pub pod_overlay: PodTemplateSpec,
+    /// The owner reference for objects that are garbage collected with the cluster.
+    pub owner: OwnerReference,
+}
+
+impl Desired {
+    /// Returns the declared pool with the given name.
+    pub fn pool(&self, name: &str) -> Option<&Pool> {
+        self.spec.pools.iter().find(|pool| pool.name == name)
+    }
+}
+
+/// Validates the spec. The error lists every violation with its field.
+pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
+    // Collect all violations, so that one edit can fix the spec.
+    let mut violations = Vec::new();
+    let spec = &cluster.spec;
+    let name = cluster.metadata.name.clone().unwrap_or_default();
+    if !is_dns_label(&name) || name.len() > CLUSTER_NAME_MAX {
+        violations.push(format!(
+            "metadata.name: `{name}` must be a DNS label of at most {CLUSTER_NAME_MAX} characters"
+        ));
+    }
+    if spec.profile != Profile::Dev {
+        violations.push("spec.profile: only Dev is accepted until secure mode exists".to_owned());
+    }
+    if spec.tls.mode != TlsMode::Disabled {
+        violations
+            .push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
+    }
+    check_balancer(&spec.load_balancer, &mut violations);
+    check_flags(spec, &mut violations);
+    check_pools(spec, &mut violations);
+    if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds
+        && seconds < GRACE_PERIOD_SECONDS
+    {
+        violations.push(format!(
+            "spec.nodeDefaults.terminationGracePeriodSeconds: {seconds} is less than a node needs \
+             to drain, {GRACE_PERIOD_SECONDS}"
+        ));
+    }
+    let pod_overlay = pod_overlay(spec, &mut violations);
+    let Some(owner) = controller_reference(cluster) else {
+        violations.push("metadata: the object has no name or UID".to_owned());
+        return Err(violations);
+    };
+    if !violations.is_empty() {
+        return Err(violations);
+    }
+    Ok(Desired {
+        name,
+        namespace: cluster.metadata.namespace.clone().unwrap_or_default(),
+        generation: cluster.metadata.generation,
+        spec: spec.clone(),
+        pod_overlay,
+        owner,
+    })
+}
+
+fn controller_reference(cluster: &CrdbCluster) -> Option<OwnerReference> {
+    Some(OwnerReference {
+        api_version: format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION),
+        kind: "CrdbCluster".to_owned(),
+        name: cluster.metadata.name.clone()?,
+        uid: cluster.metadata.uid.clone()?,
+        controller: Some(true),
+        block_owner_deletion: None,
+    })
+}
+
+fn check_balancer(balancer: &LoadBalancer, violations: &mut Vec<String>) {
+    use LoadBalancerType::{Envoy, HAProxy};
+    for (type_, block) in [(Envoy, &balancer.envoy), (HAProxy, &balancer.haproxy)] {
+        if block.is_some() && balancer.type_ != type_ {
+            violations.push(format!("spec.loadBalancer.{}: only for type {type_}", type_.key()));
+        }
+    }
+    check_service(&balancer.service, violations);
+}
+
+fn check_service(service: &SqlService, violations: &mut Vec<String>) {
+    let field = "spec.loadBalancer.service";
+    let balancer = service.type_ == ServiceType::LoadBalancer;
+    if balancer && service.load_balancer_source_ranges.is_empty() {
+        violations.push(format!("{field}.loadBalancerSourceRanges: required without TLS"));
+    }
+    if !balancer && !service.load_balancer_source_ranges.is_empty() {
+        violations.push(format!("{field}.loadBalancerSourceRanges: only for type LoadBalancer"));
+    }
+    if service.type_ == ServiceType::ClusterIP {
+        if service.node_port.is_some() {
+            violations.push(format!("{field}.nodePort: only for types NodePort and LoadBalancer"));
+        }
+        if service.external_traffic_policy == ExternalTrafficPolicy::Local {
+            violations.push(format!(
+                "{field}.externalTrafficPolicy: Local only for types NodePort and LoadBalancer"
+            ));
+        }
+    }
+}
+
+fn check_flags(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
+    let field = "spec.nodeDefaults.extraArgs";
+    let Some(extra) = &spec.node_defaults.extra_args else { return };
+    for flag in extra.set.iter().chain(&extra.unset) {
+        let name = flag.strip_prefix("--").and_then(|flag| flag.split('=').next());
+        if name.is_some_and(|name| FREE_FLAGS.contains(&name)) {
+            continue;
+        }
+        let why = if name.is_some_and(is_reserved_flag) {
+            "belongs to the operator".to_owned()
+        } else {
+            format!("is no flag; there are --{}", FREE_FLAGS.join(", --"))
+        };
+        violations.push(format!("{field}: `{flag}` {why}"));
+    }
+}
+
+fn check_pools(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
+    if spec.pools.iter().all(|pool| pool.nodes == 0) {
+        violations.push("spec.pools: at least one node is needed".to_owned());
+    }
+    for (index, pool) in spec.pools.iter().enumerate() {
+        let name = &pool.name;
+        if !is_dns_label(name) || name.len() > POOL_NAME_MAX {
+            violations.push(format!(
+                "spec.pools[{index}].name: `{name}` must be a DNS label of at most \
+                 {POOL_NAME_MAX} characters"
+            ));
+        }
+        if spec.pools.iter().take(index).any(|other| other.name == *name) {
+            violations.push(format!("spec.pools[{index}].name: `{name}` is there twice"));
+        }
+        let Some(region) = &pool.region else {
+            if pool.zone.is_some() {
+                violations.push(format!("spec.pools[{index}].region: required with a zone"));
+            }
+            continue;
+        };
+        let regions = spec.topology.as_ref().map(|topology| topology.regions.as_slice());
+        match regions.unwrap_or_default().iter().find(|known| known.name == *region) {
+            None => violations.push(format!(
+                "spec.pools[{index}].region: `{region}` is not in spec.topology.regions"
+            )),
+            Some(known) => {
+                if let Some(zone) = &pool.zone
+                    && !known.zones.contains(zone)
+                {
+                    violations.push(format!(
+                        "spec.pools[{index}].zone: `{zone}` is not a zone of region `{region}`"
+                    ));
+                }
+            }
+        }
+    }
+}
+
+fn pod_overlay(spec: &CrdbClusterSpec, violations: &mut Vec<String>) -> PodTemplateSpec {
+    let Some(template) = &spec.node_defaults.pod_template else {
+        return PodTemplateSpec::default();
+    };
+    let field = "spec.nodeDefaults.podTemplate";
+    let value = serde_json::Value::Object(template.0.clone());
+    let overlay: PodTemplateSpec = match serde_json::from_value(value) {
+        Ok(overlay) => overlay,
+        Err(error) => {
+            violations.push(format!("{field}: not a pod template: {error}"));
+            return PodTemplateSpec::default();
+        }
+    };
+    let written = serde_json::Value::Object(template.0.clone());
+    let known = serde_json::to_value(&overlay).unwrap_or_default();
+    let mut unknown_fields = Vec::new();
+    find_unknown_fields(&written, &known, field, &mut unknown_fields);
+    let refused =
+        pod_template::disallowed_fields(&written).into_iter().map(|path| format!("{field}.{path}"));
+    let refused: Vec<String> = refused.filter(|path| !unknown_fields.contains(path)).collect();
+    violations.extend(
+        unknown_fields.into_iter().map(|path| format!("{path}: no field of a pod template")),
+    );
+    violations.extend(refused.into_iter().map(|path| match hint(&path) {
+        Some(other) => format!("{path}: set {other} instead"),
+        None => format!("{path}: not accepted, as the operator makes pods for users who may not"),
+    }));
+    let metadata = overlay.metadata.clone().unwrap_or_default();
+    let labels = metadata.labels.unwrap_or_default();
+    let annotations = metadata.annotations.unwrap_or_default();
+    for key in labels.keys().chain(annotations.keys()) {
+        if key.starts_with(RESERVED_PREFIX) || key.starts_with("app.kubernetes.io/") {
+            violations.push(format!("{field}.metadata: the key `{key}` belongs to the operator"));
+        }
+    }
+    overlay
+}
+
+/// Returns the spec field to use instead of a disallowed pod template field.
+fn hint(path: &str) -> Option<&'static str> {
+    let field = path.rsplit('.').next()?;
+    match field {
+        "args" | "command" => Some("spec.nodeDefaults.extraArgs"),
+        "image" | "imagePullPolicy" => Some("spec.image and spec.version"),
+        "imagePullSecrets" => Some("spec.image.pullSecrets"),
+        "nodeSelector" => Some("spec.pools[].nodeSelector"),
+        "resources" => Some("spec.nodeDefaults.resources"),
+        "terminationGracePeriodSeconds" => Some("spec.nodeDefaults.terminationGracePeriodSeconds"),
+        _ => None,
+    }
+}
+
+/// Collects unknown fields, which decoding drops silently. Values are not compared, because a
+/// quantity can be written in several ways.
+fn find_unknown_fields(
+    written: &serde_json::Value,
+    known: &serde_json::Value,
+    path: &str,
+    unknown_fields: &mut Vec<String>,
+) {
+    use serde_json::Value::{Array, Object};
+    match (written, known) {
+        (Object(written), Object(known)) => {
+            for (key, value) in written.iter().filter(|(_, value)| !value.is_null()) {
+                let path = format!("{path}.{key}");
+                match known.get(key) {
+                    Some(known) => find_unknown_fields(value, known, &path, unknown_fields),
+                    None => unknown_fields.push(path),
+                }
+            }
+        }
+        (Array(written), Array(known)) => {
+            for (index, (written, known)) in written.iter().zip(known).enumerate() {
+                find_unknown_fields(written, known, &format!("{path}[{index}]"), unknown_fields);
+            }
+        }
+        _ => {}
+    }
+}
+
+fn is_dns_label(name: &str) -> bool {
+    let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    name.starts_with(|c: char| c.is_ascii_lowercase())
+        && name.chars().all(allowed)
+        && !name.ends_with('-')
+}

@@ -1,0 +1,122 @@
+//! Carries out a plan, without making decisions.
+//!
+//! ```text
+//! apply the objects -> mark volumes and pods -> renew drains -> update the load balancer
+//!   -> record and execute the step -> write zone configurations
+//! ```
+//!
+//! A name conflict skips everything except the zone configurations, which involve no objects.
+
+mod apply;
+mod balancer;
+mod step;
+mod zone_configs;
+
+use std::sync::Arc;
+
+use crdb_operator_core::build::{Objects, build};
+use crdb_operator_core::observed::Observed;
+use crdb_operator_core::outcome::{Applied, Outcome};
+use crdb_operator_core::plan::{Plan, Step};
+use crdb_operator_core::status;
+use crdb_operator_core::validate::Desired;
+use tokio::time::Instant;
+
+pub(super) use self::apply::{delete, delete_if};
+use self::step::StepExecutor;
+use super::context::{Context, now};
+use super::error::{Error, StepError};
+use super::object::ClusterObject;
+use super::state::{ClusterKey, LastApply};
+use crate::fault::FaultPoint;
+
+/// Carries out `plan`. The error of a failed step is returned with the outcome, because the status
+/// is written even then. `watch_events` is the count from the start of the reconcile.
+pub(super) async fn act(
+    ctx: &Context,
+    object: &mut ClusterObject<'_>,
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    watch_events: u64,
+) -> Result<(Outcome, Option<StepError>), Error> {
+    if plan.read_only {
+        return Ok((Outcome::default(), None));
+    }
+    let objects = build(desired, plan, &ctx.operator);
+    let applied =
+        apply_if_changed(ctx, object.key, desired, observed, objects, watch_events).await?;
+    ctx.fault.hit(FaultPoint::Applied);
+    let error = match applied.conflicts.is_empty() {
+        true => update_nodes(ctx, object, observed, plan).await?,
+        false => None,
+    };
+    let zone_configs = zone_configs::write(ctx, desired, observed, &plan.zone_configs).await;
+    let persistent = ctx.clusters.with(object.key, |state| state.fails_persistently());
+    let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
+    Ok((Outcome { applied, step_error, zone_configs }, error))
+}
+
+/// Applies the objects, unless the same ones were applied recently and none has changed since.
+async fn apply_if_changed(
+    ctx: &Context,
+    key: &ClusterKey,
+    desired: &Desired,
+    observed: &Observed,
+    objects: Objects,
+    watch_events: u64,
+) -> Result<Applied, Error> {
+    if let Some(last) = ctx.clusters.with(key, |state| state.last_apply.clone())
+        && last.watch_events == watch_events
+        && last.at.elapsed() < ctx.limits.reapply_interval
+        && last.objects == objects
+        && objects.apply.iter().all(|object| observed.owned.contains_key(&object.id()))
+    {
+        return Ok(last.applied.clone());
+    }
+    let owner = &desired.owner.uid;
+    let applied = apply::apply(&ctx.client, &key.namespace, observed, &objects, owner).await?;
+    if applied.conflicts.is_empty() && applied.rejected.is_empty() {
+        let last =
+            LastApply { at: Instant::now(), watch_events, objects, applied: applied.clone() };
+        ctx.clusters.with(key, |state| state.last_apply = Some(Arc::new(last)));
+    }
+    Ok(applied)
+}
+
+/// Makes the writes that concern single nodes, ending with the step. Returns the step's error, or
+/// else that of a drain renewal or load balancer update.
+async fn update_nodes(
+    ctx: &Context,
+    object: &mut ClusterObject<'_>,
+    observed: &Observed,
+    plan: &Plan,
+) -> Result<Option<StepError>, Error> {
+    let (client, admin, namespace) = (&ctx.client, &ctx.admin, &object.key.namespace);
+    for (slot, mark) in &plan.marks {
+        if let Some(volume) = observed.volumes.get(slot) {
+            apply::mark_volume(client, namespace, slot, &volume.uid, mark).await?;
+        }
+    }
+    for (slot, uid) in &plan.unready_pods {
+        apply::mark_unready(client, namespace, &slot.pod(), uid, &now()).await?;
+    }
+    let executor = StepExecutor { client, admin, namespace, observed };
+    // A failure here must not block the step, which may be the repair of the node at fault.
+    let upkeep = executor.renew_drains(&plan.drained).await;
+    let upkeep = upkeep.and(executor.update_balancer(&plan.balancer).await);
+    if plan.step == Step::None {
+        return Ok(upkeep.err());
+    }
+    match status::record(&object.status(), plan, &now()) {
+        Some(recorded) => object.write_status(&recorded).await?,
+        // An earlier reconcile recorded the step, but the spec may have changed during this one.
+        None => object.check_unchanged().await?,
+    }
+    ctx.fault.hit(FaultPoint::Recorded);
+    // The record alone would not stop a former leader that resumes after a long pause.
+    ctx.check_leading().await?;
+    let executed = executor.execute(&plan.step).await;
+    ctx.fault.hit(FaultPoint::Executed);
+    Ok(executed.and(upkeep).err())
+}

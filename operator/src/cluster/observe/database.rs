@@ -1,0 +1,131 @@
+//! The database requests of an observation. Each returns what it could read, and logs failures.
+
+use std::collections::BTreeMap;
+
+use crdb_api::names::SlotName;
+use crdb_api::zones::Declared;
+use crdb_operator_core::observed::{
+    DecommissionProgress, NodeResponse, Observed, Preflight, SlotView, ZoneConfigsView,
+};
+use crdb_operator_core::planner::{DecommissionQueries, can_read_zone_configs};
+use crdb_operator_core::validate::Desired;
+use futures::future::join_all;
+use futures::{StreamExt as _, stream};
+use tokio::time::Instant;
+
+use crate::admin::{CallError, NodeAddress};
+use crate::cluster::context::Context;
+use crate::cluster::state::{CachedPreflights, ClusterKey};
+
+/// The maximum number of concurrent status requests.
+const STATUS_CONCURRENCY: usize = 16;
+/// The maximum number of concurrent preflight checks, each of which queries every range.
+const PREFLIGHT_CONCURRENCY: usize = 4;
+
+/// Requests the status of every node whose container is running.
+pub(super) async fn statuses(
+    ctx: &Context,
+    key: &ClusterKey,
+    slots: &BTreeMap<SlotName, SlotView>,
+) -> BTreeMap<SlotName, NodeResponse> {
+    let requests = slots.iter().filter_map(|(slot, view)| {
+        let pod = view.pod.as_ref().filter(|pod| pod.running)?;
+        let node = ctx.admin.target(&key.namespace, slot, pod.ip.as_deref()?);
+        Some(async move { (slot.clone(), ctx.admin.status(&node).await) })
+    });
+    stream::iter(requests.collect::<Vec<_>>()).buffer_unordered(STATUS_CONCURRENCY).collect().await
+}
+
+/// Reads the cluster settings. Returns none on failure, so that none is changed.
+pub(super) async fn settings(
+    ctx: &Context,
+    key: &ClusterKey,
+    observed: &Observed,
+) -> BTreeMap<String, String> {
+    let Some(node) = ctx.admin.settings_gateway(&key.namespace, observed) else {
+        return BTreeMap::new();
+    };
+    let settings = ctx.admin.settings(&node).await;
+    settings
+        .inspect_err(|error| tracing::debug!(%error, "cannot read the settings"))
+        .unwrap_or_default()
+}
+
+/// Runs the decommission queries. Returns the preflight results and the progress, by node id.
+pub(super) async fn decommissions(
+    ctx: &Context,
+    key: &ClusterKey,
+    observed: &Observed,
+    queries: Option<DecommissionQueries>,
+) -> (BTreeMap<u32, Preflight>, BTreeMap<u32, DecommissionProgress>) {
+    let (Some(queries), Some(gateway)) = (queries, &ctx.admin.gateway(&key.namespace, observed))
+    else {
+        return Default::default();
+    };
+    let mut results = cached_preflights(ctx, key, gateway, queries.reported).await;
+    results.extend(preflights(ctx, gateway, &queries.candidates).await);
+    let progress = queries.decommissioning.iter().map(|node| async move {
+        let result = ctx.admin.progress(gateway, *node).await;
+        let result =
+            result.inspect_err(|error| tracing::debug!(%error, node, "cannot read the progress"));
+        result.ok().map(|(_, progress)| (*node, progress))
+    });
+    (results, join_all(progress).await.into_iter().flatten().collect())
+}
+
+async fn cached_preflights(
+    ctx: &Context,
+    key: &ClusterKey,
+    gateway: &NodeAddress,
+    nodes: Vec<u32>,
+) -> BTreeMap<u32, Preflight> {
+    if let Some(cached) = ctx.clusters.with(key, |state| state.preflights.clone())
+        && cached.is_valid_for(&nodes, ctx.limits.preflight_cache_ttl)
+    {
+        return cached.results;
+    }
+    let results = preflights(ctx, gateway, &nodes).await;
+    let cached = CachedPreflights { at: Instant::now(), nodes, results: results.clone() };
+    ctx.clusters.with(key, |state| state.preflights = Some(cached));
+    results
+}
+
+async fn preflights(
+    ctx: &Context,
+    gateway: &NodeAddress,
+    nodes: &[u32],
+) -> BTreeMap<u32, Preflight> {
+    let requests = nodes.iter().map(|node| async move {
+        let result = ctx.admin.preflight(gateway, *node).await;
+        let result =
+            result.inspect_err(|error| tracing::debug!(%error, node, "the preflight check failed"));
+        result.ok().map(|preflight| (*node, preflight))
+    });
+    let requests = stream::iter(requests.collect::<Vec<_>>());
+    let results: Vec<_> = requests.buffer_unordered(PREFLIGHT_CONCURRENCY).collect().await;
+    results.into_iter().flatten().collect()
+}
+
+/// Reads the zone configurations, and their conformance if any is stored or declared.
+pub(super) async fn zone_configs(
+    ctx: &Context,
+    desired: &Desired,
+    observed: &Observed,
+) -> Option<ZoneConfigsView> {
+    if !can_read_zone_configs(observed, &ctx.limits) {
+        return None;
+    }
+    let gateway = ctx.admin.gateway(&desired.namespace, observed)?;
+    let read = async {
+        let mut database = ctx.admin.zones(&gateway).await?;
+        let stored = database.stored().await?;
+        if stored.is_empty() && Declared::of(&desired.spec).zones.is_empty() {
+            return Ok(ZoneConfigsView::default());
+        }
+        Ok::<_, CallError>(database.with_conformance(stored).await)
+    };
+    let result = tokio::time::timeout(ctx.limits.zone_config_timeout, Box::pin(read)).await;
+    let result =
+        result.inspect_err(|_| tracing::warn!("reading the zone configurations timed out")).ok()?;
+    result.inspect_err(|error| tracing::debug!(%error, "cannot read the zone configurations")).ok()
+}

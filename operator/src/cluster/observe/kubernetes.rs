@@ -1,0 +1,252 @@
+//! Reads a cluster's Kubernetes objects from the API server, without a cache.
+
+use std::collections::BTreeMap;
+
+use crdb_api::keys;
+use crdb_api::names::{self, SlotName};
+use crdb_operator_core::node_pod::CONTAINER;
+use crdb_operator_core::observed::{
+    ClaimTemplate, Kind, Observed, PodView, SlotView, VolumeMark, VolumeView, has_elapsed,
+};
+use crdb_operator_core::{Limits, quantity};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::core::v1::{
+    ConfigMap, PersistentVolumeClaim, Pod, PodCondition, Service, ServiceAccount,
+};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use kube::api::{Api, ListParams};
+use kube::{Client, Resource, ResourceExt as _};
+
+use super::balancer;
+use super::failure::failure_of;
+use crate::cluster::context::now;
+
+/// The identity of the cluster whose objects are read.
+pub(crate) struct ClusterRef<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) namespace: &'a str,
+    pub(crate) uid: &'a str,
+}
+
+/// Returns an observation that has the cluster's objects, and nothing from the database yet.
+pub(super) async fn read_objects(
+    client: &Client,
+    cluster: &ClusterRef<'_>,
+    limits: &Limits,
+) -> Result<Observed, kube::Error> {
+    let mut observed = Observed::default();
+    let owned = &mut observed.owned;
+    note_owned(
+        owned,
+        cluster,
+        Kind::ServiceAccount,
+        &list::<ServiceAccount>(client, cluster).await?,
+    );
+    let services = list::<Service>(client, cluster).await?;
+    note_owned(owned, cluster, Kind::Service, &services);
+    note_owned(owned, cluster, Kind::NetworkPolicy, &list::<NetworkPolicy>(client, cluster).await?);
+    let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
+    note_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
+    note_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
+    note_owned(owned, cluster, Kind::Deployment, &list::<Deployment>(client, cluster).await?);
+    // Selected by owner, not by label, so that a slot whose labels were removed is still found.
+    let sets: Api<StatefulSet> = Api::namespaced(client.clone(), cluster.namespace);
+    let sets = sets.list(&ListParams::default()).await?.items;
+    note_owned(owned, cluster, Kind::StatefulSet, &sets);
+
+    observed.external_address = external_address(&services, cluster);
+    let pods = list::<Pod>(client, cluster).await?;
+    let now = now();
+    observed.balancer = balancer::view(cluster.name, &services, &pods);
+    let mut pods: BTreeMap<SlotName, Pod> = pods
+        .into_iter()
+        .filter_map(|pod| Some((slot_of(&pod.metadata, cluster)?, pod)))
+        .filter(|(slot, pod)| pod.name_any() == slot.pod())
+        .collect();
+    for set in sets.iter().filter(|set| is_owned(&set.metadata, cluster)) {
+        let Some(slot) = SlotName::from_stateful_set(cluster.name, &set.name_any()) else {
+            continue;
+        };
+        let template = set.spec.template.metadata.as_ref();
+        let revision = template.map(revision_of).unwrap_or_default();
+        let restart = template.map(|found| annotation(found, keys::ANNOTATION_RESTART));
+        let restart = restart.unwrap_or_default();
+        let pod = pods.remove(&slot).map(|pod| pod_view(&pod, &now, limits));
+        let uid = set.uid().unwrap_or_default();
+        let (claim, created) = (claim_template(set), created(&set.metadata));
+        observed.slots.insert(slot, SlotView { uid, revision, restart, claim, created, pod });
+    }
+    observed.terminating_pods = pods.into_keys().collect();
+    for (slot, claim) in claims(client, cluster).await? {
+        observed.volumes.insert(slot, volume_view(&claim));
+    }
+    // A slot's claim is identified by name, even if its labels were removed.
+    let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), cluster.namespace);
+    for set in sets.iter().filter(|set| set.spec.volume_claim_templates.is_some()) {
+        let slot = SlotName::from_stateful_set(cluster.name, &set.name_any());
+        let slot = slot.filter(|slot| observed.slots.contains_key(slot));
+        let Some(slot) = slot.filter(|slot| !observed.volumes.contains_key(slot)) else { continue };
+        if let Some(claim) = claims.get_opt(&slot.volume_claim()).await? {
+            observed.volumes.insert(slot, volume_view(&claim));
+        }
+    }
+    Ok(observed)
+}
+
+async fn list<K>(client: &Client, cluster: &ClusterRef<'_>) -> Result<Vec<K>, kube::Error>
+where
+    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
+        + Clone
+        + std::fmt::Debug
+        + serde::de::DeserializeOwned,
+{
+    let selector = keys::cluster_selector(cluster.name);
+    let selector: Vec<String> =
+        selector.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let params = ListParams::default().labels(&selector.join(","));
+    let api: Api<K> = Api::namespaced(client.clone(), cluster.namespace);
+    Ok(api.list(&params).await?.items)
+}
+
+/// Lists the volume claims that have both the labels and the name of one of the cluster's slots.
+pub(crate) async fn claims(
+    client: &Client,
+    cluster: &ClusterRef<'_>,
+) -> Result<Vec<(SlotName, PersistentVolumeClaim)>, kube::Error> {
+    let all = list::<PersistentVolumeClaim>(client, cluster).await?.into_iter();
+    let labelled = all.filter_map(|claim| Some((slot_of(&claim.metadata, cluster)?, claim)));
+    Ok(labelled.filter(|(slot, claim)| claim.name_any() == slot.volume_claim()).collect())
+}
+
+pub(crate) fn is_owned(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool {
+    let owners = metadata.owner_references.as_deref().unwrap_or_default();
+    owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == cluster.uid)
+}
+
+fn note_owned<K: Resource>(
+    owned: &mut BTreeMap<(Kind, String), String>,
+    cluster: &ClusterRef<'_>,
+    kind: Kind,
+    objects: &[K],
+) {
+    for object in objects.iter().filter(|object| is_owned(object.meta(), cluster)) {
+        owned.insert((kind, object.name_any()), object.uid().unwrap_or_default());
+    }
+}
+
+fn slot_of(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> Option<SlotName> {
+    let labels = metadata.labels.as_ref()?;
+    let number = labels.get(keys::LABEL_SLOT)?.parse().ok()?;
+    Some(SlotName::new(cluster.name, labels.get(keys::LABEL_POOL)?, number))
+}
+
+fn revision_of(metadata: &ObjectMeta) -> String {
+    annotation(metadata, keys::ANNOTATION_REVISION)
+}
+
+/// Returns the value of an annotation, or an empty string.
+fn annotation(metadata: &ObjectMeta, key: &str) -> String {
+    metadata.annotations.as_ref().and_then(|all| all.get(key)).cloned().unwrap_or_default()
+}
+
+fn external_address(services: &[Service], cluster: &ClusterRef<'_>) -> Option<String> {
+    let name = names::sql_service(cluster.name);
+    let service = services
+        .iter()
+        .find(|service| service.name_any() == name && is_owned(&service.metadata, cluster))?;
+    let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
+    ingress.hostname.clone().or_else(|| ingress.ip.clone())
+}
+
+fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
+    let status = pod.status.clone().unwrap_or_default();
+    let conditions = status.conditions.unwrap_or_default();
+    let containers = status.container_statuses.unwrap_or_default();
+    let container = containers.iter().find(|container| container.name == CONTAINER);
+    let state = container.and_then(|container| container.state.as_ref());
+    let ready = conditions
+        .iter()
+        .find(|condition| condition.type_ == "Ready" && condition.status == "True");
+    let since = ready.and_then(|condition| condition.last_transition_time.as_ref());
+    PodView {
+        uid: pod.uid().unwrap_or_default(),
+        revision: revision_of(&pod.metadata),
+        restart: annotation(&pod.metadata, keys::ANNOTATION_RESTART),
+        machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
+        ip: status.pod_ip,
+        running: state.is_some_and(|state| state.running.is_some()),
+        ran: container.is_some_and(|container| {
+            container.restart_count > 0
+                || container.state.as_ref().is_some_and(|state| state.waiting.is_none())
+        }),
+        ready: ready.is_some(),
+        stable: since.is_some_and(|since| has_elapsed(since, now, limits.min_ready)),
+        terminating: pod.metadata.deletion_timestamp.is_some(),
+        kubelet_unresponsive: is_kubelet_unresponsive(pod, &conditions, now, limits),
+        failure: failure_of(pod),
+    }
+}
+
+fn created(metadata: &ObjectMeta) -> i64 {
+    metadata.creation_timestamp.as_ref().map_or(0, |at| at.0.as_second())
+}
+
+fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
+    let spec = set.spec.volume_claim_templates.as_ref()?.first()?.spec.as_ref()?;
+    let requests = spec.resources.as_ref().and_then(|resources| resources.requests.as_ref());
+    let size = requests.and_then(|requests| requests.get("storage"));
+    Some(ClaimTemplate {
+        class: spec.storage_class_name.clone(),
+        bytes: size.and_then(|size| quantity::bytes(&size.0)),
+    })
+}
+
+/// Whether the pod's kubelet is unresponsive. A kubelet syncs its pods every ten seconds, so a
+/// working one would have reset Ready on a pod whose containers are ready, and would have finished
+/// an overdue deletion.
+fn is_kubelet_unresponsive(
+    pod: &Pod,
+    conditions: &[PodCondition],
+    now: &Time,
+    limits: &Limits,
+) -> bool {
+    let find = |type_: &str, status: &str| {
+        conditions.iter().find(|found| found.type_ == type_ && found.status == status)
+    };
+    let long_ago = |at: &Time| has_elapsed(at, now, limits.kubelet_timeout);
+    let unready = find("Ready", "False").and_then(|found| found.last_transition_time.as_ref());
+    let contradicted = unready.is_some_and(long_ago) && find("ContainersReady", "True").is_some();
+    let overdue = pod.metadata.deletion_timestamp.as_ref().is_some_and(long_ago);
+    contradicted || overdue
+}
+
+pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
+    let annotations = claim.annotations();
+    let text = |key: &str| annotations.get(key).filter(|value| !value.is_empty()).cloned();
+    let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());
+    VolumeView {
+        uid: claim.uid().unwrap_or_default(),
+        bound: phase == Some("Bound"),
+        // The bind-completed annotation remains even if the volume is lost later.
+        never_bound: phase == Some("Pending")
+            && claim.spec.as_ref().is_none_or(|spec| spec.volume_name.is_none())
+            && !annotations.contains_key("pv.kubernetes.io/bind-completed")
+            && !annotations.contains_key(keys::ANNOTATION_STORE_UUID),
+        created: created(&claim.metadata),
+        lost: phase == Some("Lost"),
+        class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
+        terminating: claim.metadata.deletion_timestamp.is_some(),
+        mark: VolumeMark {
+            cluster_id: text(keys::ANNOTATION_CLUSTER_ID),
+            node_id: text(keys::ANNOTATION_NODE_ID).and_then(|id| id.parse().ok()),
+            store_uuid: text(keys::ANNOTATION_STORE_UUID),
+            membership: text(keys::ANNOTATION_MEMBERSHIP),
+            disposal: text(keys::ANNOTATION_DISPOSAL).as_deref() == Some(keys::DISPOSAL_DELETE),
+            labelled: claim.labels().contains_key(keys::LABEL_CLUSTER)
+                && claim.labels().contains_key(keys::LABEL_SLOT),
+            released: claim.labels().get(keys::LABEL_RELEASE).is_some_and(|value| value == "true"),
+        },
+    }
+}

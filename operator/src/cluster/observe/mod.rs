@@ -1,0 +1,58 @@
+//! Reads everything that the planner needs to know about a cluster.
+//!
+//! The reads form three rounds, because each determines the targets of the next:
+//!
+//! ```text
+//! Kubernetes objects -> the status of every running node -> concurrently, from a gateway node:
+//!                       cluster settings, decommission queries, zone configurations
+//! ```
+//!
+//! A failed Kubernetes request fails the reconcile. A failed database request only leaves a gap in
+//! the observation, and the planner postpones whatever depends on it.
+
+mod balancer;
+mod database;
+mod failure;
+mod kubernetes;
+
+use crdb_operator_core::observed::Observed;
+use crdb_operator_core::planner::DecommissionQueries;
+use crdb_operator_core::validate::Desired;
+use kube::ResourceExt as _;
+
+pub(super) use self::kubernetes::{ClusterRef, claims, is_owned, volume_view};
+use super::context::{Context, now};
+use super::object::ClusterObject;
+
+/// Observes a cluster. `desired` is `None` for an invalid spec, and then only the objects and the
+/// nodes' statuses are read.
+pub(super) async fn observe(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
+    desired: Option<&Desired>,
+) -> Result<Observed, kube::Error> {
+    let (key, uid) = (object.key, object.cluster().uid().unwrap_or_default());
+    let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
+    let mut observed = kubernetes::read_objects(&ctx.client, &cluster, &ctx.limits).await?;
+
+    observed.responses = database::statuses(ctx, key, &observed.slots).await;
+    observed.infer_decommissioned_from_marks();
+    let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
+    observed.unavailable_for =
+        ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
+    let Some(desired) = desired else { return Ok(observed) };
+
+    let queries = DecommissionQueries::select(desired, &object.status(), &observed);
+    let (settings, (preflights, progress), zone_configs) = tokio::join!(
+        database::settings(ctx, key, &observed),
+        database::decommissions(ctx, key, &observed, queries),
+        database::zone_configs(ctx, desired, &observed),
+    );
+    observed.balancer.settings = settings;
+    observed.preflights = preflights;
+    observed.progress = progress;
+    observed.zone_configs = zone_configs;
+    let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
+    observed.ignore_stalls_after(now().0.as_second() - stalled_after);
+    Ok(observed)
+}

@@ -1,0 +1,104 @@
+//! One reconcile of one cluster.
+//!
+//! ```text
+//! validate -> observe (I/O) -> plan -> act (I/O) -> status -> write it if it changed (I/O)
+//! ```
+//!
+//! Each stage runs once, and no stage changes the result of an earlier one. `act` reads only to
+//! guard a write or to learn its result, and never to choose a different action.
+//!
+//! Invariants:
+//! 1. A reconcile does not depend on what triggered it, and is correct without the caches and
+//!    timers in [`super::state`].
+//! 2. A disruptive step is recorded in `status.operation` before it is executed, and the
+//!    CrdbCluster must then be unchanged since it was read. A stale reconcile stops there.
+//! 3. The Lease is read again before each step, so only the leader executes steps.
+//! 4. A reconcile never sleeps. If it has to wait, it returns and is requeued.
+//! 5. Anything that blocks work on a cluster is reported in its status, not only in the log.
+
+use crdb_api::v1alpha1::VolumePolicy;
+use crdb_operator_core::planner::plan;
+use crdb_operator_core::status::{self, StatusInputs};
+use crdb_operator_core::validate::validate;
+use kube::runtime::controller::Action;
+
+use super::act::act;
+use super::context::{Context, now};
+use super::error::Error;
+use super::object::ClusterObject;
+use super::observe::observe;
+use super::state::ClusterKey;
+use super::{health_poll, teardown};
+use crate::fault::FaultPoint;
+
+/// Reconciles a cluster, whether it is live or deleted.
+pub(super) async fn reconcile(ctx: &Context, key: &ClusterKey) -> Result<Action, Error> {
+    let is_deleted =
+        |object: &ClusterObject<'_>| object.cluster().metadata.deletion_timestamp.is_some();
+    // Without the finalizer, the garbage collector deletes the objects and the volumes are kept.
+    let object = ClusterObject::read(ctx, key).await?;
+    let Some(mut object) = object.filter(|it| !is_deleted(it) || it.has_finalizer()) else {
+        ctx.forget(key);
+        return Ok(Action::await_change());
+    };
+    // Boxed: the futures are large.
+    let result = if is_deleted(&object) {
+        Box::pin(teardown::tear_down(ctx, &mut object)).await
+    } else {
+        Box::pin(reconcile_live(ctx, &mut object)).await
+    };
+    if let Err(error @ Error::Kube(_)) = &result
+        && ctx.clusters.with(key, |state| state.fails_persistently())
+    {
+        let new = status::failed(object.cluster(), error.to_string(), &now());
+        if let Err(error) = object.report(&new).await {
+            tracing::debug!(%error, "cannot report the failure in the status");
+        }
+    }
+    result
+}
+
+/// Reconciles a cluster that is not being deleted.
+async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result<Action, Error> {
+    let limits = &ctx.limits;
+    // The finalizer follows the policy even if the rest of the spec is invalid or paused.
+    let policy = object.cluster().spec.deletion_policy.when_deleted;
+    object.set_finalizer(policy == VolumePolicy::Delete).await?;
+    // Read before observing, so that any later watch event causes another reconcile.
+    let watch_events = ctx.clusters.with(object.key, |state| state.watch_events);
+
+    let desired = validate(object.cluster());
+    let observed = observe(ctx, object, desired.as_ref().ok()).await?;
+    ctx.fault.hit(FaultPoint::Observed);
+    let desired = match desired {
+        Ok(desired) => desired,
+        Err(violations) => {
+            let new = status::invalid(object.cluster(), &observed, &violations, limits, &now());
+            object.report(&new).await?;
+            return Ok(Action::requeue(limits.requeue_invalid));
+        }
+    };
+
+    let fresh_id = uuid::Uuid::new_v4().to_string();
+    let plan = plan(&desired, &object.status(), &observed, &fresh_id, limits);
+
+    let (outcome, step_error) = act(ctx, object, &desired, &observed, &plan, watch_events).await?;
+
+    let inputs = StatusInputs {
+        desired: &desired,
+        before: &object.status(),
+        observed: &observed,
+        plan: &plan,
+        outcome: &outcome,
+        limits,
+    };
+    let new = status::status(&inputs, &now());
+    object.report(&new).await?;
+    ctx.fault.hit(FaultPoint::StatusWritten);
+
+    if let Some(error) = step_error {
+        return Err(Error::Step(error));
+    }
+    let requeue_after = status::requeue_after(&plan, &outcome, &new, limits);
+    Ok(health_poll::schedule(ctx, object, &observed, watch_events, requeue_after))
+}

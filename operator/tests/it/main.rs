@@ -1,0 +1,3 @@
+//! The integration tests of the operator that need no other program.
+
+mod samples;
