@@ -8,7 +8,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, eventually, spec};
+use crate::fixture::{Fixture, eventually, spec};
 
 fn refused<T: std::fmt::Debug>(result: Result<T, kube::Error>, text: &str) {
     match result {
@@ -36,7 +36,7 @@ fn flag(flag: &str) -> Value {
 /// Breaks each rule that applies at creation, and checks the message that the user sees.
 #[tokio::test]
 async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
-    let bench = Bench::new("refused-at-creation").await?;
+    let fixture = Fixture::new("refused-at-creation").await?;
     let cases = [
         (with("profile", json!("Production")), "only profile Dev is accepted"),
         (with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
@@ -80,32 +80,34 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
         (with("nodeLoss", json!({"graceSeconds": 1})), "greater than or equal to 30"),
     ];
     for (spec, text) in cases {
-        refused(bench.create("c", spec).await, text);
+        refused(fixture.create("c", spec).await, text);
     }
-    refused(bench.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
+    refused(fixture.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
     // The default profile is Production, which is rejected too.
     let mut silent = spec(&[("a", 1)]);
     silent.as_object_mut().expect("an object").remove("profile");
-    refused(bench.create("c", silent).await, "only profile Dev is accepted");
-    bench.create("c", spec(&[("a", 1)])).await?;
+    refused(fixture.create("c", silent).await, "only profile Dev is accepted");
+    fixture.create("c", spec(&[("a", 1)])).await?;
     Ok(())
 }
 
 /// Changes that the operator does not support yet are rejected and have no effect.
 #[tokio::test]
 async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
-    let bench = Bench::new("refused-changes").await?;
-    bench.create("c", spec(&[("a", 2), ("b", 1)])).await?;
+    let fixture = Fixture::new("refused-changes").await?;
+    fixture.create("c", spec(&[("a", 2), ("b", 1)])).await?;
     let pools = |pools: Value| json!({"spec": {"pools": pools}});
     let without = pools(json!([{"name": "a", "nodes": 2}]));
-    refused(bench.change("c", without.clone()).await, "once its nodes is 0");
-    bench.change("c", pools(json!([{"name": "a", "nodes": 1}, {"name": "b", "nodes": 0}]))).await?;
-    bench.change("c", without).await?;
+    refused(fixture.change("c", without.clone()).await, "once its nodes is 0");
+    fixture
+        .change("c", pools(json!([{"name": "a", "nodes": 1}, {"name": "b", "nodes": 0}])))
+        .await?;
+    fixture.change("c", without).await?;
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "11Gi"}}}}});
-    bench.change("c", storage).await?;
+    fixture.change("c", storage).await?;
     let version = json!({"spec": {"version": "v9.9.9"}});
-    bench.change("c", version.clone()).await?;
-    bench.change("c", json!({"spec": {"version": "v0.1.0"}})).await?;
+    fixture.change("c", version.clone()).await?;
+    fixture.change("c", json!({"spec": {"version": "v0.1.0"}})).await?;
     let status = json!({
         "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
         "status": {"conditions": [{
@@ -113,42 +115,42 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
             "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
         }]},
     });
-    let api = bench.api::<CrdbCluster>();
+    let api = fixture.api::<CrdbCluster>();
     api.patch_status("c", &PatchParams::default(), &Patch::Merge(&status)).await?;
-    refused(bench.change("c", version).await, "spec.version of an initialized cluster");
+    refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "12Gi"}}}}});
-    refused(bench.change("c", storage).await, "storage of an initialized cluster");
+    refused(fixture.change("c", storage).await, "storage of an initialized cluster");
     let image = json!({"spec": {"image": {"repository": "other"}}});
-    refused(bench.change("c", image).await, "spec.image of an initialized cluster");
+    refused(fixture.change("c", image).await, "spec.image of an initialized cluster");
     let more = pools(json!([{"name": "a", "nodes": 3}, {"name": "c", "nodes": 1}]));
-    bench.change("c", more).await?;
+    fixture.change("c", more).await?;
     Ok(())
 }
 
 /// A protected cluster and the volumes of clusters cannot be deleted by accident.
 #[tokio::test]
 async fn deletion_is_protected() -> Result<()> {
-    let mut bench = Bench::new("protected").await?;
-    bench.run(&[])?;
-    bench.create("c", spec(&[("a", 1)])).await?;
-    bench.settled("c").await?;
-    let clusters = bench.api::<CrdbCluster>();
+    let mut fixture = Fixture::new("protected").await?;
+    fixture.run(&[])?;
+    fixture.create("c", spec(&[("a", 1)])).await?;
+    fixture.settled("c").await?;
+    let clusters = fixture.api::<CrdbCluster>();
     refused(clusters.delete("c", &DeleteParams::default()).await, "cluster c is protected");
-    let claims = bench.api::<PersistentVolumeClaim>();
+    let claims = fixture.api::<PersistentVolumeClaim>();
     let claim = "data-c-a-1-0";
     refused(claims.delete(claim, &DeleteParams::default()).await, "may hold data of cluster c");
     let dry_run = DeleteParams::default().dry_run();
-    let definitions = Api::<CustomResourceDefinition>::all(bench.client.clone());
+    let definitions = Api::<CustomResourceDefinition>::all(fixture.client.clone());
     refused(definitions.delete("crdbclusters.crdb.dev", &dry_run).await, "stops every database");
     // The admission policy reads a namespace's clusters from a cache.
-    let namespaces = Api::<Namespace>::all(bench.client.clone());
+    let namespaces = Api::<Namespace>::all(fixture.client.clone());
     let refusal = eventually(async || {
-        let outcome = namespaces.delete(&bench.namespace, &dry_run).await;
+        let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
         outcome.err().context("the namespace can be deleted")
     });
     refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
-    bench.change("c", json!({"spec": {"deletionProtection": false}})).await?;
-    eventually(async || Ok(namespaces.delete(&bench.namespace, &dry_run).await?)).await?;
+    fixture.change("c", json!({"spec": {"deletionProtection": false}})).await?;
+    eventually(async || Ok(namespaces.delete(&fixture.namespace, &dry_run).await?)).await?;
     clusters.delete("c", &DeleteParams::default()).await?;
     Ok(())
 }
@@ -156,8 +158,8 @@ async fn deletion_is_protected() -> Result<()> {
 /// Every flag of `crdb start` is either allowed in `extraArgs` or reserved for the operator.
 #[test]
 fn every_flag_of_a_node_is_free_or_reserved() -> Result<()> {
-    let program = crate::bench::program("crdb")?;
-    let output = std::process::Command::new(program).args(["start", "--help"]).output()?;
+    let binary = crate::fixture::binary("crdb")?;
+    let output = std::process::Command::new(binary).args(["start", "--help"]).output()?;
     let help = String::from_utf8(output.stdout)?;
     let names = help.split_whitespace().filter_map(|word| word.strip_prefix("--"));
     let end = |c: char| !c.is_ascii_alphanumeric() && c != '-';

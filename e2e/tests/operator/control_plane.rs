@@ -20,21 +20,21 @@ use crate::process::Process;
 const OPERATOR_ACCOUNT: &str = "system:serviceaccount:crdb-operator:crdb-operator";
 
 /// The running control plane.
-pub(crate) struct Running {
+pub(crate) struct SharedControlPlane {
     dir: tempfile::TempDir,
     port: u16,
     _processes: Vec<Process>,
 }
 
-static RUNNING: OnceCell<Running> = OnceCell::const_new();
+static RUNNING: OnceCell<SharedControlPlane> = OnceCell::const_new();
 
 /// Returns the control plane, with the CRDs and the operator's RBAC installed. The first caller
 /// starts it.
-pub(crate) async fn running() -> Result<&'static Running> {
+pub(crate) async fn running() -> Result<&'static SharedControlPlane> {
     RUNNING.get_or_try_init(start).await
 }
 
-impl Running {
+impl SharedControlPlane {
     /// Returns a client with all permissions.
     pub(crate) async fn admin(&self) -> Result<Client> {
         client(&self.kubeconfig("admin")).await
@@ -92,7 +92,7 @@ async fn client(kubeconfig: &Path) -> Result<Client> {
     Ok(Client::try_from(config)?)
 }
 
-async fn start() -> Result<Running> {
+async fn start() -> Result<SharedControlPlane> {
     let programs = ControlPlane::from_env()?;
     let dir = tempfile::tempdir()?;
     let path = |name: &str| dir.path().join(name).display().to_string();
@@ -141,7 +141,7 @@ async fn start() -> Result<Running> {
     ];
     let apiserver = &programs.kube_apiserver;
     processes.push(Process::start(apiserver, &apiserver_args, &[], &log("apiserver.log"))?);
-    let mut running = Running { dir, port, _processes: processes };
+    let mut running = SharedControlPlane { dir, port, _processes: processes };
     running.write_kubeconfig("admin")?;
     running.write_kubeconfig("operator")?;
     let client = running.admin().await?;

@@ -4,35 +4,35 @@
 use anyhow::Result;
 use serde_json::json;
 
-use crate::bench::{Bench, spec};
+use crate::fixture::{Fixture, spec};
 use crate::kubelet::BAD_IMAGE;
 
 /// The operator's exit status at a fault point.
 const AT_FAULT_POINT: Option<i32> = Some(86);
 
-async fn converges_after_ends_at(point: &str) -> Result<()> {
-    let mut bench = Bench::new(&format!("ends-at-{point}")).await?;
+async fn converges_after_crashes_at(point: &str) -> Result<()> {
+    let mut fixture = Fixture::new(&format!("ends-at-{point}")).await?;
     // A bad image forces both kinds of recorded step: pod replacement and bootstrap.
     let mut wrong = spec(&[("a", 2)]);
     wrong["image"] = json!({"repository": BAD_IMAGE});
     let exit_at = format!("--exit-at={point}");
-    bench.create("prod", wrong).await?;
+    fixture.create("prod", wrong).await?;
     if matches!(point, "observed" | "applied" | "status-written") {
-        bench.run(&[&exit_at])?;
-        assert_eq!(bench.operator_exit().await?, AT_FAULT_POINT);
+        fixture.run(&[&exit_at])?;
+        assert_eq!(fixture.operator_exit().await?, AT_FAULT_POINT);
     }
-    bench.run(&[])?;
-    bench.reason("prod", crdb_api::conditions::DEGRADED, "ImagePullFailed").await?;
-    bench.kill_operator();
-    bench.change("prod", json!({"spec": {"image": {"repository": "crdb-node"}}})).await?;
+    fixture.run(&[])?;
+    fixture.reason("prod", crdb_api::conditions::DEGRADED, "ImagePullFailed").await?;
+    fixture.kill_operator();
+    fixture.change("prod", json!({"spec": {"image": {"repository": "crdb-node"}}})).await?;
     // Each run crashes once: while replacing the pods, then while bootstrapping.
     for _ in 0..3 {
-        bench.run(&[&exit_at])?;
-        assert_eq!(bench.operator_exit().await?, AT_FAULT_POINT);
+        fixture.run(&[&exit_at])?;
+        assert_eq!(fixture.operator_exit().await?, AT_FAULT_POINT);
     }
-    bench.run(&[])?;
-    let status = bench.settled("prod").await?;
-    let calls = bench.database.init_calls();
+    fixture.run(&[])?;
+    let status = fixture.settled("prod").await?;
+    let calls = fixture.database.init_calls();
     assert!(!calls.is_empty());
     for call in &calls {
         assert_eq!(call.pod, "prod-a-1-0", "{calls:?}");
@@ -44,25 +44,25 @@ async fn converges_after_ends_at(point: &str) -> Result<()> {
 
 #[tokio::test]
 async fn observed() -> Result<()> {
-    converges_after_ends_at("observed").await
+    converges_after_crashes_at("observed").await
 }
 
 #[tokio::test]
 async fn applied() -> Result<()> {
-    converges_after_ends_at("applied").await
+    converges_after_crashes_at("applied").await
 }
 
 #[tokio::test]
 async fn recorded() -> Result<()> {
-    converges_after_ends_at("recorded").await
+    converges_after_crashes_at("recorded").await
 }
 
 #[tokio::test]
 async fn executed() -> Result<()> {
-    converges_after_ends_at("executed").await
+    converges_after_crashes_at("executed").await
 }
 
 #[tokio::test]
 async fn status_written() -> Result<()> {
-    converges_after_ends_at("status-written").await
+    converges_after_crashes_at("status-written").await
 }

@@ -28,7 +28,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
-use crate::membership::Departures;
+use crate::membership::Memberships;
 use crate::points::Points;
 
 /// A received `Init` call.
@@ -44,13 +44,13 @@ pub(crate) struct State {
     /// The stores, by the UID of their claim or pod.
     stores: BTreeMap<String, Store>,
     /// The running processes, by pod name.
-    running: BTreeMap<String, Running>,
+    running: BTreeMap<String, NodeProcess>,
     init_calls: Vec<InitCall>,
     last_node_id: u32,
     /// Pods whose machine is unreachable.
     cut_off: BTreeSet<String>,
     /// The membership and decommission state.
-    pub(crate) departures: Departures,
+    pub(crate) memberships: Memberships,
     servers: JoinSet<Result<(), tonic::transport::Error>>,
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Store {
 }
 
 #[derive(Debug)]
-struct Running {
+struct NodeProcess {
     pod_uid: String,
     store: String,
     ip: Ipv4Addr,
@@ -138,8 +138,12 @@ impl Database {
             stopped.await.ok();
         });
         state.servers.spawn(serving);
-        let running =
-            Running { pod_uid: pod_uid.to_owned(), store: store.to_owned(), ip, stop: Some(stop) };
+        let running = NodeProcess {
+            pod_uid: pod_uid.to_owned(),
+            store: store.to_owned(),
+            ip,
+            stop: Some(stop),
+        };
         state.running.insert(pod.to_owned(), running);
         Ok(ip.into())
     }
@@ -204,8 +208,8 @@ impl Database {
         let node_id = *store.node_id.get_or_insert(next);
         state.last_node_id = state.last_node_id.max(node_id);
         // A decommissioning or draining node is not ready for clients.
-        let rests = state.departures.draining.contains(&node_id);
-        !rests && state.departures.membership(node_id) == Membership::Active
+        let draining = state.memberships.draining.contains(&node_id);
+        !draining && state.memberships.membership(node_id) == Membership::Active
     }
 }
 
@@ -284,9 +288,9 @@ impl Admin for Node {
                     liveness: liveness.into(),
                     updated_at_nanos: if alive { now() } else { store.silent_since },
                     expires_at_nanos: if alive { now() } else { store.silent_since },
-                    membership: state.departures.told(node_id).into(),
-                    replicas: state.departures.replicas(node_id),
-                    draining: state.departures.draining.contains(&node_id),
+                    membership: state.memberships.reported(node_id).into(),
+                    replicas: state.memberships.replicas(node_id),
+                    draining: state.memberships.draining.contains(&node_id),
                     ..NodeStatus::default()
                 })
             })
@@ -305,19 +309,19 @@ impl Admin for Node {
         &self,
         request: Request<DecommissionPreflightRequest>,
     ) -> Result<Response<DecommissionPreflightResponse>, Status> {
-        let asked = request.into_inner();
-        let answer = async { self.database.state().departures.preflight(&asked) };
-        let what = format!("DecommissionPreflight {:?}", asked.nodes);
-        Ok(Response::new(self.database.points.around(&what, answer).await))
+        let request = request.into_inner();
+        let response = async { self.database.state().memberships.preflight(&request) };
+        let what = format!("DecommissionPreflight {:?}", request.nodes);
+        Ok(Response::new(self.database.points.around(&what, response).await))
     }
 
     async fn decommission(
         &self,
         request: Request<DecommissionRequest>,
     ) -> Result<Response<DecommissionResponse>, Status> {
-        let order = request.into_inner();
-        let done = async { self.database.state().departures.change(&order) };
-        let what = format!("Decommission {:?} {:?}", order.nodes, order.target());
+        let change = request.into_inner();
+        let done = async { self.database.state().memberships.change(&change) };
+        let what = format!("Decommission {:?} {:?}", change.nodes, change.target());
         self.database.points.around(&what, done).await.map(Response::new)
     }
 
@@ -325,17 +329,17 @@ impl Admin for Node {
         &self,
         request: Request<DecommissionProgressRequest>,
     ) -> Result<Response<DecommissionProgressResponse>, Status> {
-        let asked = request.into_inner();
-        let answer = async { self.database.state().departures.progress(&asked) };
-        let what = format!("DecommissionProgress {:?}", asked.nodes);
-        Ok(Response::new(self.database.points.around(&what, answer).await))
+        let request = request.into_inner();
+        let response = async { self.database.state().memberships.progress(&request) };
+        let what = format!("DecommissionProgress {:?}", request.nodes);
+        Ok(Response::new(self.database.points.around(&what, response).await))
     }
 
     async fn drain(
         &self,
         request: Request<DrainRequest>,
     ) -> Result<Response<DrainResponse>, Status> {
-        self.database.state().departures.draining.insert(request.into_inner().node);
+        self.database.state().memberships.draining.insert(request.into_inner().node);
         Ok(Response::new(DrainResponse { complete: true, ..DrainResponse::default() }))
     }
 
@@ -343,7 +347,7 @@ impl Admin for Node {
         &self,
         request: Request<UndrainRequest>,
     ) -> Result<Response<UndrainResponse>, Status> {
-        self.database.state().departures.draining.remove(&request.into_inner().node);
+        self.database.state().memberships.draining.remove(&request.into_inner().node);
         Ok(Response::new(UndrainResponse {}))
     }
 

@@ -11,17 +11,17 @@ use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::bench::{Bench, PATIENCE, spec};
+use crate::fixture::{Fixture, PATIENCE, spec};
 
-async fn settled(name: &str) -> Result<Bench> {
-    let mut bench = Bench::new(name).await?;
-    bench.run(&[])?;
-    bench.create("prod", spec(&[("a", 2)])).await?;
-    bench.settled("prod").await?;
-    Ok(bench)
+async fn settled(name: &str) -> Result<Fixture> {
+    let mut fixture = Fixture::new(name).await?;
+    fixture.run(&[])?;
+    fixture.create("prod", spec(&[("a", 2)])).await?;
+    fixture.settled("prod").await?;
+    Ok(fixture)
 }
 
-async fn change<K>(bench: &Bench, name: &str, patch: Value) -> Result<()>
+async fn change<K>(fixture: &Fixture, name: &str, patch: Value) -> Result<()>
 where
     K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -29,12 +29,12 @@ where
         + serde::de::DeserializeOwned,
 {
     let params = PatchParams::default();
-    bench.api::<K>().patch(name, &params, &Patch::Merge(&patch)).await?;
+    fixture.api::<K>().patch(name, &params, &Patch::Merge(&patch)).await?;
     Ok(())
 }
 
 /// Waits until an object satisfies `holds`.
-async fn until<K>(bench: &Bench, name: &str, holds: impl Fn(&K) -> bool) -> Result<()>
+async fn until<K>(fixture: &Fixture, name: &str, holds: impl Fn(&K) -> bool) -> Result<()>
 where
     K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
         + Clone
@@ -43,7 +43,7 @@ where
 {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let found = bench.api::<K>().get(name).await?;
+        let found = fixture.api::<K>().get(name).await?;
         if holds(&found) {
             return Ok(());
         }
@@ -54,56 +54,56 @@ where
 
 /// A conflicting port or budget makes every server-side apply fail, so the object is replaced.
 #[tokio::test]
-async fn contradictions_are_replaced() -> Result<()> {
-    let bench = settled("contradicted").await?;
+async fn conflicting_changes_are_replaced() -> Result<()> {
+    let fixture = settled("contradicted").await?;
     let ports = json!({"spec": {"ports": [{"name": "sql", "port": 9999, "targetPort": 26257}]}});
-    change::<Service>(&bench, "prod-sql", ports).await?;
-    until::<Service>(&bench, "prod-sql", |service| {
+    change::<Service>(&fixture, "prod-sql", ports).await?;
+    until::<Service>(&fixture, "prod-sql", |service| {
         let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
         ports.map(|port| port.port).eq([26257])
     })
     .await?;
     let selector = json!({"spec": {"selector": {"app": "other"}}});
-    change::<Service>(&bench, "prod-sql", selector).await?;
-    until::<Service>(&bench, "prod-sql", |service| {
+    change::<Service>(&fixture, "prod-sql", selector).await?;
+    until::<Service>(&fixture, "prod-sql", |service| {
         let selector = service.spec.as_ref().and_then(|spec| spec.selector.as_ref());
         selector == Some(&keys::node_selector("prod"))
     })
     .await?;
     let budget = json!({"spec": {"minAvailable": null, "maxUnavailable": 3}});
-    change::<PodDisruptionBudget>(&bench, "prod-crdb", budget).await?;
-    until::<PodDisruptionBudget>(&bench, "prod-crdb", |budget| {
+    change::<PodDisruptionBudget>(&fixture, "prod-crdb", budget).await?;
+    until::<PodDisruptionBudget>(&fixture, "prod-crdb", |budget| {
         let spec = budget.spec.clone().unwrap_or_default();
         (spec.min_available, spec.max_unavailable) == (Some(IntOrString::Int(1)), None)
     })
     .await?;
-    bench.settled("prod").await?;
+    fixture.settled("prod").await?;
     Ok(())
 }
 
 /// Removed labels are restored, and the objects are not mistaken for foreign ones.
 #[tokio::test]
 async fn lost_labels_come_back() -> Result<()> {
-    let bench = settled("unlabelled").await?;
+    let fixture = settled("unlabelled").await?;
     let lost =
         json!({"metadata": {"labels": {keys::LABEL_CLUSTER: null, keys::LABEL_MANAGED_BY: null}}});
-    change::<Service>(&bench, "prod-sql", lost.clone()).await?;
-    change::<StatefulSet>(&bench, "prod-a-1", lost.clone()).await?;
-    change::<PersistentVolumeClaim>(&bench, "data-prod-a-2-0", lost).await?;
-    let claims = bench.api::<PersistentVolumeClaim>();
+    change::<Service>(&fixture, "prod-sql", lost.clone()).await?;
+    change::<StatefulSet>(&fixture, "prod-a-1", lost.clone()).await?;
+    change::<PersistentVolumeClaim>(&fixture, "data-prod-a-2-0", lost).await?;
+    let claims = fixture.api::<PersistentVolumeClaim>();
     let refused = claims.delete("data-prod-a-2-0", &DeleteParams::default()).await;
     ensure!(refused.is_err(), "a volume without its label is not protected");
     // The unlabelled objects are not watched, so trigger a reconcile through the CrdbCluster.
-    bench.change("prod", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
+    fixture.change("prod", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
     let cluster = Some("prod");
     let label = |labels: &std::collections::BTreeMap<String, String>| {
         labels.get(keys::LABEL_CLUSTER).map(String::as_str) == cluster
     };
-    until::<Service>(&bench, "prod-sql", |found| label(found.labels())).await?;
-    until::<StatefulSet>(&bench, "prod-a-1", |found| label(found.labels())).await?;
+    until::<Service>(&fixture, "prod-sql", |found| label(found.labels())).await?;
+    until::<StatefulSet>(&fixture, "prod-a-1", |found| label(found.labels())).await?;
     let claim = "data-prod-a-2-0";
-    until::<PersistentVolumeClaim>(&bench, claim, |found| label(found.labels())).await?;
-    let status = bench.settled("prod").await?;
+    until::<PersistentVolumeClaim>(&fixture, claim, |found| label(found.labels())).await?;
+    let status = fixture.settled("prod").await?;
     assert_eq!(status.pools[0].last_slot, 2, "no slot was made in place of one without labels");
     Ok(())
 }

@@ -16,9 +16,9 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::bench::{lease_rights, program, spec};
-use crate::control_plane::{self, Running};
+use crate::control_plane::{self, SharedControlPlane};
 use crate::database::Database;
+use crate::fixture::{binary, grant_lease_access, spec};
 use crate::kubelet;
 use crate::process::Process;
 
@@ -48,7 +48,7 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
         let name = format!("idle-{number}");
         namespace(client, &name).await?;
         let database = Database::new((200, number), port);
-        kubelets.spawn(kubelet::play(client.clone(), name.clone(), database.clone()));
+        kubelets.spawn(kubelet::run(client.clone(), name.clone(), database.clone()));
         databases.push(database);
         let object: DynamicObject = serde_json::from_value(json!({
             "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
@@ -66,7 +66,7 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
     Ok(databases)
 }
 
-async fn figures(plane: &Running, operator: &Process, clusters: usize) -> Result<()> {
+async fn figures(plane: &SharedControlPlane, operator: &Process, clusters: usize) -> Result<()> {
     // Let the reconciles that follow the last status change finish before measuring.
     tokio::time::sleep(Duration::from_secs(10)).await;
     let (calls, before) = (plane.calls_of_operator()?, operator.usage()?);
@@ -88,7 +88,7 @@ async fn idle() -> Result<()> {
     let client = plane.admin().await?;
     let port = reserve_port()?;
     namespace(&client, HOME).await?;
-    lease_rights(&client, HOME).await?;
+    grant_lease_access(&client, HOME).await?;
     let args = [
         "run".to_owned(),
         format!("--namespace={HOME}"),
@@ -97,7 +97,7 @@ async fn idle() -> Result<()> {
         format!("--node-address={{podIP}}:{port}"),
     ];
     let env = [("KUBECONFIG", plane.kubeconfig("operator").display().to_string())];
-    let operator = Process::start(&program("crdb-operator")?, &args, &env, &plane.log("idle"))?;
+    let operator = Process::start(&binary("crdb-operator")?, &args, &env, &plane.log("idle"))?;
     let mut databases = grow(&client, port, 0, 1).await?;
     figures(plane, &operator, 1).await?;
     // Each kubelet polls until its cluster is ready, and 49 at once starve the API server.

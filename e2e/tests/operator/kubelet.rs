@@ -21,9 +21,9 @@ pub(crate) const NO_CLASS: &str = "no-such-class";
 const PERIOD: Duration = Duration::from_millis(150);
 
 /// Syncs the namespace's pods and claims until the future is dropped.
-pub(crate) async fn play(client: Client, namespace: String, database: Database) {
+pub(crate) async fn run(client: Client, namespace: String, database: Database) {
     loop {
-        if let Err(error) = round(&client, &namespace, &database).await {
+        if let Err(error) = sync(&client, &namespace, &database).await {
             // Expected at times: an object can change between the read and the write.
             eprintln!("kubelet of {namespace}: {error:#}");
         }
@@ -31,7 +31,7 @@ pub(crate) async fn play(client: Client, namespace: String, database: Database) 
     }
 }
 
-async fn round(client: &Client, namespace: &str, database: &Database) -> Result<()> {
+async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<()> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let list = pods.list(&ListParams::default()).await?.items;
     // List claims after pods, because each claim is created before its pod.
@@ -61,7 +61,12 @@ async fn round(client: &Client, namespace: &str, database: &Database) -> Result<
             let class = claim.and_then(|claim| claim.spec.as_ref()?.storage_class_name.as_deref());
             if class == Some(NO_CLASS) {
                 let status = pod.status.clone().unwrap_or_default();
-                if !status.conditions.iter().flatten().any(|told| told.type_ == "PodScheduled") {
+                if !status
+                    .conditions
+                    .iter()
+                    .flatten()
+                    .any(|condition| condition.type_ == "PodScheduled")
+                {
                     let patch = Patch::Merge(json!({"status": unschedulable()}));
                     pods.patch_status(&name, &PatchParams::default(), &patch).await?;
                 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership as Shown, NodeRow};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership as RowMembership, NodeRow};
 use crdb_api::{conditions, keys};
 use crdb_proto::admin::Membership::{Decommissioned, Decommissioning};
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -14,23 +14,23 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::bench::{Bench, PATIENCE, spec};
+use crate::fixture::{Fixture, PATIENCE, spec};
 
 /// The time within which the status must reflect a node's failure.
-const HEARD_WITHIN: Duration = Duration::from_secs(5);
+const REPORTED_WITHIN: Duration = Duration::from_secs(5);
 
 fn row(status: &CrdbClusterStatus, node: u32) -> Option<&NodeRow> {
     status.node_rows.iter().find(|row| row.node_id == Some(node))
 }
 
-fn has_left(status: &CrdbClusterStatus, node: u32) -> bool {
+fn is_decommissioned(status: &CrdbClusterStatus, node: u32) -> bool {
     row(status, node).is_some_and(|row| {
-        row.membership == Some(Shown::Decommissioned) && row.decommission.is_none()
+        row.membership == Some(RowMembership::Decommissioned) && row.decommission.is_none()
     })
 }
 
-async fn is_ready(bench: &Bench, pod: &str) -> Result<bool> {
-    let pod = bench.api::<Pod>().get(pod).await?;
+async fn is_ready(fixture: &Fixture, pod: &str) -> Result<bool> {
+    let pod = fixture.api::<Pod>().get(pod).await?;
     let conditions = pod.status.and_then(|status| status.conditions).unwrap_or_default();
     Ok(conditions.iter().any(|found| found.type_ == "Ready" && found.status == "True"))
 }
@@ -39,57 +39,57 @@ async fn is_ready(bench: &Bench, pod: &str) -> Result<bool> {
 /// the old pod terminates.
 #[tokio::test]
 async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
-    let mut bench = Bench::new("lost-machine").await?;
-    bench.run(&[])?;
+    let mut fixture = Fixture::new("lost-machine").await?;
+    fixture.run(&[])?;
     let mut declared = spec(&[("a", 3)]);
     declared["nodeLoss"] = json!({"autoReplace": "Always", "graceSeconds": 30});
-    bench.create("prod", declared).await?;
-    bench.settled("prod").await?;
+    fixture.create("prod", declared).await?;
+    fixture.settled("prod").await?;
     let lost = "prod-a-3-0";
     // The operator marks only stable pods unready, because a new pod's liveness may lag.
     tokio::time::sleep(Duration::from_secs(10)).await;
 
     let begun = Instant::now();
-    bench.database.cut_off(lost);
-    bench
+    fixture.database.cut_off(lost);
+    fixture
         .wait("prod", "heard", |status| {
             row(status, 3).is_some_and(|row| row.liveness == Liveness::Suspect)
         })
         .await?;
     let took = begun.elapsed();
-    ensure!(took < HEARD_WITHIN, "the status says so after {took:?}");
-    while is_ready(&bench, lost).await? {
-        ensure!(begun.elapsed() < HEARD_WITHIN, "clients are still led to {lost}");
+    ensure!(took < REPORTED_WITHIN, "the status says so after {took:?}");
+    while is_ready(&fixture, lost).await? {
+        ensure!(begun.elapsed() < REPORTED_WITHIN, "clients are still led to {lost}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let status = bench.reason("prod", conditions::DEGRADED, "NodeLost").await?;
+    let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
     assert!(conditions::is_true(&status.conditions, conditions::AVAILABLE));
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
-    let told = "n3 (prod-a-3): its machine machine-of-prod-a-3-0 does not answer";
-    assert!(ready.reason == "NodeLost" && ready.message.contains(told), "{}", ready.message);
+    let expected = "n3 (prod-a-3): its machine machine-of-prod-a-3-0 does not answer";
+    assert!(ready.reason == "NodeLost" && ready.message.contains(expected), "{}", ready.message);
 
-    let status = bench.wait("prod", "replaced", |status| has_left(status, 3)).await?;
-    assert_eq!(bench.database.orders(), [(3, Decommissioning), (3, Decommissioned)]);
+    let status = fixture.wait("prod", "replaced", |status| is_decommissioned(status, 3)).await?;
+    assert_eq!(fixture.database.membership_changes(), [(3, Decommissioning), (3, Decommissioned)]);
     assert_eq!(row(&status, 4).map(|row| row.name.as_str()), Some("prod-a-4"));
-    bench.settled("prod").await?;
-    assert!(bench.api::<StatefulSet>().get_opt("prod-a-3").await?.is_none());
-    let claim = bench.api::<PersistentVolumeClaim>().get("data-prod-a-3-0").await?;
+    fixture.settled("prod").await?;
+    assert!(fixture.api::<StatefulSet>().get_opt("prod-a-3").await?.is_none());
+    let claim = fixture.api::<PersistentVolumeClaim>().get("data-prod-a-3-0").await?;
     assert!(claim.metadata.deletion_timestamp.is_none(), "its volume is kept");
 
-    bench.database.reconnect(lost);
+    fixture.database.reconnect(lost);
     let deadline = Instant::now() + PATIENCE;
-    while bench.api::<Pod>().get_opt(lost).await?.is_some() {
+    while fixture.api::<Pod>().get_opt(lost).await?.is_some() {
         ensure!(Instant::now() < deadline, "{lost} does not end");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let status = bench.settled("prod").await?;
+    let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
-    assert_eq!(bench.database.orders().len(), 2);
-    only_the_lost_one_is_told_of(&bench).await
+    assert_eq!(fixture.database.membership_changes().len(), 2);
+    events_name_only_the_lost_node(&fixture).await
 }
 
-async fn only_the_lost_one_is_told_of(bench: &Bench) -> Result<()> {
-    let events = bench.api::<Event>().list(&ListParams::default()).await?;
+async fn events_name_only_the_lost_node(fixture: &Fixture) -> Result<()> {
+    let events = fixture.api::<Event>().list(&ListParams::default()).await?;
     let about = |event: &Event| matches!(event.reason.as_deref(), Some("NodeDown" | "NodeLost"));
     let notes: Vec<String> =
         events.items.into_iter().filter(about).filter_map(|event| event.note).collect();
@@ -102,14 +102,14 @@ async fn only_the_lost_one_is_told_of(bench: &Bench) -> Result<()> {
 /// A node's claim and pod are deleted, so the new pod has an empty store and joins as a new node.
 /// The old node keeps its row and is decommissioned automatically.
 #[tokio::test]
-async fn the_node_of_a_deleted_volume_leaves() -> Result<()> {
-    let mut bench = Bench::new("lost-volume").await?;
-    bench.run(&[])?;
+async fn the_node_of_a_deleted_volume_is_decommissioned() -> Result<()> {
+    let mut fixture = Fixture::new("lost-volume").await?;
+    fixture.run(&[])?;
     let mut declared = spec(&[("a", 3)]);
     declared["nodeLoss"] = json!({"graceSeconds": 30});
-    bench.create("prod", declared).await?;
-    bench.settled("prod").await?;
-    let claims = bench.api::<PersistentVolumeClaim>();
+    fixture.create("prod", declared).await?;
+    fixture.settled("prod").await?;
+    let claims = fixture.api::<PersistentVolumeClaim>();
     let release = json!({"metadata": {"labels": {keys::LABEL_RELEASE: "true"}}});
     let claim = "data-prod-a-2-0";
     // The operator removes the release label again, so the deletion may need several tries.
@@ -121,16 +121,17 @@ async fn the_node_of_a_deleted_volume_leaves() -> Result<()> {
         }
         ensure!(Instant::now() < deadline, "{claim} cannot be deleted");
     }
-    bench.reason("prod", conditions::STORAGE_READY, "Terminating").await?;
-    bench.api::<Pod>().delete("prod-a-2-0", &DeleteParams::default()).await?;
-    let status = bench.reason("prod", conditions::DEGRADED, "NodeLost").await?;
+    fixture.reason("prod", conditions::STORAGE_READY, "Terminating").await?;
+    fixture.api::<Pod>().delete("prod-a-2-0", &DeleteParams::default()).await?;
+    let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     assert!(degraded.message.starts_with("n2 (prod-a-2): its store is gone"), "{degraded:?}");
     assert_eq!(row(&status, 2).map(|row| row.name.as_str()), Some("prod-a-2.n2"));
-    bench.wait("prod", "without the lost node", |status| has_left(status, 2)).await?;
-    let status = bench.settled("prod").await?;
-    assert_eq!(bench.database.orders(), [(2, Decommissioning), (2, Decommissioned)]);
-    let members = status.node_rows.iter().filter(|row| row.membership == Some(Shown::Active));
+    fixture.wait("prod", "without the lost node", |status| is_decommissioned(status, 2)).await?;
+    let status = fixture.settled("prod").await?;
+    assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);
+    let members =
+        status.node_rows.iter().filter(|row| row.membership == Some(RowMembership::Active));
     let names: Vec<&str> = members.map(|row| row.name.as_str()).collect();
     assert_eq!(names, ["prod-a-1", "prod-a-2", "prod-a-3"]);
     assert!(claims.get(claim).await?.annotations().contains_key(keys::ANNOTATION_STORE_UUID));

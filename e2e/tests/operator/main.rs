@@ -9,13 +9,13 @@
 #![expect(clippy::print_stderr, reason = "what the harness saw is shown with a failed test")]
 
 mod admission;
-mod bench;
 mod control_plane;
 mod crash;
 mod database;
+mod decommission;
 mod deletion;
-mod departure;
 mod drift;
+mod fixture;
 mod idle;
 mod interrupted;
 mod kubelet;

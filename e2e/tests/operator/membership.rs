@@ -18,29 +18,29 @@ use crate::database::Database;
 const REPLICAS: u64 = 6;
 
 #[derive(Debug, Default)]
-pub(crate) struct Departures {
+pub(crate) struct Memberships {
     nodes: BTreeMap<u32, (Membership, u64)>,
     /// The ids of the drained nodes.
     pub(crate) draining: BTreeSet<u32>,
     generation: u64,
     /// Every change of membership, in order.
-    orders: Vec<(u32, Membership)>,
+    membership_changes: Vec<(u32, Membership)>,
     /// The reason with which every preflight check is refused, if set.
     refusal: Option<String>,
     /// Whether replica movement is paused.
     held: bool,
     /// Memberships that `ClusterStatus` reports instead of the stored ones.
-    rumours: BTreeMap<u32, Membership>,
+    stale: BTreeMap<u32, Membership>,
 }
 
-impl Departures {
+impl Memberships {
     pub(crate) fn membership(&self, node: u32) -> Membership {
         self.nodes.get(&node).map_or(Membership::Active, |(membership, _)| *membership)
     }
 
     /// Returns the membership that `ClusterStatus` reports, which may be stale.
-    pub(crate) fn told(&self, node: u32) -> Membership {
-        self.rumours.get(&node).copied().unwrap_or_else(|| self.membership(node))
+    pub(crate) fn reported(&self, node: u32) -> Membership {
+        self.stale.get(&node).copied().unwrap_or_else(|| self.membership(node))
     }
 
     pub(crate) fn replicas(&self, node: u32) -> u64 {
@@ -96,7 +96,7 @@ impl Departures {
             }
             let replicas = if to == Membership::Active { REPLICAS } else { self.replicas(*node) };
             self.nodes.insert(*node, (to, replicas));
-            self.orders.push((*node, to));
+            self.membership_changes.push((*node, to));
             self.generation += 1;
         }
         Ok(DecommissionResponse { generation: self.generation })
@@ -107,7 +107,7 @@ impl Departures {
         request: &DecommissionProgressRequest,
     ) -> DecommissionProgressResponse {
         let held = self.held;
-        let departure = |node: &u32| {
+        let progress = |node: &u32| {
             let membership = self.membership(*node);
             if let Some((Membership::Decommissioning, replicas)) = self.nodes.get_mut(node)
                 && !held
@@ -123,29 +123,29 @@ impl Departures {
                 ..NodeDeparture::default()
             }
         };
-        DecommissionProgressResponse { nodes: request.nodes.iter().map(departure).collect() }
+        DecommissionProgressResponse { nodes: request.nodes.iter().map(progress).collect() }
     }
 }
 
 /// Controls for tests.
 impl Database {
     /// Returns all membership changes so far.
-    pub(crate) fn orders(&self) -> Vec<(u32, Membership)> {
-        self.state().departures.orders.clone()
+    pub(crate) fn membership_changes(&self) -> Vec<(u32, Membership)> {
+        self.state().memberships.membership_changes.clone()
     }
 
     /// Makes every later preflight check fail with `reason`.
     pub(crate) fn refuse(&self, reason: &str) {
-        self.state().departures.refusal = Some(reason.to_owned());
+        self.state().memberships.refusal = Some(reason.to_owned());
     }
 
     /// Pauses or resumes replica movement.
     pub(crate) fn hold(&self, held: bool) {
-        self.state().departures.held = held;
+        self.state().memberships.held = held;
     }
 
     /// Makes `ClusterStatus` report `membership` for `node`, regardless of the stored one.
-    pub(crate) fn spread(&self, node: u32, membership: Membership) {
-        self.state().departures.rumours.insert(node, membership);
+    pub(crate) fn report_stale_membership(&self, node: u32, membership: Membership) {
+        self.state().memberships.stale.insert(node, membership);
     }
 }

@@ -50,7 +50,7 @@ impl Points {
     }
 
     /// Hangs forever on the first visit to `point`, and returns at once on later visits.
-    async fn come_to(&self, point: String) {
+    async fn reach(&self, point: String) {
         let stops = {
             let mut state = self.state();
             let stops = state.armed && state.passed.insert(point.clone());
@@ -66,9 +66,9 @@ impl Points {
 
     /// Runs a request between two crash points.
     pub(crate) async fn around<T>(&self, what: &str, done: impl Future<Output = T>) -> T {
-        self.come_to(format!("before {what}")).await;
+        self.reach(format!("before {what}")).await;
         let outcome = done.await;
-        self.come_to(format!("behind {what}")).await;
+        self.reach(format!("behind {what}")).await;
         outcome
     }
 
@@ -76,12 +76,12 @@ impl Points {
     pub(crate) async fn serve(self, listener: TcpListener, client: Client) -> Result<()> {
         let all = Router::new().fallback(move |request: Request<Body>| {
             let (points, client) = (self.clone(), client.clone());
-            async move { points.pass_on(&client, request).await }
+            async move { points.forward(&client, request).await }
         });
         Ok(axum::serve(listener, all).await?)
     }
 
-    async fn pass_on(&self, client: &Client, request: Request<Body>) -> Response<Body> {
+    async fn forward(&self, client: &Client, request: Request<Body>) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
         // The client sets its own values for these headers.
         parts.headers.remove(header::HOST);
@@ -91,24 +91,24 @@ impl Points {
             Ok(body) => body,
             Err(error) => return failed(error.to_string()),
         };
-        let change = change(&parts.method, parts.uri.path(), &body);
+        let describe_write = describe_write(&parts.method, parts.uri.path(), &body);
         let sent = client.send(Request::from_parts(parts, body.into()));
-        let answer = match change {
+        let response = match describe_write {
             Some(what) => self.around(&what, sent).await,
             None => sent.await,
         };
-        answer.map_or_else(|error| failed(error.to_string()), |answer| answer.map(Body::new))
+        response.map_or_else(|error| failed(error.to_string()), |response| response.map(Body::new))
     }
 }
 
 /// Returns a name that identifies a write, or `None` if the request has no crash points.
-fn change(method: &Method, path: &str, body: &[u8]) -> Option<String> {
+fn describe_write(method: &Method, path: &str, body: &[u8]) -> Option<String> {
     let (_, object) = path.split_once("/namespaces/")?.1.split_once('/')?;
     if method == Method::GET || object.starts_with("leases") || object.starts_with("events") {
         return None;
     }
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
-    let told = |pointer: &str| match body.pointer(pointer) {
+    let field = |pointer: &str| match body.pointer(pointer) {
         Some(Value::String(text)) => format!(" {text}"),
         Some(Value::Null) | None => String::new(),
         Some(other) => format!(" {other}"),
@@ -119,7 +119,7 @@ fn change(method: &Method, path: &str, body: &[u8]) -> Option<String> {
         "/status/operation/type",
         "/status/operation/nodeID",
     ] {
-        text += &told(pointer);
+        text += &field(pointer);
     }
     // Each state of a decommission is a separate point.
     for row in body.pointer("/status/nodeRows").and_then(Value::as_array).into_iter().flatten() {

@@ -37,19 +37,19 @@ pub(crate) struct Process {
 impl Process {
     /// Starts a process, with its output appended to `log`.
     pub(crate) fn start(
-        program: &Path,
+        binary: &Path,
         args: &[String],
         env: &[(&str, String)],
         log: &Path,
     ) -> Result<Process> {
         let file = std::fs::OpenOptions::new().create(true).append(true).open(log)?;
         let mut command = Command::new("sh");
-        command.arg("-c").arg(GUARD).arg("guard").arg(program).args(args);
+        command.arg("-c").arg(GUARD).arg("guard").arg(binary).args(args);
         for (name, value) in env {
             command.env(name, value);
         }
         command.stdin(Stdio::piped()).stdout(file.try_clone()?).stderr(file);
-        let guard = command.spawn().with_context(|| format!("start {}", program.display()))?;
+        let guard = command.spawn().with_context(|| format!("start {}", binary.display()))?;
         Ok(Process { guard })
     }
 

@@ -6,13 +6,13 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::CrdbCluster;
 use serde_json::json;
 
-use crate::bench::{Bench, spec};
 use crate::control_plane;
+use crate::fixture::{Fixture, spec};
 
 #[tokio::test]
 async fn two_decommissions_survive_helm_and_kubectl_apply() -> Result<()> {
-    let mut bench = Bench::new("reapplied").await?;
-    bench.run(&[])?;
+    let mut fixture = Fixture::new("reapplied").await?;
+    fixture.run(&[])?;
     let chart = tempfile::tempdir()?;
     let manifest = json!({
         "apiVersion": "crdb.dev/v1alpha1",
@@ -29,19 +29,19 @@ async fn two_decommissions_survive_helm_and_kubectl_apply() -> Result<()> {
     let cache = tempfile::tempdir()?;
     let run = async |tool: &str, line: &str| {
         let mut command = tokio::process::Command::new(helm.with_file_name(tool));
-        command.args(line.split(' ')).args(["--namespace", &bench.namespace]);
+        command.args(line.split(' ')).args(["--namespace", &fixture.namespace]);
         command.env("KUBECONFIG", &kubeconfig).env("KUBECACHEDIR", cache.path());
         let output = command.current_dir(chart.path()).output().await?;
         ensure!(output.status.success(), "{tool} {line}: {output:?}");
         Ok(())
     };
     run("helm", "install db .").await?;
-    bench.settled("prod").await?;
+    fixture.settled("prod").await?;
     for node in ["node-2", "node-4"] {
-        let (code, text) = bench.plugin(&["decommission", node, "-y"]).await?;
+        let (code, text) = fixture.plugin(&["decommission", node, "-y"]).await?;
         assert_eq!(code, Some(0), "{text}");
     }
-    let clusters = bench.api::<CrdbCluster>();
+    let clusters = fixture.api::<CrdbCluster>();
     let intended = clusters.get("prod").await?.spec;
     assert_eq!(intended.decommission.len(), 2);
     for (tool, line) in [

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::control_plane::{self, Running};
+use crate::control_plane::{self, SharedControlPlane};
 use crate::database::Database;
 use crate::kubelet;
 use crate::process::Process;
@@ -31,11 +31,11 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 static BLOCKS: AtomicU8 = AtomicU8::new(64);
 
 /// The environment of one test.
-pub(crate) struct Bench {
+pub(crate) struct Fixture {
     pub(crate) client: Client,
     pub(crate) namespace: String,
     pub(crate) database: Database,
-    plane: &'static Running,
+    plane: &'static SharedControlPlane,
     node_port: u16,
     operator: Option<Process>,
     operator_http: u16,
@@ -44,9 +44,9 @@ pub(crate) struct Bench {
     pub(crate) tasks: JoinSet<()>,
 }
 
-impl Bench {
-    /// Creates the namespace and starts its kubelet. [`Bench::run`] starts the operator.
-    pub(crate) async fn new(name: &str) -> Result<Bench> {
+impl Fixture {
+    /// Creates the namespace and starts its kubelet. [`Fixture::run`] starts the operator.
+    pub(crate) async fn new(name: &str) -> Result<Fixture> {
         let plane = control_plane::running().await?;
         let client = plane.admin().await?;
         let block = BLOCKS.fetch_add(1, Ordering::Relaxed);
@@ -57,11 +57,11 @@ impl Bench {
         let namespace = name.to_owned();
         let object: Namespace = serde_json::from_value(json!({"metadata": {"name": name}}))?;
         Api::<Namespace>::all(client.clone()).create(&PostParams::default(), &object).await?;
-        lease_rights(&client, &namespace).await?;
+        grant_lease_access(&client, &namespace).await?;
         let database = Database::new((block, 0), node_port);
         let mut tasks = JoinSet::new();
-        tasks.spawn(kubelet::play(client.clone(), namespace.clone(), database.clone()));
-        Ok(Bench {
+        tasks.spawn(kubelet::run(client.clone(), namespace.clone(), database.clone()));
+        Ok(Fixture {
             client,
             namespace,
             database,
@@ -106,7 +106,7 @@ impl Bench {
         ];
         args.extend(more.iter().map(|arg| (*arg).to_owned()));
         let env = [("KUBECONFIG", self.kubeconfig.display().to_string())];
-        self.operator = Some(Process::start(&program("crdb-operator")?, &args, &env, &self.log())?);
+        self.operator = Some(Process::start(&binary("crdb-operator")?, &args, &env, &self.log())?);
         Ok(())
     }
 
@@ -140,7 +140,7 @@ impl Bench {
     }
 
     /// Returns the number of reconciles that the running operator has finished.
-    pub(crate) async fn passes(&self) -> Result<u64> {
+    pub(crate) async fn reconciles(&self) -> Result<u64> {
         let text = http_get(self.operator_http, "/metrics").await?;
         let line = text.lines().find(|line| line.starts_with("crdb_operator_reconcile_total "));
         let number = line.and_then(|line| line.split(' ').nth(1));
@@ -150,7 +150,7 @@ impl Bench {
     /// Runs the kubectl plugin in this namespace without a terminal. Returns its exit status and
     /// output.
     pub(crate) async fn plugin(&self, args: &[&str]) -> Result<(Option<i32>, String)> {
-        let mut command = tokio::process::Command::new(program("kubectl-crdb")?);
+        let mut command = tokio::process::Command::new(binary("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);
         command.env("KUBECONFIG", self.plane.kubeconfig("admin")).stdin(Stdio::null());
         let output = tokio::time::timeout(PATIENCE, command.output()).await;
@@ -297,7 +297,7 @@ pub(crate) fn spec(pools: &[(&str, u32)]) -> Value {
 
 /// Lets the operator use a Lease in `namespace`. The chart grants this only in the operator's own
 /// namespace.
-pub(crate) async fn lease_rights(client: &Client, namespace: &str) -> Result<()> {
+pub(crate) async fn grant_lease_access(client: &Client, namespace: &str) -> Result<()> {
     let metadata = json!({"name": "lease", "namespace": namespace});
     let objects = [
         json!({
@@ -325,12 +325,12 @@ pub(crate) async fn lease_rights(client: &Client, namespace: &str) -> Result<()>
 }
 
 /// Returns the path of a binary in this test's target directory.
-pub(crate) fn program(name: &str) -> Result<PathBuf> {
+pub(crate) fn binary(name: &str) -> Result<PathBuf> {
     let test = std::env::current_exe()?;
     let dir = test.parent().and_then(|deps| deps.parent()).context("a target directory")?;
-    let program = dir.join(name);
-    ensure!(program.exists(), "{} is missing: run cargo build --bins first", program.display());
-    Ok(program)
+    let binary = dir.join(name);
+    ensure!(binary.exists(), "{} is missing: run cargo build --bins first", binary.display());
+    Ok(binary)
 }
 
 async fn http_get(port: u16, path: &str) -> Result<String> {
