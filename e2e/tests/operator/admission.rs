@@ -8,7 +8,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomRe
 use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::fixture::{Fixture, eventually, spec};
+use crate::fixture::{Fixture, REQUEUE_WAITING, spec};
 
 fn refused<T: std::fmt::Debug>(result: Result<T, kube::Error>, text: &str) {
     match result {
@@ -37,9 +37,13 @@ fn flag(flag: &str) -> Value {
 #[tokio::test]
 async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     let fixture = Fixture::new("refused-at-creation").await?;
+    let mut unlisted = with("pools", json!([{"name": "a", "nodes": 1, "region": "elsewhere"}]));
+    unlisted["topology"] = json!({"regions": [{"name": "r1", "zones": ["r1-a"]}]});
     let cases = [
+        (unlisted, "every pool's region must be listed"),
         (with("profile", json!("Production")), "only profile Dev is accepted"),
         (with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
+        (with("tls", json!({"mode": "OperatorCA"})), "only tls.mode Disabled is accepted"),
         (with("tls", json!({})), "spec.tls.mode: Required value"),
         (
             with("deletionPolicy", json!({"whenDeleted": "Archive"})),
@@ -87,6 +91,7 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     let mut silent = spec(&[("a", 1)]);
     silent.as_object_mut().expect("an object").remove("profile");
     refused(fixture.create("c", silent).await, "only profile Dev is accepted");
+    assert_eq!(fixture.names::<CrdbCluster>().await?, [""; 0]);
     fixture.create("c", spec(&[("a", 1)])).await?;
     Ok(())
 }
@@ -127,6 +132,30 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     Ok(())
 }
 
+/// Rejected changes and deletions leave a running cluster and all its objects as they are.
+#[tokio::test]
+async fn rejected_requests_do_not_disturb_a_running_cluster() -> Result<()> {
+    let mut fixture = Fixture::new("undisturbed").await?;
+    fixture.limits.insert("requeue_settled", REQUEUE_WAITING);
+    fixture.run(&[])?;
+    fixture.create("c", spec(&[("a", 1), ("b", 1)])).await?;
+    fixture.settled("c").await?;
+    fixture.controllers_caught_up().await?;
+    let before = fixture.stable_versions().await?;
+
+    let one_pool = json!({"spec": {"pools": [{"name": "a", "nodes": 1}]}});
+    refused(fixture.change("c", one_pool).await, "a pool can be removed once its nodes is 0");
+    let version = json!({"spec": {"version": "v9.9.9"}});
+    refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
+    let params = DeleteParams::default();
+    refused(fixture.api::<CrdbCluster>().delete("c", &params).await, "is protected");
+    let claims = fixture.api::<PersistentVolumeClaim>();
+    refused(claims.delete("data-c-a-1-0", &params).await, "may hold data of cluster c");
+
+    assert_eq!(fixture.stable_versions().await?, before);
+    fixture.settled("c").await.map(drop)
+}
+
 /// A protected cluster and the volumes of clusters cannot be deleted by accident.
 #[tokio::test]
 async fn deletion_is_protected() -> Result<()> {
@@ -144,13 +173,17 @@ async fn deletion_is_protected() -> Result<()> {
     refused(definitions.delete("crdbclusters.crdb.dev", &dry_run).await, "stops every database");
     // The admission policy reads a namespace's clusters from a cache.
     let namespaces = Api::<Namespace>::all(fixture.client.clone());
-    let refusal = eventually(async || {
+    let refusal = fixture.until("the namespace is protected", async || {
         let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
         outcome.err().context("the namespace can be deleted")
     });
     refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
     fixture.change("c", json!({"spec": {"deletionProtection": false}})).await?;
-    eventually(async || Ok(namespaces.delete(&fixture.namespace, &dry_run).await?)).await?;
+    fixture
+        .until("the namespace can be deleted", async || {
+            Ok(namespaces.delete(&fixture.namespace, &dry_run).await?)
+        })
+        .await?;
     clusters.delete("c", &DeleteParams::default()).await?;
     Ok(())
 }

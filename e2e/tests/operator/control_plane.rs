@@ -1,18 +1,18 @@
 //! A Kubernetes control plane of plain processes, shared by all tests of this binary.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, ensure};
 use crdb_kind::{Cmd, ControlPlane};
+use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
-use kube::api::{Api, DynamicObject, Patch, PatchParams};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::{Api, DeleteParams, DynamicObject, Patch, PatchParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::core::GroupVersionKind;
 use kube::{Client, Config};
 use serde::Deserialize as _;
 use tokio::sync::OnceCell;
-use tokio::time::Instant;
 
 use crate::process::Process;
 
@@ -145,18 +145,25 @@ async fn start() -> Result<SharedControlPlane> {
     running.write_kubeconfig("admin")?;
     running.write_kubeconfig("operator")?;
     let client = running.admin().await?;
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while client.apiserver_version().await.is_err() {
-        if Instant::now() > deadline {
-            let log = std::fs::read_to_string(running.log("apiserver"))?;
-            bail!("the API server does not answer:\n{}", crdb_kind::command::tail(&log));
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let ready = async || {
+        let request = axum::http::Request::get("/readyz").body(Vec::new())?;
+        anyhow::Ok(client.request_text(request).await?)
+    };
+    Timeout::Medium.poll("the API server is ready").until_async(ready).await.with_context(
+        || {
+            let log = std::fs::read_to_string(running.log("apiserver")).unwrap_or_default();
+            crdb_kind::command::tail(&log)
+        },
+    )?;
+    // Before the controller manager: its garbage collector looks for new CRDs only every 30 s.
+    install(&client).await?;
     let manager_args = [
         format!("--kubeconfig={}", running.kubeconfig("admin").display()),
         "--leader-elect=false".to_owned(),
         "--secure-port=0".to_owned(),
+        // All tests share these controllers, and the default rate limit would make them queue.
+        "--kube-api-qps=500".to_owned(),
+        "--kube-api-burst=500".to_owned(),
         "--controllers=statefulset-controller,garbage-collector-controller,disruption-controller,\
          persistentvolumeclaim-protection-controller"
             .to_owned(),
@@ -164,7 +171,6 @@ async fn start() -> Result<SharedControlPlane> {
     let manager = &programs.kube_controller_manager;
     let log = running.log("controller-manager");
     running._processes.push(Process::start(manager, &manager_args, &[], &log)?);
-    install(&client).await?;
     Ok(running)
 }
 
@@ -180,17 +186,22 @@ async fn install(client: &Client) -> Result<()> {
         let object: DynamicObject = serde_json::from_value(value)?;
         apply(client, &object).await?;
     }
-    let deadline = Instant::now() + Duration::from_secs(30);
-    loop {
-        let served = client.list_api_group_resources("crdb.dev/v1alpha1").await;
-        if served.is_ok_and(|list| list.resources.iter().any(|r| r.kind == "CrdbCluster")) {
-            return Ok(());
-        }
-        if Instant::now() > deadline {
-            bail!("the definitions are not served: CEL cost or types were refused");
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let served = async || {
+        let list = client.list_api_group_resources("crdb.dev/v1alpha1").await?;
+        let found = list.resources.iter().any(|resource| resource.kind == "CrdbCluster");
+        ensure!(found, "its CEL rules may be invalid or too expensive");
+        Ok(())
+    };
+    Timeout::Short.poll("the CRD is served").until_async(served).await?;
+    // The API server loads admission policies asynchronously.
+    let definitions = Api::<CustomResourceDefinition>::all(client.clone());
+    let enforced = async || {
+        let dry_run = DeleteParams::default().dry_run();
+        let deleted = definitions.delete("crdbclusters.crdb.dev", &dry_run).await;
+        deleted.err().context("the CRD can be deleted")
+    };
+    Timeout::Short.poll("the admission policies are enforced").until_async(enforced).await?;
+    Ok(())
 }
 
 /// Applies any object with server-side apply.

@@ -22,7 +22,7 @@ use crdb_proto::admin::{
 };
 use crdb_proto::kv::NodeDescriptor;
 use k8s_openapi::jiff::Timestamp;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinSet;
 use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
@@ -78,6 +78,8 @@ pub(crate) struct Database {
     /// The second and third bytes of this database's loopback addresses.
     block: (u8, u8),
     port: u16,
+    /// Wakes the kubelet when the readiness of a node may have changed.
+    pub(crate) changed: Arc<Notify>,
     /// The points at which the test kills the operator.
     pub(crate) points: Points,
 }
@@ -85,7 +87,13 @@ pub(crate) struct Database {
 impl Database {
     /// Creates a database whose nodes listen on `port` at the loopback addresses of `block`.
     pub(crate) fn new(block: (u8, u8), port: u16) -> Database {
-        Database { state: Arc::default(), block, port, points: Points::default() }
+        Database {
+            state: Arc::default(),
+            block,
+            port,
+            changed: Arc::default(),
+            points: Points::default(),
+        }
     }
 
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
@@ -177,6 +185,7 @@ impl Database {
     /// Brings a pod's machine back.
     pub(crate) fn reconnect(&self, pod: &str) {
         self.state().cut_off.remove(pod);
+        self.changed.notify_one();
     }
 
     /// Whether a pod's machine is unreachable.
@@ -248,6 +257,7 @@ impl Admin for Node {
             }
         }
         let node_id = state.stores.get(&key).and_then(|store| store.node_id).unwrap_or(0);
+        self.database.changed.notify_one();
         Ok(Response::new(InitResponse { cluster_id, node_id }))
     }
 
@@ -320,7 +330,11 @@ impl Admin for Node {
         request: Request<DecommissionRequest>,
     ) -> Result<Response<DecommissionResponse>, Status> {
         let change = request.into_inner();
-        let done = async { self.database.state().memberships.change(&change) };
+        let done = async {
+            let result = self.database.state().memberships.change(&change);
+            self.database.changed.notify_one();
+            result
+        };
         let what = format!("Decommission {:?} {:?}", change.nodes, change.target());
         self.database.points.around(&what, done).await.map(Response::new)
     }
@@ -340,6 +354,7 @@ impl Admin for Node {
         request: Request<DrainRequest>,
     ) -> Result<Response<DrainResponse>, Status> {
         self.database.state().memberships.draining.insert(request.into_inner().node);
+        self.database.changed.notify_one();
         Ok(Response::new(DrainResponse { complete: true, ..DrainResponse::default() }))
     }
 
@@ -348,59 +363,60 @@ impl Admin for Node {
         request: Request<UndrainRequest>,
     ) -> Result<Response<UndrainResponse>, Status> {
         self.database.state().memberships.draining.remove(&request.into_inner().node);
+        self.database.changed.notify_one();
         Ok(Response::new(UndrainResponse {}))
     }
 
     async fn ranges(&self, _: Request<RangesRequest>) -> Result<Response<RangesResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn enqueue(
         &self,
         _: Request<EnqueueRequest>,
     ) -> Result<Response<EnqueueResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn settings(
         &self,
         _: Request<SettingsRequest>,
     ) -> Result<Response<SettingsResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn set_setting(
         &self,
         _: Request<SetSettingRequest>,
     ) -> Result<Response<SetSettingResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn zone_configs(
         &self,
         _: Request<ZoneConfigsRequest>,
     ) -> Result<Response<ZoneConfigsResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn set_zone_config(
         &self,
         _: Request<SetZoneConfigRequest>,
     ) -> Result<Response<SetZoneConfigResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn conformance(
         &self,
         _: Request<ConformanceRequest>,
     ) -> Result<Response<ConformanceResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 
     async fn delete_zone_config(
         &self,
         _: Request<DeleteZoneConfigRequest>,
     ) -> Result<Response<DeleteZoneConfigResponse>, Status> {
-        Err(Status::unimplemented("this database is not asked for that"))
+        Err(Status::unimplemented("the fake database does not implement this call"))
     }
 }

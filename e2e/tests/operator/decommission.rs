@@ -1,5 +1,7 @@
 //! Decommissioning, recommissioning, scaling, restarts and drains, through the plugin or the spec.
 
+use std::time::Duration;
+
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
@@ -12,9 +14,9 @@ use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use serde_json::json;
-use tokio::time::Instant;
 
-use crate::fixture::{Fixture, PATIENCE, spec};
+use crate::fixture::{Fixture, spec};
+use crate::kubelet::{backdate_ready, ready_since};
 
 /// Creates a settled cluster `prod` with one pool.
 async fn cluster(name: &str, nodes: u32) -> Result<Fixture> {
@@ -35,30 +37,6 @@ fn is_decommissioned(status: &CrdbClusterStatus, node: u32) -> bool {
     })
 }
 
-async fn names<K>(fixture: &Fixture) -> Result<Vec<String>>
-where
-    K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned,
-{
-    let list = fixture.api::<K>().list(&kube::api::ListParams::default()).await?;
-    Ok(list.items.iter().map(kube::ResourceExt::name_any).collect())
-}
-
-/// Waits until exactly the expected pods exist.
-async fn pods(fixture: &Fixture, expected: &[&str]) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let found = names::<Pod>(fixture).await?;
-        if found == expected {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "pods: {found:?}");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-}
-
 async fn budget(fixture: &Fixture) -> Result<Option<IntOrString>> {
     let budget = fixture.api::<PodDisruptionBudget>().get("prod-crdb").await?;
     Ok(budget.spec.and_then(|spec| spec.min_available))
@@ -69,18 +47,23 @@ async fn budget(fixture: &Fixture) -> Result<Option<IntOrString>> {
 async fn one_command_decommissions_any_node() -> Result<()> {
     let fixture = cluster("leaves", 4).await?;
     let before = fixture.versions_of::<Pod>().await?;
-    let (code, text) = fixture.plugin(&["decommission", "node-2", "-y"]).await?;
+    // Hold the replicas, so that the plugin cannot miss this stage.
+    fixture.database.hold(true);
+    let plugin = fixture.start_plugin(&["decommission", "node-2", "-y"])?;
+    plugin.printed("MovingReplicas").await?;
+    fixture.database.hold(false);
+    let (code, text) = plugin.finish().await?;
     assert_eq!(code, Some(0), "{text}");
     for part in ["n2 (prod-a-2) can be removed", "MovingReplicas", "volume data-prod-a-2-0 kept"] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);
-    pods(&fixture, &["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.as_ref().map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
     assert_eq!(budget(&fixture).await?, Some(IntOrString::Int(2)));
     assert!(
-        names::<PersistentVolumeClaim>(&fixture).await?.contains(&"data-prod-a-2-0".to_owned())
+        fixture.names::<PersistentVolumeClaim>().await?.contains(&"data-prod-a-2-0".to_owned())
     );
     for (pod, version) in fixture.versions_of::<Pod>().await? {
         assert!(before.contains(&(pod.clone(), version)), "{pod} was changed");
@@ -100,17 +83,17 @@ async fn one_command_decommissions_any_node() -> Result<()> {
     // Scaling up uses a new slot number.
     let (code, text) = fixture.plugin(&["scale", "a=4", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
-    pods(&fixture, &["prod-a-1-0", "prod-a-3-0", "prod-a-4-0", "prod-a-5-0"]).await
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0", "prod-a-5-0"]).await
 }
 
 #[tokio::test]
 async fn a_decommissioning_node_is_recommissioned() -> Result<()> {
     let fixture = cluster("stays", 4).await?;
     fixture.database.hold(true);
-    let (code, text) = fixture.plugin(&["decommission", "2", "-y", "--timeout=3s"]).await?;
+    let (code, text) = fixture.plugin(&["decommission", "2", "-y", "--timeout=1s"]).await?;
     assert_eq!(code, Some(4), "{text}");
     fixture
-        .wait("prod", "leaving", |status| {
+        .wait("prod", "decommissioning", |status| {
             let found = row(status, 2).and_then(|row| row.decommission.as_ref());
             found.is_some_and(|found| found.state == DecommissionState::MovingReplicas)
         })
@@ -119,7 +102,7 @@ async fn a_decommissioning_node_is_recommissioned() -> Result<()> {
     assert_eq!(code, Some(0), "{text}");
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Active)]);
     fixture.settled("prod").await?;
-    pods(&fixture, &["prod-a-1-0", "prod-a-2-0", "prod-a-3-0", "prod-a-4-0"]).await
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0", "prod-a-4-0"]).await
 }
 
 /// A decommission that the database refuses changes neither the database nor the spec.
@@ -139,7 +122,7 @@ async fn a_refused_decommission_changes_nothing() -> Result<()> {
         "{}",
         condition.message
     );
-    assert!(status.operation.is_none(), "who cannot leave holds up others");
+    assert!(status.operation.is_none(), "a blocked decommission must not hold up others");
     let (code, text) = fixture.plugin(&["why", "n2"]).await?;
     assert!(code == Some(0) && text.contains("6 ranges (r1, r2, r3, ...): likely"), "{text}");
     fixture.change("prod", json!({"spec": {"decommission": []}})).await?;
@@ -164,7 +147,7 @@ async fn a_pool_shrinks_and_grows() -> Result<()> {
     let pool = |nodes: u32| json!({"spec": {"pools": [{"name": "a", "nodes": nodes}]}});
     fixture.change("prod", pool(3)).await?;
     fixture
-        .wait("prod", "one less", |status| {
+        .wait("prod", "one node smaller", |status| {
             is_decommissioned(status, 5) || is_decommissioned(status, 4)
         })
         .await?;
@@ -180,8 +163,8 @@ async fn a_pool_shrinks_and_grows() -> Result<()> {
         })
         .await?;
     fixture.settled("prod").await?;
-    assert_eq!(names::<StatefulSet>(&fixture).await?.len(), 3);
-    let claims = names::<PersistentVolumeClaim>(&fixture).await?;
+    assert_eq!(fixture.names::<StatefulSet>().await?.len(), 3);
+    let claims = fixture.names::<PersistentVolumeClaim>().await?;
     assert!(claims.len() > 5, "every volume is kept: {claims:?}");
     Ok(())
 }
@@ -197,7 +180,7 @@ async fn a_pool_is_removed() -> Result<()> {
     fixture.change("prod", json!({"spec": {"pools": empty}})).await?;
     let without = json!([{"name": "a", "nodes": 3}]);
     fixture.change("prod", json!({"spec": {"pools": without}})).await?;
-    pods(&fixture, &["prod-a-1-0", "prod-a-2-0", "prod-a-3-0"]).await?;
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0"]).await?;
     let membership_changes = fixture.database.membership_changes();
     assert_eq!(
         membership_changes.iter().map(|(_, to)| *to).collect::<Vec<_>>(),
@@ -216,12 +199,7 @@ async fn the_delete_policy_removes_a_decommissioned_volume() -> Result<()> {
     let (code, text) = fixture.plugin(&["decommission", "n3", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
     let expected = ["data-prod-a-1-0", "data-prod-a-2-0", "data-prod-a-4-0"];
-    let deadline = Instant::now() + PATIENCE;
-    while names::<PersistentVolumeClaim>(&fixture).await? != expected {
-        ensure!(Instant::now() < deadline, "{:?}", names::<PersistentVolumeClaim>(&fixture).await?);
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    Ok(())
+    fixture.exactly::<PersistentVolumeClaim>(&expected).await
 }
 
 /// The nodes' caches wrongly report a node as decommissioned. The operator checks the stored
@@ -267,16 +245,12 @@ async fn decommission_survives_crashes_at(name: &str, points: &[&str]) -> Result
         assert_eq!(fixture.operator_exit().await?, Some(86), "{point}");
     }
     fixture.run(&[])?;
-    fixture.wait("prod", "left", |status| is_decommissioned(status, 2)).await?;
+    fixture.wait("prod", "decommissioned", |status| is_decommissioned(status, 2)).await?;
     fixture.settled("prod").await?;
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);
-    pods(&fixture, &["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
-    let deadline = Instant::now() + PATIENCE;
-    while names::<PersistentVolumeClaim>(&fixture).await?.len() != 3 {
-        ensure!(Instant::now() < deadline, "the volume is left");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
-    Ok(())
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
+    let claims = ["data-prod-a-1-0", "data-prod-a-3-0", "data-prod-a-4-0"];
+    fixture.exactly::<PersistentVolumeClaim>(&claims).await
 }
 
 #[tokio::test]
@@ -293,13 +267,31 @@ async fn a_decommission_survives_crashes_around_each_step() -> Result<()> {
 /// A rolling restart brings a changed template to every pod, one at a time.
 #[tokio::test]
 async fn a_restart_replaces_each_pod_once() -> Result<()> {
-    let fixture = cluster("restarts", 2).await?;
+    let mut fixture = Fixture::new("restarts").await?;
+    // A pod counts as stable only once the test backdates it, which paces the restart.
+    fixture.limits.insert("min_ready", Duration::from_secs(55));
+    fixture.run(&[])?;
+    fixture.create("prod", spec(&[("a", 2)])).await?;
+    fixture.settled("prod").await?;
+    let pods = fixture.api::<Pod>();
+    for pod in ["prod-a-1-0", "prod-a-2-0"] {
+        backdate_ready(&pods, pod, "True").await?;
+    }
     let before = uids(&fixture).await?;
     let limits = json!({"limits": {"memory": "2Gi"}});
     fixture.change("prod", json!({"spec": {"nodeDefaults": {"resources": limits}}})).await?;
-    let (code, text) = fixture.plugin(&["restart", "-y"]).await?;
+    let plugin = fixture.start_plugin(&["restart", "-y"])?;
+    plugin.printed("1 of 2 nodes were restarted").await?;
+    let replaced = async || {
+        let pod = pods.get("prod-a-1-0").await?;
+        ensure!(!before.contains(&pod.uid()), "it is the old pod");
+        ready_since(&pod, "True").context("it is not ready")
+    };
+    fixture.until("the first pod is replaced", replaced).await?;
+    assert_eq!(uids(&fixture).await?[1], before[1], "the second pod must wait");
+    backdate_ready(&pods, "prod-a-1-0", "True").await?;
+    let (code, text) = plugin.finish().await?;
     assert_eq!(code, Some(0), "{text}");
-    assert!(text.contains("1 of 2 nodes were restarted"), "{text}");
     fixture.settled("prod").await?;
     let after = uids(&fixture).await?;
     assert!(after.len() == 2 && after.iter().all(|uid| !before.contains(uid)), "{after:?}");
@@ -336,9 +328,8 @@ async fn a_node_is_drained_and_undrained() -> Result<()> {
     Ok(())
 }
 
-/// Concurrent plugin commands on one cluster all succeed, and none overwrites another. The cluster
-/// is named `test` because its name appears in the API server's errors, and must not be mistaken
-/// for a failed JSON patch test.
+/// Concurrent plugin commands on one cluster all succeed, and none overwrites another. The API
+/// server's errors quote the cluster's name, here `test`, which must not affect their handling.
 #[tokio::test]
 async fn concurrent_commands_do_not_overwrite_each_other() -> Result<()> {
     let mut fixture = Fixture::new("at-once").await?;

@@ -1,12 +1,12 @@
 //! The handling of volumes when a cluster is deleted.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use crdb_api::v1alpha1::CrdbCluster;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::api::{DeleteParams, ListParams};
 use serde_json::json;
 
-use crate::fixture::{Fixture, eventually, spec};
+use crate::fixture::{Fixture, spec};
 
 /// Creates a settled two-node cluster `prod` with the policy `whenDeleted: Delete`.
 async fn disposable(name: &str) -> Result<Fixture> {
@@ -22,12 +22,7 @@ async fn disposable(name: &str) -> Result<Fixture> {
 
 /// Waits until the CrdbCluster is gone, and counts the remaining claims.
 async fn surviving_claims(fixture: &Fixture) -> Result<usize> {
-    eventually(async || {
-        let found = fixture.api::<CrdbCluster>().get_opt("prod").await?;
-        ensure!(found.is_none(), "the cluster is still there: {found:?}");
-        Ok(())
-    })
-    .await?;
+    fixture.exactly::<CrdbCluster>(&[]).await?;
     let claims = fixture.api::<PersistentVolumeClaim>().list(&ListParams::default()).await?;
     Ok(claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none()).count())
 }

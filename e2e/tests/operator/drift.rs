@@ -9,9 +9,8 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
-use crate::fixture::{Fixture, PATIENCE, spec};
+use crate::fixture::{Fixture, Namespaced, spec};
 
 async fn settled(name: &str) -> Result<Fixture> {
     let mut fixture = Fixture::new(name).await?;
@@ -21,35 +20,24 @@ async fn settled(name: &str) -> Result<Fixture> {
     Ok(fixture)
 }
 
-async fn change<K>(fixture: &Fixture, name: &str, patch: Value) -> Result<()>
-where
-    K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned,
-{
+async fn change<K: Namespaced>(fixture: &Fixture, name: &str, patch: Value) -> Result<()> {
     let params = PatchParams::default();
     fixture.api::<K>().patch(name, &params, &Patch::Merge(&patch)).await?;
     Ok(())
 }
 
 /// Waits until an object satisfies `holds`.
-async fn until<K>(fixture: &Fixture, name: &str, holds: impl Fn(&K) -> bool) -> Result<()>
-where
-    K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned,
-{
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+async fn until<K: Namespaced>(
+    fixture: &Fixture,
+    name: &str,
+    holds: impl Fn(&K) -> bool,
+) -> Result<()> {
+    let check = async || {
         let found = fixture.api::<K>().get(name).await?;
-        if holds(&found) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "it stays so: {found:?}");
-        tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-    }
+        ensure!(holds(&found), "{found:?}");
+        Ok(())
+    };
+    fixture.until(&format!("{name} is repaired"), check).await
 }
 
 /// A conflicting port or budget makes every server-side apply fail, so the object is replaced.
@@ -94,7 +82,7 @@ async fn lost_labels_come_back() -> Result<()> {
     let refused = claims.delete("data-prod-a-2-0", &DeleteParams::default()).await;
     ensure!(refused.is_err(), "a volume without its label is not protected");
     // The unlabelled objects are not watched, so trigger a reconcile through the CrdbCluster.
-    fixture.change("prod", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
+    fixture.change("prod", json!({"metadata": {"labels": {"trigger": "reconcile"}}})).await?;
     let cluster = Some("prod");
     let label = |labels: &std::collections::BTreeMap<String, String>| {
         labels.get(keys::LABEL_CLUSTER).map(String::as_str) == cluster

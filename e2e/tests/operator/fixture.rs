@@ -1,34 +1,75 @@
 //! The test fixture: a namespace with its own fake kubelet, fake database and operator process.
 
+use std::collections::BTreeMap;
+use std::fmt::Debug;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus};
+use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
+use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{Api, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Client, ResourceExt as _};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
+use tempfile::NamedTempFile;
+use tokio::process::{Child, Command};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use crate::control_plane::{self, SharedControlPlane};
 use crate::database::Database;
 use crate::kubelet;
 use crate::process::Process;
 
-/// Longest wait for anything that should come about.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+/// The shortened value of the operator's limit `min_ready`.
+pub(crate) const MIN_READY: Duration = Duration::from_secs(2);
+/// The shortened value of the operator's limit `requeue_waiting`.
+pub(crate) const REQUEUE_WAITING: Duration = Duration::from_millis(500);
 
+/// The operator's limits in tests. Delays are shortened. Timeouts keep their defaults or are
+/// lengthened, so that a busy machine does not trip them. `requeue_settled` keeps its default, so
+/// that tests depend on the watches and the health poll.
+const LIMITS: &[(&str, Duration)] = &[
+    ("debounce", Duration::from_millis(50)),
+    ("requeue_soon", Duration::from_millis(200)),
+    ("requeue_active", Duration::from_millis(300)),
+    ("requeue_waiting", REQUEUE_WAITING),
+    ("requeue_blocked", Duration::from_millis(500)),
+    ("health_poll_interval", Duration::from_millis(250)),
+    ("backoff_min", Duration::from_millis(100)),
+    ("step_backoff_max", Duration::from_millis(500)),
+    ("min_ready", MIN_READY),
+    ("kubelet_timeout", Duration::from_secs(2)),
+    ("leader_lease", Duration::from_secs(120)),
+    ("leader_renew_deadline", Duration::from_secs(90)),
+];
+
+/// The next unused second byte of a loopback address.
 static BLOCKS: AtomicU8 = AtomicU8::new(64);
+
+/// The bounds that a namespaced Kubernetes type needs for the helpers here.
+pub(crate) trait Namespaced:
+    kube::Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned
+{
+}
+
+impl<K> Namespaced for K where
+    K: kube::Resource<DynamicType = (), Scope = NamespaceResourceScope>
+        + Clone
+        + Debug
+        + DeserializeOwned
+{
+}
 
 /// The environment of one test.
 pub(crate) struct Fixture {
@@ -41,7 +82,9 @@ pub(crate) struct Fixture {
     operator_http: u16,
     /// The kubeconfig with which the operator is started.
     kubeconfig: PathBuf,
-    pub(crate) tasks: JoinSet<()>,
+    /// The overrides of the operator's limits, from its next start on.
+    pub(crate) limits: BTreeMap<&'static str, Duration>,
+    tasks: JoinSet<()>,
 }
 
 impl Fixture {
@@ -70,6 +113,7 @@ impl Fixture {
             operator: None,
             operator_http: 0,
             kubeconfig: plane.kubeconfig("operator"),
+            limits: LIMITS.iter().copied().collect(),
             tasks,
         })
     }
@@ -93,6 +137,8 @@ impl Fixture {
     pub(crate) fn run(&mut self, more: &[&str]) -> Result<()> {
         self.operator = None;
         self.operator_http = reserve_port()?;
+        let limits =
+            self.limits.iter().map(|(name, value)| format!("{name}={}", value.as_millis()));
         let mut args = vec![
             "run".to_owned(),
             format!("--watch-namespace={}", self.namespace),
@@ -102,6 +148,7 @@ impl Fixture {
             "--identity=e2e".to_owned(),
             format!("--http-addr=127.0.0.1:{}", self.operator_http),
             format!("--node-address={{podIP}}:{}", self.node_port),
+            format!("--limits={}", limits.collect::<Vec<_>>().join(",")),
             "--log=info,crdb_operator=debug".to_owned(),
         ];
         args.extend(more.iter().map(|arg| (*arg).to_owned()));
@@ -117,17 +164,19 @@ impl Fixture {
 
     /// Waits until the operator exits, and returns its exit status.
     pub(crate) async fn operator_exit(&mut self) -> Result<Option<i32>> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let operator = self.operator.as_mut().context("the operator was started")?;
-            if let Some(status) = operator.exited()? {
-                return Ok(status.code());
-            }
-            if Instant::now() > deadline {
-                bail!("the operator did not end:\n{}", self.report());
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+        let operator = self.operator.as_mut().context("the operator was not started")?;
+        let exited = async || operator.exited()?.context("it is still running");
+        let status = Timeout::Short.poll("the operator exits").until_async(exited).await;
+        Ok(status.with_context(|| self.report())?.code())
+    }
+
+    /// Polls `check` until it succeeds. The timeout error includes the end of the operator's log.
+    pub(crate) async fn until<T>(
+        &self,
+        condition: &str,
+        check: impl AsyncFnMut() -> Result<T>,
+    ) -> Result<T> {
+        Timeout::Short.poll(condition).until_async(check).await.with_context(|| self.report())
     }
 
     fn log(&self) -> PathBuf {
@@ -136,7 +185,7 @@ impl Fixture {
 
     fn report(&self) -> String {
         let log = std::fs::read_to_string(self.log()).unwrap_or_default();
-        crdb_kind::command::tail(&log)
+        format!("the operator's log ends with:\n{}", crdb_kind::command::tail(&log))
     }
 
     /// Returns the number of reconciles that the running operator has finished.
@@ -147,24 +196,34 @@ impl Fixture {
         Ok(number.context("the counter is exported")?.parse()?)
     }
 
-    /// Runs the kubectl plugin in this namespace without a terminal. Returns its exit status and
-    /// output.
-    pub(crate) async fn plugin(&self, args: &[&str]) -> Result<(Option<i32>, String)> {
-        let mut command = tokio::process::Command::new(binary("kubectl-crdb")?);
+    /// Waits until the running operator has finished `count` reconciles since its start.
+    pub(crate) async fn reconciled(&self, count: u64) -> Result<()> {
+        self.until(&format!("{count} reconciles have finished"), async || {
+            let finished = self.reconciles().await?;
+            ensure!(finished >= count, "{finished} have");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Starts the kubectl plugin in this namespace, without a terminal.
+    pub(crate) fn start_plugin(&self, args: &[&str]) -> Result<Plugin> {
+        let output = NamedTempFile::new()?;
+        let mut command = Command::new(binary("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);
         command.env("KUBECONFIG", self.plane.kubeconfig("admin")).stdin(Stdio::null());
-        let output = tokio::time::timeout(PATIENCE, command.output()).await;
-        let output =
-            output.with_context(|| format!("{args:?} does not end:\n{}", self.report()))??;
-        let text = [output.stdout, output.stderr].concat();
-        Ok((output.status.code(), String::from_utf8_lossy(&text).into_owned()))
+        command.stdout(output.as_file().try_clone()?).stderr(output.as_file().try_clone()?);
+        Ok(Plugin { child: command.spawn()?, output })
+    }
+
+    /// Runs the kubectl plugin to its end. Returns its exit status and output.
+    pub(crate) async fn plugin(&self, args: &[&str]) -> Result<(Option<i32>, String)> {
+        let finished = self.start_plugin(args)?.finish().await;
+        finished.with_context(|| format!("{args:?}; {}", self.report()))
     }
 
     /// Returns an API client for this namespace.
-    pub(crate) fn api<K>(&self) -> Api<K>
-    where
-        K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
-    {
+    pub(crate) fn api<K: Namespaced>(&self) -> Api<K> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
@@ -195,26 +254,21 @@ impl Fixture {
         self.api::<CrdbCluster>().patch(name, &params, &Patch::Merge(&patch)).await
     }
 
-    /// Waits until a cluster's status satisfies `holds`.
+    /// Waits until a cluster's status is up to date with its spec and satisfies `holds`.
     pub(crate) async fn wait(
         &self,
         name: &str,
         what: &str,
         holds: impl Fn(&CrdbClusterStatus) -> bool,
     ) -> Result<CrdbClusterStatus> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let found = self.api::<CrdbCluster>().get_opt(name).await?;
-            let status = found.and_then(|cluster| cluster.status).unwrap_or_default();
-            if holds(&status) {
-                return Ok(status);
-            }
-            if Instant::now() > deadline {
-                let status = serde_yaml::to_string(&status)?;
-                bail!("{name}: not {what} in time:\n{status}\n{}", self.report());
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        self.until(&format!("{name} is {what}"), async || {
+            let cluster = self.api::<CrdbCluster>().get(name).await?;
+            let status = cluster.status.unwrap_or_default();
+            let current = status.observed_generation == cluster.metadata.generation;
+            ensure!(current && holds(&status), "\n{}", serde_yaml::to_string(&status)?);
+            Ok(status)
+        })
+        .await
     }
 
     /// Waits until a cluster's status satisfies [`is_settled`].
@@ -235,6 +289,41 @@ impl Fixture {
         .await
     }
 
+    /// Waits until the statuses of all StatefulSets and disruption budgets show every pod as ready.
+    /// After that, kube-controller-manager has no reason to write them again.
+    pub(crate) async fn controllers_caught_up(&self) -> Result<()> {
+        self.until("the Kubernetes controllers have caught up", async || {
+            let sets = self.api::<StatefulSet>().list(&ListParams::default()).await?.items;
+            for status in sets.iter().map(|set| set.status.clone().unwrap_or_default()) {
+                ensure!(status.available_replicas == Some(1), "{status:?}");
+            }
+            for budget in self.api::<PodDisruptionBudget>().list(&ListParams::default()).await? {
+                let status = budget.status.unwrap_or_default();
+                let current = status.observed_generation == budget.metadata.generation;
+                let healthy = json!(status.current_healthy) == json!(sets.len());
+                ensure!(current && healthy, "{status:?}");
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Returns the names of all objects of one kind.
+    pub(crate) async fn names<K: Namespaced>(&self) -> Result<Vec<String>> {
+        let list = self.api::<K>().list(&ListParams::default()).await?;
+        Ok(list.items.iter().map(K::name_any).collect())
+    }
+
+    /// Waits until exactly the `expected` objects of one kind exist.
+    pub(crate) async fn exactly<K: Namespaced>(&self, expected: &[&str]) -> Result<()> {
+        self.until(&format!("the {} are {expected:?}", K::plural(&())), async || {
+            let found = self.names::<K>().await?;
+            ensure!(found == expected, "{found:?}");
+            Ok(())
+        })
+        .await
+    }
+
     /// Returns the name and resourceVersion of every cluster-related object in the namespace.
     pub(crate) async fn versions(&self) -> Result<Vec<(String, String)>> {
         let mut all = self.versions_of::<CrdbCluster>().await?;
@@ -248,14 +337,21 @@ impl Fixture {
         Ok(all)
     }
 
+    /// Returns [`Fixture::versions`] once they have stayed the same over three reconciles. The
+    /// operator must be reconciling periodically.
+    pub(crate) async fn stable_versions(&self) -> Result<Vec<(String, String)>> {
+        self.until("the objects stop changing", async || {
+            let before = self.versions().await?;
+            self.reconciled(self.reconciles().await? + 3).await?;
+            let after = self.versions().await?;
+            ensure!(after == before, "{before:?} became {after:?}");
+            Ok(after)
+        })
+        .await
+    }
+
     /// Returns the name and resourceVersion of every object of one kind.
-    pub(crate) async fn versions_of<K>(&self) -> Result<Vec<(String, String)>>
-    where
-        K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-            + Clone
-            + std::fmt::Debug
-            + serde::de::DeserializeOwned,
-    {
+    pub(crate) async fn versions_of<K: Namespaced>(&self) -> Result<Vec<(String, String)>> {
         let list = self.api::<K>().list(&ListParams::default()).await?;
         let kind = K::kind(&());
         let named = list.items.iter().map(|object| {
@@ -266,16 +362,34 @@ impl Fixture {
     }
 }
 
-/// Looks again and again until the look succeeds; the last reason why not is the error.
-pub(crate) async fn eventually<T>(look: impl AsyncFn() -> Result<T>) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        match look().await {
-            Err(_) if Instant::now() < deadline => {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            outcome => return outcome,
-        }
+/// A running kubectl plugin.
+pub(crate) struct Plugin {
+    child: Child,
+    /// The file that receives standard output and standard error.
+    output: NamedTempFile,
+}
+
+impl Plugin {
+    fn output(&self) -> Result<String> {
+        Ok(String::from_utf8_lossy(&std::fs::read(self.output.path())?).into_owned())
+    }
+
+    /// Waits until the plugin has printed `text`.
+    pub(crate) async fn printed(&self, text: &str) -> Result<()> {
+        let check = async || {
+            let output = self.output()?;
+            ensure!(output.contains(text), "{output}");
+            Ok(())
+        };
+        Ok(Timeout::Short.poll(format!("the plugin prints {text:?}")).until_async(check).await?)
+    }
+
+    /// Waits until the plugin exits. Returns its exit status and output.
+    pub(crate) async fn finish(mut self) -> Result<(Option<i32>, String)> {
+        let status = tokio::time::timeout(Timeout::Short.duration(), self.child.wait()).await;
+        let output = self.output()?;
+        let status = status.with_context(|| format!("the plugin does not exit:\n{output}"))??;
+        Ok((status.code(), output))
     }
 }
 

@@ -8,13 +8,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions;
 use crdb_api::v1alpha1::CrdbCluster;
+use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::Client;
 use kube::api::{Api, DynamicObject, ListParams, PostParams};
 use serde_json::json;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use crate::control_plane::{self, SharedControlPlane};
 use crate::database::Database;
@@ -58,11 +58,12 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
         let clusters: Api<DynamicObject> = Api::namespaced_with(client.clone(), &name, &resource);
         clusters.create(&PostParams::default(), &object).await?;
     }
-    let deadline = Instant::now() + Duration::from_secs(900);
-    while all_ready(client).await? < usize::from(to) {
-        ensure!(Instant::now() < deadline, "{} of {to} are ready", all_ready(client).await?);
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let check = async || {
+        let ready = all_ready(client).await?;
+        ensure!(ready >= usize::from(to), "{ready} of {to} are ready");
+        Ok(())
+    };
+    Timeout::Long.poll("all clusters are ready").until_async(check).await?;
     Ok(databases)
 }
 
@@ -100,7 +101,7 @@ async fn idle() -> Result<()> {
     let operator = Process::start(&binary("crdb-operator")?, &args, &env, &plane.log("idle"))?;
     let mut databases = grow(&client, port, 0, 1).await?;
     figures(plane, &operator, 1).await?;
-    // Each kubelet polls until its cluster is ready, and 49 at once starve the API server.
+    // In batches, because starting 49 clusters at once starves the API server.
     for from in (1..50).step_by(7) {
         databases.extend(grow(&client, port, from, from + 7).await?);
     }

@@ -3,17 +3,16 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result};
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus};
 use crdb_proto::admin::Membership::{self, Decommissioned, Decommissioning};
+use crdb_testkit::Timeout;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use kube::api::{Api, ListParams, Patch, PatchParams};
-use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::fixture::{Fixture, PATIENCE, is_settled, spec};
+use crate::fixture::{Fixture, Namespaced, is_settled, spec};
+use crate::kubelet::backdate_ready;
 
 /// The expected final state of a cluster.
 struct FinalState {
@@ -42,24 +41,26 @@ async fn converges(fixture: &mut Fixture, end: &FinalState) -> Result<()> {
     let mut points: Vec<String> = Vec::new();
     fixture.database.points.arm();
     fixture.run(&[])?;
-    let mut last = Instant::now();
+    let mut poll = Timeout::Short.poll("the cluster converges");
     loop {
         if let Some(point) = fixture.database.points.reached() {
             fixture.kill_operator();
             points.push(point);
             fixture.run(&[])?;
-            last = Instant::now();
+            poll = Timeout::Short.poll("the cluster converges");
         }
         // A finished reconcile shows that this process has passed its points.
         let reconciled = fixture.reconciles().await.is_ok_and(|reconciles| reconciles > 0);
-        let missing =
-            if reconciled { missing(fixture, end).await? } else { Some("a pass".to_owned()) };
+        let missing = if reconciled {
+            missing(fixture, end).await?
+        } else {
+            Some("no reconcile has finished".to_owned())
+        };
         let Some(missing) = missing else { break };
-        ensure!(last.elapsed() < PATIENCE, "{missing}, after ends at {points:#?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        poll.retry(missing).await.with_context(|| format!("after crashes at {points:#?}"))?;
     }
     let (name, count, took) = (&fixture.namespace, points.len(), begun.elapsed());
-    eprintln!("{name}: {count} of {count} ends of the operator, in {took:.0?}: {points:#?}");
+    eprintln!("{name}: {count} crashes in {took:.0?}: {points:#?}");
     assert_eq!(fixture.database.membership_changes(), end.membership_changes);
     // Fewer points would mean that the operator's requests bypass the proxy.
     assert!(count >= 16, "{points:#?}");
@@ -87,19 +88,16 @@ fn summary(status: &CrdbClusterStatus) -> String {
 }
 
 /// Lists the names of all objects of a kind, without `prefix` and `suffix`.
-async fn names<K>(fixture: &Fixture, prefix: &str, suffix: &str) -> Result<Vec<String>>
-where
-    K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + std::fmt::Debug
-        + serde::de::DeserializeOwned,
-{
-    let list = fixture.api::<K>().list(&ListParams::default()).await?;
+async fn names<K: Namespaced>(
+    fixture: &Fixture,
+    prefix: &str,
+    suffix: &str,
+) -> Result<Vec<String>> {
     let bare = |name: String| {
         let name = name.strip_prefix(prefix).unwrap_or(&name);
         name.strip_suffix(suffix).unwrap_or(name).to_owned()
     };
-    Ok(list.items.iter().map(|object| bare(object.name_any())).collect())
+    Ok(fixture.names::<K>().await?.into_iter().map(bare).collect())
 }
 
 #[tokio::test]
@@ -145,32 +143,7 @@ async fn lose_machine(fixture: &Fixture, pod: &str) -> Result<()> {
     fixture.database.cut_off(pod);
     fixture.database.age(Duration::from_secs(60));
     let pods = fixture.api::<Pod>();
-    set_ready(&pods, pod, "True").await
-}
-
-/// Sets a pod's Ready condition, with a transition time of one minute ago.
-async fn set_ready(pods: &Api<Pod>, pod: &str, ready: &str) -> Result<()> {
-    let since = Timestamp::now() - SignedDuration::from_secs(60);
-    let condition = json!({"type": "Ready", "status": ready, "lastTransitionTime": since});
-    let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
-    pods.patch_status(pod, &PatchParams::default(), &patch).await?;
-    Ok(())
-}
-
-/// Lets time fly for a pod that the operator calls unready: its kubelet has not contradicted for a
-/// while.
-async fn backdate_unready(client: Client, namespace: String, pod: &str) {
-    let pods: Api<Pod> = Api::namespaced(client, &namespace);
-    loop {
-        let found = pods.get_opt(pod).await.ok().flatten();
-        let conditions = found.and_then(|pod| pod.status?.conditions).unwrap_or_default();
-        if conditions.iter().any(|it| it.type_ == "Ready" && it.status == "False") {
-            // Gone meanwhile, or it stays.
-            set_ready(&pods, pod, "False").await.ok();
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    backdate_ready(&pods, pod, "True").await
 }
 
 #[tokio::test]
@@ -180,10 +153,8 @@ async fn while_a_lost_node_is_replaced() -> Result<()> {
     let mut fixture = settled("ends-loss", declared).await?;
     let lost = "prod-a-3-0";
     lose_machine(&fixture, lost).await?;
-    let (client, namespace) = (fixture.client.clone(), fixture.namespace.clone());
-    fixture.tasks.spawn(backdate_unready(client, namespace, lost));
     let end = FinalState {
-        // What is left of the lost pod ends with its machine's return.
+        // The lost pod stays Terminating for as long as its machine is unreachable.
         slots: &["prod-a-1", "prod-a-2", "prod-a-3", "prod-a-4"],
         volumes: &["prod-a-1", "prod-a-2", "prod-a-3", "prod-a-4"],
         membership_changes: &[(3, Decommissioning), (3, Decommissioned)],

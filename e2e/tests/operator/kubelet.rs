@@ -4,9 +4,13 @@ use std::time::Duration;
 
 use anyhow::Result;
 use crdb_api::names::RPC_PORT;
+use futures::StreamExt as _;
+use futures::stream::select;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, PostParams};
+use kube::runtime::watcher::Config;
+use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Client, ResourceExt as _};
 use serde_json::{Value, json};
 
@@ -18,17 +22,43 @@ pub(crate) const BAD_IMAGE: &str = "no-such-image";
 /// A storage class that does not exist. Its claims are never bound.
 pub(crate) const NO_CLASS: &str = "no-such-class";
 
-const PERIOD: Duration = Duration::from_millis(150);
+/// The interval of syncs without a change, which retry failed writes.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Syncs the namespace's pods and claims until the future is dropped.
+/// Syncs the namespace's pods and claims after each change, until the future is dropped.
 pub(crate) async fn run(client: Client, namespace: String, database: Database) {
+    let pods = watcher(Api::<Pod>::namespaced(client.clone(), &namespace), Config::default());
+    let claims = Api::<PersistentVolumeClaim>::namespaced(client.clone(), &namespace);
+    let claims = watcher(claims, Config::default());
+    let changes = select(pods.default_backoff().map(drop), claims.default_backoff().map(drop));
+    let mut changes = changes.ready_chunks(64).boxed();
     loop {
         if let Err(error) = sync(&client, &namespace, &database).await {
             // Expected at times: an object can change between the read and the write.
             eprintln!("kubelet of {namespace}: {error:#}");
         }
-        tokio::time::sleep(PERIOD).await;
+        tokio::select! {
+            _ = changes.next() => {}
+            () = database.changed.notified() => {}
+            () = tokio::time::sleep(RESYNC_INTERVAL) => {}
+        }
     }
+}
+
+/// Sets a pod's Ready condition, with a transition time of one minute ago.
+pub(crate) async fn backdate_ready(pods: &Api<Pod>, pod: &str, ready: &str) -> Result<()> {
+    let since = Timestamp::now() - SignedDuration::from_secs(60);
+    let condition = json!({"type": "Ready", "status": ready, "lastTransitionTime": since});
+    let patch = Patch::Strategic(json!({"status": {"conditions": [condition]}}));
+    pods.patch_status(pod, &PatchParams::default(), &patch).await?;
+    Ok(())
+}
+
+/// Returns the time since which a pod's Ready condition has had the status `ready`, if it has.
+pub(crate) fn ready_since(pod: &Pod, ready: &str) -> Option<Timestamp> {
+    let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
+    let condition = conditions.find(|it| it.type_ == "Ready" && it.status == ready)?;
+    Some(condition.last_transition_time.as_ref()?.0)
 }
 
 async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<()> {

@@ -1,28 +1,29 @@
 //! A cluster's lifecycle: creation, name conflicts, spec errors, pausing and adoption of volumes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::{CrdbCluster, Liveness};
 use crdb_api::{conditions, keys};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, ResourceQuota};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, ResourceQuota, Service};
 use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::fixture::{Fixture, PATIENCE, spec};
+use crate::fixture::{Fixture, REQUEUE_WAITING, spec};
 use crate::kubelet::{BAD_IMAGE, NO_CLASS};
 
 /// The main path from a spec to a running cluster. This test keeps the operator's default limits.
 #[tokio::test]
 async fn a_declared_cluster_becomes_available() -> Result<()> {
     let mut fixture = Fixture::new("available").await?;
+    fixture.limits.clear();
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("a", 1), ("b", 1), ("c", 1)])).await?;
     let status = fixture.settled("prod").await?;
@@ -50,11 +51,16 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
     }
     marked(&fixture, "data-prod-a-1-0", &status.cluster_id.clone().unwrap_or_default()).await?;
 
-    let events = fixture.api::<Event>().list(&ListParams::default()).await?;
-    let reasons: Vec<String> = events.items.into_iter().filter_map(|event| event.reason).collect();
-    for wanted in ["BootstrapStarted", "Bootstrapped", "QuorumHealthy"] {
-        assert!(reasons.iter().any(|reason| reason == wanted), "{wanted} in {reasons:?}");
-    }
+    // Events are published after the status that causes them.
+    let published = async || {
+        let events = fixture.api::<Event>().list(&ListParams::default()).await?;
+        let reasons: Vec<String> = events.into_iter().filter_map(|event| event.reason).collect();
+        for wanted in ["BootstrapStarted", "Bootstrapped", "QuorumHealthy"] {
+            ensure!(reasons.iter().any(|reason| reason == wanted), "{wanted} in {reasons:?}");
+        }
+        Ok(())
+    };
+    fixture.until("the events are published", published).await?;
 
     // Scaling up adds a slot and leaves the other pods untouched.
     let before: BTreeMap<String, String> =
@@ -75,18 +81,15 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
 }
 
 async fn marked(fixture: &Fixture, claim: &str, cluster_id: &str) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    let check = async || {
         let claim = fixture.api::<PersistentVolumeClaim>().get(claim).await?;
         let annotations = claim.annotations();
-        if annotations.get(keys::ANNOTATION_CLUSTER_ID).map(String::as_str) == Some(cluster_id)
-            && annotations.contains_key(keys::ANNOTATION_STORE_UUID)
-        {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "not marked: {annotations:?}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        let id = annotations.get(keys::ANNOTATION_CLUSTER_ID).map(String::as_str);
+        let has_store = annotations.contains_key(keys::ANNOTATION_STORE_UUID);
+        ensure!(id == Some(cluster_id) && has_store, "{annotations:?}");
+        Ok(())
+    };
+    fixture.until(&format!("{claim} is marked"), check).await
 }
 
 /// If two clusters need the same object name, the second reports it and changes nothing.
@@ -96,74 +99,46 @@ async fn colliding_names_are_reported_and_nothing_is_forced() -> Result<()> {
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("east-a", 1)])).await?;
     fixture.settled("prod").await?;
+    fixture.controllers_caught_up().await?;
     let before = fixture.versions_of::<StatefulSet>().await?;
+    let pods = fixture.versions_of::<Pod>().await?;
     fixture.create("prod-east", spec(&[("a", 1)])).await?;
     let status = fixture.reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
+    assert_eq!(degraded.status, "True");
     for word in ["StatefulSet prod-east-a-1", "CrdbCluster prod", "nothing is changed"] {
         assert!(degraded.message.contains(word), "{word} in {}", degraded.message);
     }
     // Further reconciles do not try another slot number instead.
-    let count = fixture.reconciles().await?;
-    fixture.change("prod-east", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
-    let deadline = Instant::now() + PATIENCE;
-    while fixture.reconciles().await? < count + 2 {
-        ensure!(Instant::now() < deadline, "the operator did no further passes");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    fixture.reconciled(fixture.reconciles().await? + 3).await?;
     let status = fixture.reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
     assert_eq!(status.pools[0].last_slot, 0);
+    assert!(!conditions::is_true(&status.conditions, conditions::AVAILABLE), "{status:?}");
+    assert_eq!(fixture.versions_of::<Pod>().await?, pods);
     assert_eq!(fixture.versions_of::<StatefulSet>().await?, before);
-    let all = fixture.versions().await?;
-    let made: Vec<_> = all.iter().filter(|(name, _)| name.contains("prod-east-sql")).collect();
-    assert!(made.is_empty(), "{made:?}");
+    let mut services = fixture.names::<Service>().await?;
+    services.retain(|name| name.starts_with("prod-east"));
+    assert!(services.is_empty(), "{services:?}");
     assert_eq!(fixture.database.init_calls().len(), 1);
-    Ok(())
+    fixture.settled("prod").await.map(drop)
 }
 
 /// Restarting the operator rewrites no object.
 #[tokio::test]
 async fn a_restarted_operator_changes_no_object() -> Result<()> {
     let mut fixture = Fixture::new("restarted").await?;
+    fixture.limits.insert("requeue_settled", REQUEUE_WAITING);
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("a", 3)])).await?;
     fixture.settled("prod").await?;
-    let before = quiet(&fixture).await?;
+    fixture.controllers_caught_up().await?;
+    let before = fixture.stable_versions().await?;
+
     fixture.kill_operator();
     fixture.run(&[])?;
-    let deadline = Instant::now() + PATIENCE;
-    while !fixture.reconciles().await.is_ok_and(|reconciles| reconciles >= 2) {
-        ensure!(Instant::now() < deadline, "the new operator did no pass");
-        // One more reason for a pass, which is no change of the spec.
-        let touch = json!({"metadata": {"labels": {"touched": "yes"}}});
-        let pod = fixture.api::<Pod>();
-        let params = kube::api::PatchParams::default();
-        pod.patch("prod-a-1-0", &params, &kube::api::Patch::Merge(&touch)).await?;
-        tokio::time::sleep(Duration::from_millis(200)).await;
-        if fixture.reconciles().await.is_ok_and(|reconciles| reconciles >= 1) {
-            break;
-        }
-    }
-    let touched = |all: Vec<(String, String)>| -> Vec<(String, String)> {
-        all.into_iter().filter(|(name, _)| name != "Pod prod-a-1-0").collect()
-    };
-    assert_eq!(touched(fixture.versions().await?), touched(before));
+    fixture.reconciled(2).await?;
+    assert_eq!(fixture.versions().await?, before);
     Ok(())
-}
-
-/// The versions of all objects, once two looks a moment apart agree.
-async fn quiet(fixture: &Fixture) -> Result<Vec<(String, String)>> {
-    let deadline = Instant::now() + PATIENCE;
-    let mut last = fixture.versions().await?;
-    loop {
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        let now = fixture.versions().await?;
-        if now == last {
-            return Ok(now);
-        }
-        ensure!(Instant::now() < deadline, "objects keep changing: {last:?} {now:?}");
-        last = now;
-    }
 }
 
 /// Deleting the object keeps the volumes, and declaring it again adopts the cluster on them.
@@ -179,13 +154,8 @@ async fn a_cluster_that_is_declared_again_adopts_its_volumes() -> Result<()> {
     marked(&fixture, "data-prod-a-1-0", &id).await?;
     marked(&fixture, "data-prod-a-2-0", &id).await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
-    let deadline = Instant::now() + PATIENCE;
-    while !fixture.versions_of::<StatefulSet>().await?.is_empty()
-        || !fixture.versions_of::<Pod>().await?.is_empty()
-    {
-        ensure!(Instant::now() < deadline, "objects are left: {:?}", fixture.versions().await?);
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    fixture.exactly::<StatefulSet>(&[]).await?;
+    fixture.exactly::<Pod>(&[]).await?;
     assert_eq!(fixture.versions_of::<PersistentVolumeClaim>().await?.len(), 2);
     fixture.create("prod", open).await?;
     let second = fixture.settled("prod").await?;
@@ -222,7 +192,13 @@ async fn correcting_the_storage_class_replaces_the_claim() -> Result<()> {
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
     assert!(ready.message.contains("storage class no-such-class"), "{}", ready.message);
     // The operator compares creation times, which have a resolution of one second.
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let claim = fixture.api::<PersistentVolumeClaim>().get("data-prod-a-1-0").await?;
+    let created = claim.creation_timestamp().context("a creation time")?.0;
+    let older = async || {
+        ensure!(Timestamp::now().as_second() > created.as_second(), "it is from {created}");
+        Ok(())
+    };
+    fixture.until("the claim is from an earlier second", older).await?;
     fixture.change("prod", json!({"spec": {"nodeDefaults": storage("standard")}})).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.node_rows[0].name, "prod-a-1");
@@ -241,10 +217,12 @@ async fn a_paused_cluster_is_left_alone() -> Result<()> {
     paused["reconcile"] = json!("Paused");
     fixture.create("prod", paused).await?;
     fixture.reason("prod", conditions::READY, "Paused").await?;
-    quiet(&fixture).await?;
-    let count = fixture.reconciles().await?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    ensure!(fixture.reconciles().await? <= count + 1, "every pass causes the next");
+    let before = fixture.stable_versions().await?;
+    // Only the timer may trigger reconciles, so three take more than one interval.
+    let start = Instant::now();
+    fixture.reconciled(fixture.reconciles().await? + 3).await?;
+    ensure!(start.elapsed() >= REQUEUE_WAITING, "each reconcile triggers the next");
+    assert_eq!(fixture.versions().await?, before);
     assert!(fixture.versions_of::<StatefulSet>().await?.is_empty());
     fixture.change("prod", json!({"spec": {"reconcile": "Enabled"}})).await?;
     let status = fixture.settled("prod").await?;

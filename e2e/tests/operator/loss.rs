@@ -9,15 +9,21 @@ use crdb_proto::admin::Membership::{Decommissioned, Decommissioning};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::events::v1::Event;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde_json::json;
 use tokio::time::Instant;
 
-use crate::fixture::{Fixture, PATIENCE, spec};
+use crate::fixture::{Fixture, MIN_READY, spec};
+use crate::kubelet::ready_since;
 
-/// The time within which the status must reflect a node's failure.
+/// The time within which the operator must react to a node's failure. It is far below
+/// `requeue_settled`, so only the health poll can meet it.
 const REPORTED_WITHIN: Duration = Duration::from_secs(5);
+
+/// The smallest `nodeLoss.graceSeconds` that the CRD allows.
+const GRACE: Duration = Duration::from_secs(30);
 
 fn row(status: &CrdbClusterStatus, node: u32) -> Option<&NodeRow> {
     status.node_rows.iter().find(|row| row.node_id == Some(node))
@@ -29,12 +35,6 @@ fn is_decommissioned(status: &CrdbClusterStatus, node: u32) -> bool {
     })
 }
 
-async fn is_ready(fixture: &Fixture, pod: &str) -> Result<bool> {
-    let pod = fixture.api::<Pod>().get(pod).await?;
-    let conditions = pod.status.and_then(|status| status.conditions).unwrap_or_default();
-    Ok(conditions.iter().any(|found| found.type_ == "Ready" && found.status == "True"))
-}
-
 /// A machine fails: its pod is marked unready and a new node replaces it. When the machine returns,
 /// the old pod terminates.
 #[tokio::test]
@@ -42,32 +42,39 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     let mut fixture = Fixture::new("lost-machine").await?;
     fixture.run(&[])?;
     let mut declared = spec(&[("a", 3)]);
-    declared["nodeLoss"] = json!({"autoReplace": "Always", "graceSeconds": 30});
+    declared["nodeLoss"] = json!({"autoReplace": "Always", "graceSeconds": GRACE.as_secs()});
     fixture.create("prod", declared).await?;
     fixture.settled("prod").await?;
     let lost = "prod-a-3-0";
     // The operator marks only stable pods unready, because a new pod's liveness may lag.
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    let pods = fixture.api::<Pod>();
+    let stable = async || {
+        let since = ready_since(&pods.get(lost).await?, "True").context("it is not ready")?;
+        ensure!(Timestamp::now() >= since + MIN_READY, "it is ready since {since}");
+        Ok(())
+    };
+    fixture.until("the pod is stable", stable).await?;
 
     let begun = Instant::now();
     fixture.database.cut_off(lost);
     fixture
-        .wait("prod", "heard", |status| {
+        .wait("prod", "reporting the failure", |status| {
             row(status, 3).is_some_and(|row| row.liveness == Liveness::Suspect)
         })
         .await?;
+    let unready = async || ready_since(&pods.get(lost).await?, "False").context("it is ready");
+    fixture.until("the pod is marked unready", unready).await?;
     let took = begun.elapsed();
-    ensure!(took < REPORTED_WITHIN, "the status says so after {took:?}");
-    while is_ready(&fixture, lost).await? {
-        ensure!(begun.elapsed() < REPORTED_WITHIN, "clients are still led to {lost}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    ensure!(took < REPORTED_WITHIN, "the operator reacted after {took:?}");
+
     let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
     assert!(conditions::is_true(&status.conditions, conditions::AVAILABLE));
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
     let expected = "n3 (prod-a-3): its machine machine-of-prod-a-3-0 does not answer";
     assert!(ready.reason == "NodeLost" && ready.message.contains(expected), "{}", ready.message);
 
+    assert!(fixture.database.membership_changes().is_empty(), "the grace period is not over");
+    fixture.database.age(GRACE);
     let status = fixture.wait("prod", "replaced", |status| is_decommissioned(status, 3)).await?;
     assert_eq!(fixture.database.membership_changes(), [(3, Decommissioning), (3, Decommissioned)]);
     assert_eq!(row(&status, 4).map(|row| row.name.as_str()), Some("prod-a-4"));
@@ -77,11 +84,7 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     assert!(claim.metadata.deletion_timestamp.is_none(), "its volume is kept");
 
     fixture.database.reconnect(lost);
-    let deadline = Instant::now() + PATIENCE;
-    while fixture.api::<Pod>().get_opt(lost).await?.is_some() {
-        ensure!(Instant::now() < deadline, "{lost} does not end");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-4-0"]).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
     assert_eq!(fixture.database.membership_changes().len(), 2);
@@ -106,27 +109,25 @@ async fn the_node_of_a_deleted_volume_is_decommissioned() -> Result<()> {
     let mut fixture = Fixture::new("lost-volume").await?;
     fixture.run(&[])?;
     let mut declared = spec(&[("a", 3)]);
-    declared["nodeLoss"] = json!({"graceSeconds": 30});
+    declared["nodeLoss"] = json!({"graceSeconds": GRACE.as_secs()});
     fixture.create("prod", declared).await?;
     fixture.settled("prod").await?;
     let claims = fixture.api::<PersistentVolumeClaim>();
     let release = json!({"metadata": {"labels": {keys::LABEL_RELEASE: "true"}}});
     let claim = "data-prod-a-2-0";
     // The operator removes the release label again, so the deletion may need several tries.
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    let delete = async || {
         claims.patch(claim, &PatchParams::default(), &Patch::Merge(&release)).await?;
-        if claims.delete(claim, &DeleteParams::default()).await.is_ok() {
-            break;
-        }
-        ensure!(Instant::now() < deadline, "{claim} cannot be deleted");
-    }
+        Ok(claims.delete(claim, &DeleteParams::default()).await?)
+    };
+    fixture.until("the claim is deleted", delete).await?;
     fixture.reason("prod", conditions::STORAGE_READY, "Terminating").await?;
     fixture.api::<Pod>().delete("prod-a-2-0", &DeleteParams::default()).await?;
     let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     assert!(degraded.message.starts_with("n2 (prod-a-2): its store is gone"), "{degraded:?}");
     assert_eq!(row(&status, 2).map(|row| row.name.as_str()), Some("prod-a-2.n2"));
+    fixture.database.age(GRACE);
     fixture.wait("prod", "without the lost node", |status| is_decommissioned(status, 2)).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);

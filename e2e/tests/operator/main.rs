@@ -5,8 +5,8 @@
 //! has its own loopback address. Every test has a namespace, a block of loopback addresses, and an
 //! operator process with the chart's permissions and shortened limits.
 
-#![expect(clippy::indexing_slicing, reason = "a look-up that fails is a test that fails")]
-#![expect(clippy::print_stderr, reason = "what the harness saw is shown with a failed test")]
+#![expect(clippy::indexing_slicing, reason = "a failed lookup should fail the test")]
+#![expect(clippy::print_stderr, reason = "the harness log is shown when a test fails")]
 
 mod admission;
 mod control_plane;

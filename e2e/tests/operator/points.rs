@@ -68,7 +68,7 @@ impl Points {
     pub(crate) async fn around<T>(&self, what: &str, done: impl Future<Output = T>) -> T {
         self.reach(format!("before {what}")).await;
         let outcome = done.await;
-        self.reach(format!("behind {what}")).await;
+        self.reach(format!("after {what}")).await;
         outcome
     }
 
