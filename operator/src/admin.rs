@@ -115,7 +115,7 @@ impl NodeAdmin {
         match response.await {
             Ok(response) => node_response(response),
             Err(error) => {
-                tracing::debug!(%error, "a node does not answer");
+                tracing::debug!(%error, "a node does not respond");
                 NodeResponse::Unreachable(error.to_string())
             }
         }
@@ -134,7 +134,9 @@ impl NodeAdmin {
         let mut client = self.connect(call, address, self.limits.init_timeout).await?;
         let found = self.verified_status(&mut client, target).await?.answered_by_store_uuid;
         if found != store_uuid {
-            let message = format!("the node has store {found}, not {store_uuid}, which was chosen");
+            let message = format!(
+                "the node has store {found}, not {store_uuid}, which was chosen for the bootstrap"
+            );
             return Err(CallError { call, address: address.clone(), message });
         }
         let request = client.init(InitRequest { cluster_id: cluster_id.to_owned() });
@@ -175,7 +177,7 @@ impl NodeAdmin {
         let found = found.find(|found| found.node_id == node).ok_or_else(|| CallError {
             call: name,
             address: target.address.clone(),
-            message: format!("the answer does not speak of n{node}"),
+            message: format!("the response has no entry for node n{node}"),
         })?;
         Ok((membership(found.membership()), decommission_progress(&found)))
     }
@@ -282,9 +284,10 @@ fn preflight_result(found: &DecommissionPreflightResponse) -> Preflight {
         DecommissionVerdict::Degraded => (RemovalVerdict::Degraded, found.warnings.clone()),
         DecommissionVerdict::Refused => (RemovalVerdict::Refused, blockers.collect()),
         // An unknown verdict, from a newer node, counts as a refusal.
-        DecommissionVerdict::VerdictUnknown => {
-            (RemovalVerdict::Refused, vec!["the database gives no known verdict".to_owned()])
-        }
+        DecommissionVerdict::VerdictUnknown => (
+            RemovalVerdict::Refused,
+            vec!["the database returned an unknown preflight verdict".to_owned()],
+        ),
     };
     let messages = messages.into_iter().take(MESSAGES_MAX).collect();
     Preflight {
@@ -342,7 +345,7 @@ fn verify_responder(
         return Ok(response);
     }
     let message =
-        format!("{} answers in place of {}", response.answered_by_address, target.advertised);
+        format!("{} responded instead of {}", response.answered_by_address, target.advertised);
     Err(CallError { call: STATUS_CALL, address: target.address.clone(), message })
 }
 
@@ -521,8 +524,8 @@ mod tests {
             verify_responder(from("prod-a-1-0.prod-peers.db.svc:26258"), &target).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "ClusterStatus of 10.0.0.1:26258: prod-a-1-0.prod-peers.db.svc:26258 answers in place \
-             of prod-a-3-0.prod-peers.db.svc:26258"
+            "ClusterStatus of 10.0.0.1:26258: prod-a-1-0.prod-peers.db.svc:26258 responded \
+             instead of prod-a-3-0.prod-peers.db.svc:26258"
         );
         assert!(verify_responder(from(""), &target).is_err());
     }

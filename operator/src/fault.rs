@@ -41,7 +41,7 @@ impl FaultPoints {
     /// Exits without cleaning up if `point` is the configured fault point.
     pub(crate) fn hit(self, point: FaultPoint) {
         if self.0 == Some(point) {
-            tracing::warn!(%point, "ending at a fault point");
+            tracing::warn!(%point, "exiting at a fault point");
             std::process::exit(EXIT_STATUS);
         }
     }

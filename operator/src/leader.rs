@@ -103,7 +103,7 @@ impl Election {
             match tokio::time::timeout(self.limits.leader_renew_deadline, self.attempt()).await {
                 Ok(Ok(true)) => return true,
                 Ok(Ok(false)) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "leader election"),
+                Ok(Err(error)) => tracing::warn!(%error, "leader election failed"),
                 Err(_) => tracing::warn!("leader election: the API server does not answer"),
             }
             tokio::select! {

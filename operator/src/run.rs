@@ -52,8 +52,8 @@ async fn wait_for_signal(stop: &CancellationToken) -> anyhow::Result<()> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     tokio::select! {
-        _ = terminate.recv() => tracing::info!("SIGTERM: finishing the passes under way"),
-        _ = interrupt.recv() => tracing::info!("SIGINT: finishing the passes under way"),
+        _ = terminate.recv() => tracing::info!("SIGTERM: finishing the running reconciles"),
+        _ = interrupt.recv() => tracing::info!("SIGINT: finishing the running reconciles"),
         () = stop.cancelled() => {}
     }
     Ok(())
@@ -109,7 +109,7 @@ async fn lead(
         _ = &mut controllers => {
             metrics.set_leader(false);
             election.release().await?;
-            anyhow::ensure!(stop.is_cancelled(), "the controllers ended by themselves");
+            anyhow::ensure!(stop.is_cancelled(), "the controllers stopped unexpectedly");
             return Ok(());
         }
     };
@@ -127,7 +127,7 @@ async fn identity(
     client: &Client,
 ) -> anyhow::Result<OperatorIdentity> {
     let request = tokio::time::timeout(limits.discovery_timeout, client.apiserver_version()).await;
-    let unknown = "the API server does not tell its version";
+    let unknown = "cannot read the API server's version";
     let version = request.context(unknown)?.context(unknown)?.git_version;
     let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
     Ok(OperatorIdentity {

@@ -38,7 +38,7 @@ pub(crate) async fn run(options: SmokeTestOptions, limits: &Limits) -> anyhow::R
     let removed = test.remove().await.context("removing the cluster of the test");
     result?;
     removed?;
-    tracing::info!("passed: made a cluster, wrote and read a row, removed it, nothing is left");
+    tracing::info!("passed: created a cluster, wrote and read a row, removed it, nothing is left");
     Ok(())
 }
 
@@ -74,7 +74,7 @@ impl SmokeTest {
             },
         }))?;
         self.clusters().create(&PostParams::default(), &cluster).await?;
-        tracing::info!(name = options.name, "made a cluster, waiting until it is Available");
+        tracing::info!(name = options.name, "created a cluster, waiting until it is Available");
         self.wait_until_available().await?;
         let limit = options.timeout;
         tokio::time::timeout(limit, self.use_sql())

@@ -66,10 +66,10 @@ impl Metrics {
         let leader = Gauge::default();
         let conditions = Family::default();
         let mut registry = Registry::with_prefix("crdb_operator");
-        registry.register("reconcile", "Passes over clusters", reconciles.clone());
-        let help = "Time that a pass took";
+        registry.register("reconcile", "Number of reconciles", reconciles.clone());
+        let help = "Duration of a reconcile";
         registry.register("reconcile_duration_seconds", help, duration.clone());
-        registry.register("reconcile_failures", "Passes that failed", failures.clone());
+        registry.register("reconcile_failures", "Number of failed reconciles", failures.clone());
         registry.register("leader", "Whether this process is the leader", leader.clone());
         let help = "Conditions of clusters: 1 True, 0 False, -1 Unknown";
         registry.register("cluster_condition", help, conditions.clone());

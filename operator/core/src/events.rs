@@ -39,25 +39,29 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
                 ("PodReplaced", format!("replacing the broken pod of {}", operation.slot))
             }
             OperationType::RestartPod => ("PodRestarted", format!("restarting {}", operation.slot)),
-            OperationType::Drain => {
-                ("DrainStarted", format!("{} rests, as spec.maintenance says", node(operation)))
+            OperationType::Drain => (
+                "DrainStarted",
+                format!("{} is being drained for spec.maintenance", node(operation)),
+            ),
+            OperationType::Undrain => {
+                ("DrainEnded", format!("{} is being undrained", node(operation)))
             }
-            OperationType::Undrain => ("DrainEnded", format!("{} serves again", node(operation))),
             OperationType::Decommission => {
-                ("DecommissionStarted", format!("{} leaves the cluster", node(operation)))
+                ("DecommissionStarted", format!("{} is being decommissioned", node(operation)))
             }
             OperationType::Recommission => {
-                ("Recommissioned", format!("{} stays in the cluster", node(operation)))
+                ("Recommissioned", format!("{} is being recommissioned", node(operation)))
             }
             OperationType::RemoveSlot => {
-                let text = "is no member: deleting its StatefulSet, not its volume";
+                let text = "is not a member: deleting its StatefulSet and keeping its volume";
                 ("SlotRemoved", format!("{} {text}", node(operation)))
             }
-            OperationType::DeleteVolume => {
-                ("VolumeDeleted", format!("deleting the volume of {}, which left", node(operation)))
-            }
+            OperationType::DeleteVolume => (
+                "VolumeDeleted",
+                format!("deleting the volume of decommissioned node {}", node(operation)),
+            ),
             OperationType::ReplaceClaim => {
-                let text = "never got a volume: making it anew, as the spec says now";
+                let text = "was never bound: recreating it from the current spec";
                 ("ClaimReplaced", format!("the claim of {} {text}", operation.slot))
             }
         };

@@ -139,7 +139,7 @@ fn check_flags(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
         let why = if name.is_some_and(is_reserved_flag) {
             "belongs to the operator".to_owned()
         } else {
-            format!("is no flag; there are --{}", FREE_FLAGS.join(", --"))
+            format!("is not a known flag; the allowed flags are --{}", FREE_FLAGS.join(", --"))
         };
         violations.push(format!("{field}: `{flag}` {why}"));
     }
@@ -158,7 +158,7 @@ fn check_pools(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
             ));
         }
         if spec.pools.iter().take(index).any(|other| other.name == *name) {
-            violations.push(format!("spec.pools[{index}].name: `{name}` is there twice"));
+            violations.push(format!("spec.pools[{index}].name: `{name}` is used twice"));
         }
         let Some(region) = &pool.region else {
             if pool.zone.is_some() {
@@ -205,11 +205,11 @@ fn pod_overlay(spec: &CrdbClusterSpec, violations: &mut Vec<String>) -> PodTempl
         pod_template::disallowed_fields(&written).into_iter().map(|path| format!("{field}.{path}"));
     let refused: Vec<String> = refused.filter(|path| !unknown_fields.contains(path)).collect();
     violations.extend(
-        unknown_fields.into_iter().map(|path| format!("{path}: no field of a pod template")),
+        unknown_fields.into_iter().map(|path| format!("{path}: not a field of a pod template")),
     );
     violations.extend(refused.into_iter().map(|path| match hint(&path) {
         Some(other) => format!("{path}: set {other} instead"),
-        None => format!("{path}: not accepted, as the operator makes pods for users who may not"),
+        None => format!("{path}: not allowed, because it could give the pod additional privileges"),
     }));
     let metadata = overlay.metadata.clone().unwrap_or_default();
     let labels = metadata.labels.unwrap_or_default();

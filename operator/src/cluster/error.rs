@@ -60,7 +60,7 @@ pub(super) enum StepError {
     #[error("Kubernetes API: {}", api_message(.0))]
     Kube(#[from] kube::Error),
     /// No node is reachable.
-    #[error("no node of the database answers")]
+    #[error("no database node responds")]
     NoGateway,
     /// A precondition of the planned deletion does not hold.
     #[error("nothing is deleted: {0}")]

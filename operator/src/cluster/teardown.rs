@@ -51,7 +51,9 @@ pub(super) async fn tear_down(
 
 fn final_event(kept: Option<&str>, claims: usize) -> Event {
     let (type_, reason, note) = match kept {
-        Some(why) => (EventType::Warning, "VolumesKept", format!("{claims} volumes stay: {why}")),
+        Some(why) => {
+            (EventType::Warning, "VolumesKept", format!("{claims} volumes are kept: {why}"))
+        }
         None => (EventType::Normal, "VolumesDeleted", "no volume is left".to_owned()),
     };
     let (reason, action) = (reason.to_owned(), "Delete".to_owned());

@@ -114,7 +114,7 @@ pub(crate) async fn run(options: Options, limits: &Limits) -> Result<()> {
     let draining = CancellationToken::new();
     let loaded = watch::Sender::new(endpoints);
     tokio::select! {
-        status = child.wait() => bail!("the proxy ended by itself: {}", status?),
+        status = child.wait() => bail!("the proxy exited unexpectedly: {}", status?),
         served = serve_readiness(&options, limits, draining.clone()) => served?,
         () = follow_endpoints(&options, limits, &proxy, &loaded) => {}
         () = retire_sessions(&options, limits, &loaded, &draining), if options.proxy_protocol => {}
@@ -199,7 +199,7 @@ async fn drain(
         }
     };
     if timeout(Duration::from_secs(options.stop_seconds), drained).await.is_err() {
-        tracing::warn!(sessions = ?sessions(), "cutting the sessions that are left");
+        tracing::warn!(sessions = ?sessions(), "closing the remaining sessions");
     }
 }
 

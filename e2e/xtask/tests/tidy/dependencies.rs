@@ -62,7 +62,10 @@ const ONLY: &[(&str, &[&str])] = &[
     ("crdb-rocks", &["crdb-server"]),
     ("raft", &["crdb-raftstore"]),
     ("kube", &["crdb-operator", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
-    ("k8s-openapi", &["crdb-operator", "crdb-operator-core", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
+    (
+        "k8s-openapi",
+        &["crdb-operator", "crdb-operator-core", "crdb-api", "kubectl-crdb", "crdb-e2e"],
+    ),
 ];
 /// Licences that a dependency may be had under.
 const LICENCES: &[&str] = &[

@@ -18,7 +18,7 @@ pub struct Loss {
 }
 
 /// The text before and after the scheduler's message within a loss message.
-pub(crate) const SCHEDULER: (&str, &str) = ("no machine fits its pod (", "); ");
+pub(crate) const SCHEDULER: (&str, &str) = ("its pod is unschedulable (", "); ");
 
 /// Strips the scheduler's messages from a loss message. They change whenever a machine is added or
 /// removed.

@@ -71,7 +71,7 @@ pub(super) fn plan_decommissions(
             cause: DecommissionCause::Surplus,
             kept: None,
             state: State::RemovingSlot,
-            message: "it has left; its StatefulSet goes".to_owned(),
+            message: "decommissioned; deleting its StatefulSet".to_owned(),
         });
     }
     steps.extend(disposal(desired, observed, plan));
@@ -174,18 +174,19 @@ impl DecommissionPlanner<'_> {
     fn next(&self, decommission: &PlannedDecommission) -> NextAction {
         let Some(node_id) = decommission.node_id else { return self.never_joined(decommission) };
         let Some(member) = node(self.observed, node_id) else {
-            return (State::Preflight, "no node of the database answers".to_owned(), None);
+            return (State::Preflight, "no database node responds".to_owned(), None);
         };
         let slot = decommission.slot.clone();
         match (&decommission.cause, member.membership) {
             (DecommissionCause::Revoked, _) => {
-                let text = "it stays: the spec does not have it leave any more".to_owned();
+                let text =
+                    "recommissioning, because the spec no longer removes this node".to_owned();
                 (State::Preflight, text, Some(Step::Recommission { slot, node_id }))
             }
             (_, Membership::Active) => self.start(decommission, member),
             (_, Membership::Decommissioning) => self.advance(decommission, node_id),
             (_, Membership::Decommissioned) => {
-                (State::RemovingSlot, "it has left".to_owned(), None)
+                (State::RemovingSlot, "decommissioned".to_owned(), None)
             }
         }
     }
@@ -199,17 +200,18 @@ impl DecommissionPlanner<'_> {
             return wait("the cluster is being initialized");
         }
         if !self.plan.knows_members(self.observed) {
-            return wait("no node of the database answers");
+            return wait("no database node responds");
         }
         let slot = &decommission.slot;
         if matches!(self.observed.responses.get(slot), Some(NodeResponse::Member { .. })) {
-            return wait("it has just joined, and the other nodes have still to hear of it");
+            return wait("it has just joined; waiting until the other nodes know it");
         }
         let volume = self.observed.volumes.get(slot);
         let marked = volume.is_none_or(|volume| volume.mark.is_abandoned());
         if !marked && let Some(store) = volume.and_then(|volume| volume.mark.store_uuid.as_ref()) {
             let text = format!(
-                "its volume holds store {store}, of which the database knows nothing; nothing is changed"
+                "its volume holds store {store}, which the database does not know; nothing is \
+                 changed"
             );
             return (State::Blocked, text, None);
         }
@@ -218,7 +220,7 @@ impl DecommissionPlanner<'_> {
             uid: view.uid.clone(),
             node_id: None,
         });
-        (State::RemovingSlot, "it never joined; its StatefulSet goes".to_owned(), step)
+        (State::RemovingSlot, "it never joined; deleting its StatefulSet".to_owned(), step)
     }
 
     /// Decides whether an active node may start decommissioning.
@@ -239,7 +241,7 @@ impl DecommissionPlanner<'_> {
             && member.liveness != Liveness::Live
             && !lost.any(|loss| loss.node_id == member.node_id)
         {
-            let text = "it is not alive, and may come back; if it never will, set source: Dead in its \
+            let text = "it is down and may return; if it never will, set source: Dead in its \
                         entry of spec.decommission";
             return (State::Blocked, text.to_owned(), None);
         }
@@ -250,22 +252,26 @@ impl DecommissionPlanner<'_> {
             return wait(text);
         }
         if let Some(busy) = self.busy {
-            return wait(format!("it waits until {busy} has left"));
+            return wait(format!("waiting until {busy} is decommissioned"));
         }
         let node_id = member.node_id;
         let Some(preflight) = self.observed.preflights.get(&node_id) else {
-            return wait("the database does not say whether it can leave".to_owned());
+            return wait("waiting for the result of the preflight check".to_owned());
         };
         let reasons = preflight.status.messages.join("; ");
         // Only live nodes wait: repairing the ranges of a down node may require its decommission.
         if preflight.in_repair > 0 && member.liveness == Liveness::Live {
-            let text = format!("ranges that lack replicas get them first: {}", preflight.in_repair);
+            let text = format!(
+                "waiting for under-replicated ranges to be repaired: {}",
+                preflight.in_repair
+            );
             return wait(text);
         }
         if preflight.status.verdict == RemovalVerdict::Refused {
             return (State::Blocked, format!("nothing is changed: {reasons}"), None);
         }
-        let reasons = if reasons.is_empty() { "it can leave".to_owned() } else { reasons };
+        let reasons =
+            if reasons.is_empty() { "the preflight check passed".to_owned() } else { reasons };
         let (slot, generation) = (decommission.slot.clone(), preflight.generation);
         (State::Preflight, reasons, Some(Step::StartDecommission { slot, node_id, generation }))
     }
@@ -281,27 +287,28 @@ impl DecommissionPlanner<'_> {
             // A lost node does not wait for other down nodes to return.
             member.is_none_or(|node| !lost && node.liveness != Liveness::Live)
         });
-        missing.map(|slot| format!("{slot} has to be there first"))
+        missing.map(|slot| format!("waiting until {slot} has joined and is live"))
     }
 
     /// Handles a node that is already decommissioning.
     fn advance(&self, decommission: &PlannedDecommission, node_id: u32) -> NextAction {
         let Some(progress) = self.observed.progress.get(&node_id) else {
-            let text = "the database does not say how far it is".to_owned();
+            let text = "the database has not reported the progress".to_owned();
             return (State::MovingReplicas, text, None);
         };
         if progress.replicas == 0 {
             if decommission.cause == DecommissionCause::Database {
-                let text = "it is empty; whoever asked the database to have it leave ends that";
+                let text = "it has no replicas left; the decommission was started outside the \
+                            operator and must be finished there";
                 return (State::AwaitingFinalize, text.to_owned(), None);
             }
             if is_manual(decommission) {
-                let text = "it is empty, and leaves for good when finalize is set to Automatic in its \
+                let text = "it has no replicas left; to finish, set finalize to Automatic in its \
                             entry of spec.decommission";
                 return (State::AwaitingFinalize, text.to_owned(), None);
             }
             let step = Step::Finalize { slot: decommission.slot.clone(), node_id };
-            return (State::MovingReplicas, "it is empty".to_owned(), Some(step));
+            return (State::MovingReplicas, "it has no replicas left".to_owned(), Some(step));
         }
         let start = progress.start_replicas.max(progress.replicas);
         let mut text = format!("{} of {start} replicas are left", progress.replicas);

@@ -45,7 +45,7 @@ pub(super) fn cluster_id(
         let sources: Vec<String> =
             claims.iter().map(|(id, source)| format!("{source} says {id}")).collect();
         return Err(format!(
-            "different clusters meet here: {}; nothing is changed. Remove the volumes that do not \
+            "conflicting cluster ids: {}; nothing is changed. Remove the volumes that do not \
              belong to this cluster, or delete this object and declare it under another name",
             sources.join(", ")
         ));

@@ -41,7 +41,7 @@ pub(super) fn losses(
         let (removed_by_policy, message) = if is_decommissioning_as_lost(status, node)
             && desired.spec.node_loss.auto_replace != AutoReplace::Never
         {
-            (true, "it was given up, and leaves".to_owned())
+            (true, "it was declared lost and is being decommissioned".to_owned())
         } else {
             let (data_is_gone, why) = reason(desired, observed, node, &slot, holds_slot)?;
             let (removed_by_policy, action) =
@@ -73,8 +73,8 @@ fn reason(
     }
     if !holds_slot {
         let text = match observed.view().is_some_and(|view| view.has_successor(node)) {
-            true => "its store is gone, another node has its place".to_owned(),
-            false => format!("its store is gone, with the claim {}", slot.volume_claim()),
+            true => "its store is gone, and a new node has taken its slot".to_owned(),
+            false => format!("its store is gone with the claim {}", slot.volume_claim()),
         };
         return Some((true, text));
     }
@@ -103,7 +103,7 @@ fn apply_policy(
 ) -> (bool, String) {
     let (policy, id) = (&desired.spec.node_loss, node.node_id);
     if is_in_maintenance(desired, view, node) {
-        return (false, "spec.maintenance names it, so it is expected back".to_owned());
+        return (false, "it is listed in spec.maintenance, so it is expected to return".to_owned());
     }
     let covered = match policy.auto_replace {
         AutoReplace::Never => false,
@@ -120,13 +120,13 @@ fn apply_policy(
         );
         return (false, text);
     }
-    let end = if holds_slot { "a new node takes its place" } else { "it leaves the cluster" };
+    let end = if holds_slot { "a new node will replace it" } else { "it will be decommissioned" };
     if view.is_outage() {
         return (false, format!("{end} once more than half of the nodes are alive"));
     }
     let grace = policy.grace_seconds;
     if node.downtime < Duration::from_secs(u64::from(grace)) {
-        return (false, format!("{end} when it has been away for {grace} s"));
+        return (false, format!("{end} after it has been down for {grace} s"));
     }
     (true, end.to_owned())
 }

@@ -44,16 +44,16 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     let waits = if plan.step != Step::None
         || plan.decommissions.iter().any(PlannedDecommission::is_in_progress)
     {
-        "it waits for another operation"
+        "waiting for another operation"
     } else if !observed.is_healthy() {
-        "it waits until every node is alive and every range has its replicas"
+        "waiting until every node is live and every range is fully replicated"
     } else if let Some(other) = unresponsive.iter().find(|other| **other != slot) {
-        &format!("it waits until {other} answers")
+        &format!("waiting until {other} responds")
     } else if !stable {
-        "it waits until every pod has been ready for a while"
+        "waiting until every pod has been ready for a while"
     } else if !written {
         // A pod created from the old template would be due for a restart again.
-        "it waits until its StatefulSet asks for it"
+        "waiting until its StatefulSet is updated"
     } else {
         plan.step = Step::RestartPod { slot: slot.clone(), pod_uid };
         "now"

@@ -68,7 +68,7 @@ pub(super) fn roster(
     {
         return Err(format!(
             "pool `{}` is not declared, but the volume of {stray} may hold data of a member: \
-             declare the pool again, with nodes: 0 if it is to go",
+             declare the pool again, with nodes: 0 to remove it",
             stray.pool
         ));
     }
@@ -139,7 +139,7 @@ fn listed<'a>(
     for entry in &desired.spec.decommission {
         let node = entry.node_id;
         if cluster_id != Some(&entry.cluster_id) {
-            roster.ignored.push(format!("n{node} is one of cluster {}", entry.cluster_id));
+            roster.ignored.push(format!("n{node} belongs to cluster {}", entry.cluster_id));
             continue;
         }
         let member = node_of(observed, node);
@@ -259,7 +259,7 @@ fn surplus_of(
         let node_id = observed.member(slot).map(|node| node.node_id);
         let decommission =
             PlannedDecommission::new((*slot).clone(), node_id, DecommissionCause::Surplus);
-        let text = || format!("it stays while {} may come back", down.join(", "));
+        let text = || format!("kept while {} is down and may return", down.join(", "));
         PlannedDecommission { kept: (index >= free).then(text), ..decommission }
     });
     surplus.collect()

@@ -33,7 +33,11 @@ impl StatusInputs<'_> {
         let update = |state, reason, text| (conditions::LOAD_BALANCER_READY, state, reason, text);
         let cloud = spec.service.type_ == ServiceType::LoadBalancer;
         if cloud && self.observed.external_address.is_none() {
-            return update(State::False, "Pending", "the cloud has given no address yet".into());
+            return update(
+                State::False,
+                "Pending",
+                "the cloud provider has not assigned an address yet".into(),
+            );
         }
         if ready_nodes == 0 {
             return update(State::False, "NoReadyEndpoints", "no node is ready for SQL".into());

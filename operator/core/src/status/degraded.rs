@@ -55,9 +55,9 @@ impl StatusInputs<'_> {
         let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
         (self.plan.initialized && empty && !self.plan.slots.is_empty()).then(|| {
             format!(
-                "no node has a store of cluster {id}, which was initialized: the data is not here, \
-                 and no other cluster is made in its place. Bring the volumes back, or delete this \
-                 object and its volumes and declare the cluster again"
+                "no node has a store of cluster {id}, which was initialized: the data is \
+                 missing, and the operator will not initialize a new cluster. Restore the \
+                 volumes, or delete this object and its volumes and declare the cluster again"
             )
         })
     }
@@ -105,7 +105,7 @@ impl StatusInputs<'_> {
         let claim = self.observed.volumes.get(slot).filter(|claim| !claim.bound);
         let class = claim.map(|claim| match &claim.class {
             Some(class) => format!("storage class {class}"),
-            None => "the default storage class, which there may not be".to_owned(),
+            None => "the default storage class, if there is one".to_owned(),
         });
         // The scheduler mentions the claim if its storage class provisions no volume.
         if let Some(class) = &class
@@ -128,8 +128,8 @@ impl StatusInputs<'_> {
         requirements.extend(class.map(|class| format!("with a volume of {class}")));
         let requirements = match requirements.as_slice() {
             [] => String::new(),
-            requirements => format!(" (it is to run {})", requirements.join(", ")),
+            requirements => format!(" (it must run {})", requirements.join(", ")),
         };
-        Some(("PodUnschedulable", format!("{name} fits no machine{requirements}: {message}")))
+        Some(("PodUnschedulable", format!("{name} cannot be scheduled{requirements}: {message}")))
     }
 }

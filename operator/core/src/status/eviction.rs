@@ -39,12 +39,12 @@ impl StatusInputs<'_> {
 fn awaited(row: &NodeRow) -> String {
     let event = match row.decommission.as_ref().map(|found| found.state) {
         Some(DecommissionState::AwaitingFinalize) => {
-            "has left (kubectl crdb finalize-decommission)"
+            "is decommissioned (kubectl crdb finalize-decommission)"
         }
-        Some(_) => "has left",
-        None if row.maintenance => "serves again (kubectl crdb undrain)",
+        Some(_) => "is decommissioned",
+        None if row.maintenance => "is undrained (kubectl crdb undrain)",
         // Another node has taken the slot, so this one will never return.
-        None if !row.pod.starts_with(&row.name) => "has left (kubectl crdb decommission)",
+        None if !row.pod.starts_with(&row.name) => "is decommissioned (kubectl crdb decommission)",
         None => "is ready",
     };
     format!("{} {event}", row.name)

@@ -65,7 +65,7 @@ pub fn invalid(
     }
     for type_ in conditions::ALL {
         if conditions::find(&status.conditions, type_).is_none() {
-            let text = "not looked at: the spec is invalid";
+            let text = "not evaluated: the spec is invalid";
             let new = condition(type_, State::Unknown, "SpecInvalid", text, generation, now);
             status.conditions.push(new);
         }
@@ -354,15 +354,15 @@ impl StatusInputs<'_> {
                 State::False,
                 "Idle",
                 format!(
-                    "{} run with an older pod template and take the declared one when their pods \
-                     are replaced: a new spec.upgrade.restartRequest does that, one after the other",
+                    "{} run with an outdated pod template until their pods are replaced: change \
+                     spec.upgrade.restartRequest for a rolling restart",
                     outdated.join(", ")
                 ),
             );
         }
         if !self.plan.drained.is_empty() {
             let nodes: Vec<String> = self.plan.drained.iter().map(|id| format!("n{id}")).collect();
-            let text = format!("at rest for maintenance: {}", nodes.join(", "));
+            let text = format!("drained for maintenance: {}", nodes.join(", "));
             return update(State::False, "Idle", text);
         }
         if ready < wanted {
@@ -373,7 +373,7 @@ impl StatusInputs<'_> {
             };
         }
         if !self.plan.decommissions.is_empty() {
-            let text = "nodes are to leave, and do not go on: see the condition Decommissioning";
+            let text = "a decommission is not progressing: see the condition Decommissioning";
             return update(State::False, "Idle", text.to_owned());
         }
         update(State::False, "Idle", "everything is as declared".to_owned())
@@ -386,7 +386,7 @@ impl StatusInputs<'_> {
         let decommissions = &self.plan.decommissions;
         let Some(first) = decommissions.iter().map(|it| it.state).min() else {
             return match self.plan.ignored.as_slice() {
-                [] => (type_, State::False, "None", "no node is to leave".to_owned()),
+                [] => (type_, State::False, "None", "no decommission is pending".to_owned()),
                 ignored => {
                     let text = format!(
                         "entries of spec.decommission have no effect: {}",
@@ -435,7 +435,10 @@ impl StatusInputs<'_> {
             }
         }
         let (state, reason, text) = if !leaving.is_empty() {
-            let text = format!("deleted, and gone when their pods stop: {}", leaving.join(", "));
+            let text = format!(
+                "claims are being deleted and will be gone when their pods stop: {}",
+                leaving.join(", ")
+            );
             (State::False, "Terminating", text)
         } else if !pending.is_empty() {
             (State::False, "Pending", format!("not bound yet: {}", pending.join(", ")))
@@ -449,7 +452,7 @@ impl StatusInputs<'_> {
     }
 
     fn certificates(&self) -> ConditionUpdate {
-        let text = "tls.mode is Disabled: traffic is not encrypted, nobody is authenticated";
+        let text = "tls.mode is Disabled: traffic is not encrypted, clients are not authenticated";
         (conditions::CERTIFICATES_VALID, State::False, "Disabled", text.to_owned())
     }
 }
@@ -468,14 +471,14 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
         None => update(
             State::Unknown,
             "Unknown",
-            "no node answers the operator; the database may serve all the same".to_owned(),
+            "no node responds to the operator; the database may still be serving".to_owned(),
         ),
         Some(view) if view.ranges.is_some_and(|ranges| ranges.unavailable > 0) => {
             let ranges = view.ranges.unwrap_or_default();
             // A range whose leaseholder died still has quorum, and gets a new leaseholder in
             // seconds.
             if !view.is_outage() && observed.unavailable_for < limits.lease_failover {
-                let text = format!("{ready} nodes serve SQL; ranges have to find new leaseholders");
+                let text = format!("{ready} nodes serve SQL; some ranges are acquiring new leases");
                 return update(State::True, "QuorumHealthy", text);
             }
             let text = format!("{} of {} ranges have no quorum", ranges.unavailable, ranges.total);

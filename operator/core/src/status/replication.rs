@@ -34,7 +34,7 @@ pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpda
         return update(State::False, "Violating", text);
     }
     if ranges.constraint_violations > 0 {
-        let text = "replicas are in places that zone configurations do not allow";
+        let text = "some replicas violate the constraints of their zone configurations";
         return update(State::False, "Violating", text.to_owned());
     }
     if let Some(text) = list(status, uncertainty) {

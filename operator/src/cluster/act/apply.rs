@@ -126,7 +126,7 @@ where
     whole.meta_mut().resource_version = found.resource_version();
     let manager = Some(keys::MANAGER.to_owned());
     let params = PostParams { field_manager: manager, ..PostParams::default() };
-    tracing::info!(name, "replacing an object that was changed by somebody else");
+    tracing::info!(name, "replacing an object that has conflicting outside changes");
     // If the spec itself is at fault, the replace fails with the same message.
     api.replace(&name, &params, &whole).await.map(drop)
 }
@@ -199,8 +199,8 @@ fn describe(kind: Kind, name: &str, metadata: &ObjectMeta) -> String {
     let cluster = metadata.labels.as_ref().and_then(|labels| labels.get(keys::LABEL_CLUSTER));
     let whose = match (owners.iter().find(|owner| owner.controller == Some(true)), cluster) {
         (Some(owner), _) => format!("it is controlled by {} {}", owner.kind, owner.name),
-        (None, Some(cluster)) => format!("it was made for cluster {cluster}"),
-        (None, None) => "it was not made by this operator".to_owned(),
+        (None, Some(cluster)) => format!("it was created for cluster {cluster}"),
+        (None, None) => "it was not created by this operator".to_owned(),
     };
     format!(
         "{kind} {name} exists and {whose}: nothing is changed. Choose another cluster or pool \
@@ -219,7 +219,7 @@ async fn prune(
         if !PRUNED.contains(kind) || objects.keep.contains(&(*kind, name.clone())) {
             continue;
         }
-        tracing::info!(%kind, name, "deleting an object that is not wanted any more");
+        tracing::info!(%kind, name, "pruning an object that is not in the plan");
         match kind {
             Kind::Service => delete::<Service>(client, namespace, name, uid).await?,
             Kind::PodDisruptionBudget => {
@@ -322,14 +322,14 @@ pub(crate) async fn mark_unready(
         "type": "Ready",
         "status": "False",
         "reason": "NodeNotAlive",
-        "message": "the database does not hear of a node on this machine",
+        "message": "the database reports that a node on this machine is not live",
         "lastTransitionTime": now,
     });
     let patch = json!({"metadata": {"uid": uid}, "status": {"conditions": [condition]}});
     let params =
         PatchParams { field_manager: Some(keys::MANAGER.to_owned()), ..Default::default() };
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    tracing::info!(pod, uid, "a node is silent: taking a pod out of the Services");
+    tracing::info!(pod, uid, "marking a pod unready because a node is not live");
     match api.patch_status(pod, &params, &Patch::Strategic(patch)).await {
         // The pod was deleted or replaced.
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),

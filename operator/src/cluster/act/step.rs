@@ -54,23 +54,23 @@ impl StepExecutor<'_> {
                 self.evict(&slot.pod(), pod_uid).await
             }
             Step::Drain { slot, node_id } => {
-                tracing::info!(%slot, node_id, "a node rests");
+                tracing::info!(%slot, node_id, "draining a node");
                 Ok(admin.drain(&self.gateway()?, *node_id).await?)
             }
             Step::Undrain { slot, node_id } => {
-                tracing::info!(%slot, node_id, "a node serves again");
+                tracing::info!(%slot, node_id, "undraining a node");
                 Ok(admin.undrain(&self.gateway()?, *node_id).await?)
             }
             Step::StartDecommission { slot, node_id, generation } => {
-                tracing::info!(%slot, node_id, "a node begins to leave");
+                tracing::info!(%slot, node_id, "starting a decommission");
                 self.change(*node_id, Membership::Decommissioning, Some(*generation)).await
             }
             Step::Recommission { slot, node_id } => {
-                tracing::info!(%slot, node_id, "a node stays");
+                tracing::info!(%slot, node_id, "recommissioning a node");
                 self.change(*node_id, Membership::Active, None).await
             }
             Step::Finalize { slot, node_id } => {
-                tracing::info!(%slot, node_id, "an empty node leaves for good");
+                tracing::info!(%slot, node_id, "finalizing a decommission");
                 self.change(*node_id, Membership::Decommissioned, None).await
             }
             Step::RemoveSlot { slot, uid, node_id } => {
@@ -78,7 +78,7 @@ impl StepExecutor<'_> {
                     self.check_decommissioned(*node_id).await?;
                 }
                 self.check_vacant(slot, *node_id).await?;
-                tracing::info!(%slot, uid, "deleting the StatefulSet of a node that is no member");
+                tracing::info!(%slot, uid, "deleting the StatefulSet of a non-member");
                 Ok(delete::<StatefulSet>(client, namespace, &slot.stateful_set(), uid).await?)
             }
             Step::DeleteVolume { slot, uid, node_id, store_uuid } => {
@@ -109,7 +109,7 @@ impl StepExecutor<'_> {
         match pods.evict(name, &params).await {
             Ok(_) => Ok(()),
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409 | 429) => {
-                tracing::debug!(name, %status, "the pod is not evicted now");
+                tracing::debug!(name, %status, "the eviction was refused; retrying later");
                 Ok(())
             }
             Err(error) => Err(error.into()),
@@ -160,9 +160,11 @@ impl StepExecutor<'_> {
         let Some(claim) = claims.get_opt(&name).await? else { return Ok(()) };
         let found = volume_view(&claim);
         if found.uid != uid || !found.never_bound {
-            return Err(StepError::PreconditionFailed(format!("{name} has got a volume")));
+            return Err(StepError::PreconditionFailed(format!(
+                "{name} has been bound or replaced"
+            )));
         }
-        tracing::info!(claim = name, uid, "making a claim anew that never got a volume");
+        tracing::info!(claim = name, uid, "recreating a claim that was never bound");
         let seen =
             Preconditions { uid: Some(found.uid), resource_version: claim.resource_version() };
         delete_if::<PersistentVolumeClaim>(client, self.namespace, &name, seen).await?;
@@ -198,7 +200,7 @@ impl StepExecutor<'_> {
         // Checked last: a node can be recommissioned only while its process runs, and its pod is
         // gone by now.
         self.check_decommissioned(node_id).await?;
-        tracing::info!(claim = name, uid, node_id, "deleting the volume of a node that left");
+        tracing::info!(claim = name, uid, node_id, "deleting the volume of a decommissioned node");
         let seen =
             Preconditions { uid: Some(found.uid), resource_version: claim.resource_version() };
         let client = self.client;

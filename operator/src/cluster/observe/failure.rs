@@ -70,13 +70,13 @@ fn exit_failure(declared: Option<&Container>, end: &ContainerStateTerminated) ->
         let limit = limit.map_or("its machine has".to_owned(), |limit| {
             format!("its memory limit of {} allows", limit.0)
         });
-        let message = format!("it is killed for using more memory than {limit}");
+        let message = format!("it was killed for using more memory than {limit}");
         return PodFailure { kind: PodFailureKind::OutOfMemory, message };
     }
     let code = end.exit_code;
     let message = match explaining_line(end.message.as_deref().unwrap_or_default()) {
-        Some(line) => format!("its process ends with exit status {code}: {line}"),
-        None => format!("its process ends with exit status {code}"),
+        Some(line) => format!("its process exits with status {code}: {line}"),
+        None => format!("its process exits with status {code}"),
     };
     PodFailure { kind: PodFailureKind::CrashLoop, message }
 }
@@ -122,7 +122,7 @@ mod tests {
         );
         let log = "starting\nerror: unexpected argument '--nosuch' found\n\nUsage: crdb start\n";
         let end = json!({"terminated": {"exitCode": 2, "reason": "Error", "message": log}});
-        let flag = "CrashLoop: its process ends with exit status 2: error: unexpected argument \
+        let flag = "CrashLoop: its process exits with status 2: error: unexpected argument \
                     '--nosuch' found";
         let looping = json!({"state": waiting("CrashLoopBackOff"), "lastState": end});
         assert_eq!(diagnosis(looping).unwrap(), flag);
@@ -136,7 +136,7 @@ mod tests {
         let killed = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
         assert_eq!(
             diagnosis(json!({"state": waiting("CrashLoopBackOff"), "lastState": killed})).unwrap(),
-            "OutOfMemory: it is killed for using more memory than its memory limit of 64Mi allows"
+            "OutOfMemory: it was killed for using more memory than its memory limit of 64Mi allows"
         );
         assert_eq!(diagnosis(json!({"state": waiting("ContainerCreating")})), None);
     }

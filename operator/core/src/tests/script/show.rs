@@ -76,7 +76,7 @@ fn show_step(step: &Step) -> String {
             format!("delete {} ({uid}) of n{node_id}, store {store_uuid}", slot.volume_claim())
         }
         Step::ReplaceClaim { slot, uid, pod_uid } => {
-            format!("make {} ({uid}) anew, and {pod_uid:?}", slot.volume_claim())
+            format!("recreate {} ({uid}) and pod {pod_uid:?}", slot.volume_claim())
         }
     }
 }
