@@ -151,7 +151,7 @@ impl Election {
         Ok(())
     }
 
-    /// Tries once to acquire or renew the Lease. Returns whether this process is the leader.
+    /// Makes one attempt to acquire or renew the Lease. Returns whether this process is the leader.
     async fn attempt(&mut self) -> anyhow::Result<bool> {
         let found = self.api.get_opt(&self.name).await.context("reading the lease")?;
         let seen = found.as_ref().map(|lease| self.observe(lease));

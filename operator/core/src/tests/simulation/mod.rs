@@ -304,7 +304,7 @@ fn any_change_after_a_volume_loss_converges() {
     run_matrix(Situation::Displacement, Some(SAMPLED_POINTS));
 }
 
-/// Tries every point: thousands of runs, which need an optimized build.
+/// Covers every point: thousands of runs, which need an optimized build.
 #[test]
 #[ignore = "takes minutes"]
 fn any_change_at_any_point_converges() {
