@@ -66,7 +66,9 @@ impl Clients {
         for sql in statements {
             let poll = Timeout::Short.poll(format!("{sql} succeeds"));
             let mut attempts = 0;
-            while let Err(failure) = self.once(attempts % self.ports.len().max(1), sql).await {
+            while let Err(failure) =
+                self.execute_once(attempts % self.ports.len().max(1), sql).await
+            {
                 attempts += 1;
                 poll.retry(failure).await?;
             }
@@ -74,7 +76,7 @@ impl Clients {
         Ok(())
     }
 
-    async fn once(&self, node: usize, sql: &str) -> Result<(), Failure> {
+    async fn execute_once(&self, node: usize, sql: &str) -> Result<(), Failure> {
         let mut session = self.connect(node, Style::Simple).await?;
         // A duplicate means that an earlier attempt succeeded and its response was lost.
         match timeout(Duration::from_secs(30), session.execute(sql, &[])).await {

@@ -23,14 +23,14 @@ pub enum Action {
 }
 
 impl Action {
-    fn needs(self) -> Option<i64> {
+    fn required_value(self) -> Option<i64> {
         match self {
             Action::Read(value) | Action::Swap(value, _) => Some(value),
             Action::Write(_) => None,
         }
     }
 
-    fn makes(self) -> Option<i64> {
+    fn resulting_value(self) -> Option<i64> {
         match self {
             Action::Write(value) | Action::Swap(_, value) => Some(value),
             Action::Read(_) => None,
@@ -84,14 +84,14 @@ impl Chain {
 ///
 /// The calls are not linearizable. The message names the values involved.
 pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
-    let steps = without_unseen(steps);
+    let steps = drop_unobserved(steps);
     let mut seen_by: BTreeMap<i64, Vec<Step>> = BTreeMap::new();
     let mut written = BTreeSet::from([initial]);
     for step in &steps {
-        if let Some(value) = step.action.makes().filter(|value| !written.insert(*value)) {
+        if let Some(value) = step.action.resulting_value().filter(|value| !written.insert(*value)) {
             return Err(format!("{value} was written twice"));
         }
-        if let Some(value) = step.action.needs() {
+        if let Some(value) = step.action.required_value() {
             seen_by.entry(value).or_default().push(*step);
         }
     }
@@ -120,25 +120,26 @@ fn chain(mut chain: Chain, seen_by: &mut BTreeMap<i64, Vec<Step>>) -> Result<Cha
     while let Some(value) = next {
         let seen = seen_by.remove(&value).unwrap_or_default();
         let (swaps, reads): (Vec<Step>, Vec<Step>) =
-            seen.into_iter().partition(|step| step.action.makes().is_some());
+            seen.into_iter().partition(|step| step.action.resulting_value().is_some());
         if swaps.len() > 1 {
             return Err(format!("{} swaps found {value}", swaps.len()));
         }
         chain.append(&reads, value)?;
         chain.append(&swaps, value)?;
-        next = swaps.first().and_then(|swap| swap.action.makes());
+        next = swaps.first().and_then(|swap| swap.action.resulting_value());
     }
     Ok(chain)
 }
 
 /// Repeatedly drops the calls with an unknown outcome whose value no other call observed.
-fn without_unseen(steps: &[Step]) -> Vec<Step> {
+fn drop_unobserved(steps: &[Step]) -> Vec<Step> {
     let mut kept = steps.to_vec();
     loop {
-        let seen: BTreeSet<i64> = kept.iter().filter_map(|step| step.action.needs()).collect();
+        let seen: BTreeSet<i64> =
+            kept.iter().filter_map(|step| step.action.required_value()).collect();
         let before = kept.len();
         kept.retain(|step| {
-            let unseen = step.action.makes().is_none_or(|value| !seen.contains(&value));
+            let unseen = step.action.resulting_value().is_none_or(|value| !seen.contains(&value));
             step.completed.is_some() || !unseen
         });
         if kept.len() == before {
@@ -216,8 +217,8 @@ mod tests {
                     steps.iter().filter_map(|it| it.completed).any(|at| at < step.invoked);
                 let rest = [&steps[..n], &steps[n + 1..]].concat();
                 !is_late
-                    && step.action.needs().is_none_or(|needed| needed == value)
-                    && has_order(step.action.makes().unwrap_or(value), &rest)
+                    && step.action.required_value().is_none_or(|needed| needed == value)
+                    && has_order(step.action.resulting_value().unwrap_or(value), &rest)
             })
     }
 
@@ -234,7 +235,7 @@ mod tests {
                 };
                 let actions = [Action::Read(old), Action::Write(new), Action::Swap(old, new)];
                 let action = actions[rng.random_range(0..3)];
-                values.extend(action.makes());
+                values.extend(action.resulting_value());
                 let invoked = new.unsigned_abs() * 2 + rng.random_range(0..8);
                 let completed = rng.random_bool(0.85).then(|| invoked + rng.random_range(0..8));
                 steps.push(Step { action, invoked, completed });
@@ -268,7 +269,7 @@ mod tests {
                 _ if stale && n > 60 => Action::Read(older),
                 _ => Action::Read(value),
             };
-            if let Some(new) = action.makes() {
+            if let Some(new) = action.resulting_value() {
                 (older, value) = (value, new);
             }
             steps[n] = step(action, spans[n].0 * 1000 + n as u64, spans[n].1 * 1000 + n as u64);

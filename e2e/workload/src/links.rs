@@ -135,7 +135,7 @@ impl LinkProxy {
                     let waiting: Vec<_> = accepted.into_iter().chain(more).collect();
                     let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };
                     for (stream, peer) in waiting {
-                        let (from, state) = (self.caller(&sockets, peer.port()), self.state.clone());
+                        let (from, state) = (self.connecting_node(&sockets, peer.port()), self.state.clone());
                         connections.spawn(forward(stream, self.target, from, self.to, state));
                     }
                 }
@@ -145,10 +145,10 @@ impl LinkProxy {
     }
 
     /// Returns the node whose process owns the socket with this local port, or `None` for a client.
-    fn caller(&self, sockets: &str, port: u16) -> Option<usize> {
+    fn connecting_node(&self, sockets: &str, port: u16) -> Option<usize> {
         let socket = socket_of(sockets, port)?;
         let pids = self.pids.lock().clone();
-        pids.iter().position(|pid| pid.is_some_and(|pid| owns(pid, &socket)))
+        pids.iter().position(|pid| pid.is_some_and(|pid| owns_socket(pid, &socket)))
     }
 }
 
@@ -167,7 +167,7 @@ fn socket_of(table: &str, port: u16) -> Option<String> {
     None
 }
 
-fn owns(pid: u32, socket: &str) -> bool {
+fn owns_socket(pid: u32, socket: &str) -> bool {
     let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
     files
         .flatten()

@@ -103,7 +103,7 @@ async fn main() -> ExitCode {
 }
 
 async fn perform(args: Args) -> Result<ExitCode> {
-    let mut workloads = chosen(&args.workload, &NAMES)?;
+    let mut workloads = selected_workloads(&args.workload, &NAMES)?;
     // PostgreSQL has no AS OF SYSTEM TIME.
     workloads.retain(|name| args.on == On::Crdb || name != AsOf::NAME);
     // Use adjustable clocks if the binary has them.
@@ -219,7 +219,7 @@ fn nemeses(wanted: &[String], has_clocks: bool) -> Result<Vec<Faults>> {
     Ok(nemeses)
 }
 
-fn chosen(wanted: &[String], known: &[&str]) -> Result<Vec<String>> {
+fn selected_workloads(wanted: &[String], known: &[&str]) -> Result<Vec<String>> {
     if wanted.iter().any(|name| name == "all") {
         return Ok(known.iter().map(ToString::to_string).collect());
     }

@@ -263,7 +263,7 @@ impl<'a> Nemesis<'a> {
             FaultKind::Kill => self.kill(deadline).await,
             FaultKind::Pause => self.pause(deadline).await,
             FaultKind::Partition => self.partition(deadline).await,
-            FaultKind::Slow => self.slow(deadline).await,
+            FaultKind::Slow => self.slow_links(deadline).await,
             FaultKind::Skew => self.skew(deadline).await,
             FaultKind::Strobe => self.strobe(deadline).await,
             FaultKind::Splits => self.split().await,
@@ -274,7 +274,7 @@ impl<'a> Nemesis<'a> {
         }
     }
 
-    fn note(&mut self, text: String) {
+    fn log_fault(&mut self, text: String) {
         let (number, time) = self.clock.stamp();
         self.fault_log.log.push(Fault { number, time, text });
     }
@@ -289,7 +289,7 @@ impl<'a> Nemesis<'a> {
         tokio::time::sleep_until((Instant::now() + time).min(latest)).await;
     }
 
-    async fn hold(&mut self, deadline: Instant) {
+    async fn hold_fault(&mut self, deadline: Instant) {
         self.wait(self.timing.hold.clone(), deadline).await;
     }
 
@@ -297,25 +297,25 @@ impl<'a> Nemesis<'a> {
         let one = self.any_node();
         let victims: Vec<usize> =
             if self.rng.random_bool(0.2) { (0..self.cluster.size()).collect() } else { vec![one] };
-        self.note(format!("kill {victims:?}"));
+        self.log_fault(format!("kill {victims:?}"));
         for victim in &victims {
             self.cluster.kill(*victim)?;
         }
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         for victim in &victims {
             self.cluster.start_node(*victim)?;
         }
-        self.note(format!("start {victims:?}"));
+        self.log_fault(format!("start {victims:?}"));
         Ok(())
     }
 
     async fn pause(&mut self, deadline: Instant) -> Result<()> {
         let victim = self.any_node();
-        self.note(format!("pause {victim}"));
+        self.log_fault(format!("pause {victim}"));
         self.cluster.pause(victim)?;
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         self.cluster.resume(victim)?;
-        self.note(format!("resume {victim}"));
+        self.log_fault(format!("resume {victim}"));
         Ok(())
     }
 
@@ -332,21 +332,21 @@ impl<'a> Nemesis<'a> {
             2 => ("cut inbound of", others.iter().map(|n| (*n, one)).collect()),
             _ => ("cut", vec![(one, other), (other, one)]),
         };
-        self.note(format!("{what} {one}: {cuts:?}"));
+        self.log_fault(format!("{what} {one}: {cuts:?}"));
         for (from, to) in cuts {
             self.cluster.cut(from, to);
         }
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         self.cluster.heal_links();
-        self.note("heal".to_owned());
+        self.log_fault("heal".to_owned());
         Ok(())
     }
 
-    async fn slow(&mut self, deadline: Instant) -> Result<()> {
+    async fn slow_links(&mut self, deadline: Instant) -> Result<()> {
         let (victim, size) = (self.any_node(), self.cluster.size());
         let (delay, both) = (self.rng.random_range(SLOW_MS), self.rng.random_bool(0.3));
         let ways = if both { "to and from" } else { "to" };
-        self.note(format!("slow {ways} {victim}: {delay} ms"));
+        self.log_fault(format!("slow {ways} {victim}: {delay} ms"));
         let delay = Duration::from_millis(delay);
         for other in (0..size).filter(|n| *n != victim) {
             self.cluster.delay(other, victim, delay);
@@ -354,9 +354,9 @@ impl<'a> Nemesis<'a> {
                 self.cluster.delay(victim, other, delay);
             }
         }
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         self.cluster.heal_links();
-        self.note("heal".to_owned());
+        self.log_fault("heal".to_owned());
         Ok(())
     }
 
@@ -369,17 +369,17 @@ impl<'a> Nemesis<'a> {
                 _ => self.rng.random_range(-MAX_SKEW_NS..=MAX_SKEW_NS),
             };
             self.cluster.set_clock(n, offset)?;
-            self.note(format!("clock of {n} off by {} us", offset / 1000));
+            self.log_fault(format!("clock of {n} off by {} us", offset / 1000));
         }
         // The offsets stay in place during the next fault.
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         Ok(())
     }
 
     async fn strobe(&mut self, deadline: Instant) -> Result<()> {
         let (victim, offset) = (self.any_node(), self.rng.random_range(0..=MAX_SKEW_NS));
         let (offset, step) = (offset * 2 - MAX_SKEW_NS, self.rng.random_range(2..60));
-        self.note(format!("strobe {victim} by {} us every {step} ms", offset / 1000));
+        self.log_fault(format!("strobe {victim} by {} us every {step} ms", offset / 1000));
         let hold = Duration::from_millis(self.rng.random_range(self.timing.hold.clone()));
         let end = (Instant::now() + hold).min(deadline);
         while Instant::now() < end {
@@ -388,7 +388,7 @@ impl<'a> Nemesis<'a> {
                 tokio::time::sleep(Duration::from_millis(step)).await;
             }
         }
-        self.note("strobe ends".to_owned());
+        self.log_fault("strobe ends".to_owned());
         Ok(())
     }
 
@@ -404,7 +404,7 @@ impl<'a> Nemesis<'a> {
             ("SPLIT", table.name, self.rng.random_range(table.keys))
         };
         let sql = format!("ALTER TABLE {table} {verb} AT VALUES ({key})");
-        self.note(sql.clone());
+        self.log_fault(sql.clone());
         self.statement(&sql).await?;
         if !undo {
             self.splits.push((table, key));
@@ -422,7 +422,7 @@ impl<'a> Nemesis<'a> {
         let size = self.cluster.size();
         let from = holder.unwrap_or_else(|| self.any_node() + 1);
         let target = (from - 1 + self.rng.random_range(1..size.max(2))) % size + 1;
-        self.note(format!("lease of r{range} from n{from} to n{target}"));
+        self.log_fault(format!("lease of r{range} from n{from} to n{target}"));
         timeout(STATEMENT_TIMEOUT, relocate(self.any_port(), &range, target)).await?
     }
 
@@ -449,7 +449,7 @@ impl<'a> Nemesis<'a> {
                 self.cluster.start_node(n)?;
             }
         }
-        self.note("all healed".to_owned());
+        self.log_fault("all healed".to_owned());
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::plan::Plan;
 use crate::progress::RunProgress;
-use crate::target::{Target, arrange, run_nemesis};
+use crate::target::{Target, configure_layout, run_nemesis};
 
 use crate::driver::{Clients, Driver};
 use crate::history::{Call, to_json_lines};
@@ -114,12 +114,12 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
     verdict.note(format!("transactions are {}", plan.isolation.sql()));
     let tables = driver.workload.tables();
     if let Target::Cluster(cluster) = target {
-        verdict.note(arrange(cluster, &tables, plan.seed).await?);
+        verdict.note(configure_layout(cluster, &tables, plan.seed).await?);
     }
     let began = Instant::now();
     let progress = plan.start();
     let nemesis = run_nemesis(&driver.clock, tables, target, plan, &progress);
-    let (calls, fault_log) = tokio::join!(until_ended(&driver, plan, &progress), nemesis);
+    let (calls, fault_log) = tokio::join!(run_clients(&driver, plan, &progress), nemesis);
     let (mut calls, fault_log) = (calls?, fault_log?);
     let seconds = began.elapsed().as_secs_f64();
     match driver.final_reads().await {
@@ -129,11 +129,11 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
     if let Target::Cluster(cluster) = target {
         cluster.crashes().into_iter().for_each(|crash| verdict.find(crash));
     }
-    Ok(conclude(&driver.workload, plan, seconds, &calls, &fault_log, verdict))
+    Ok(build_report(&driver.workload, plan, seconds, &calls, &fault_log, verdict))
 }
 
 /// Runs the clients until the run is over or they have made enough calls.
-async fn until_ended<W: Workload>(
+async fn run_clients<W: Workload>(
     driver: &Arc<Driver<W>>,
     plan: &Plan,
     progress: &RunProgress,
@@ -160,7 +160,7 @@ async fn until_ended<W: Workload>(
 }
 
 /// Checks a history and builds the report.
-fn conclude<W: Workload>(
+fn build_report<W: Workload>(
     workload: &W,
     plan: &Plan,
     seconds: f64,

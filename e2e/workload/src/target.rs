@@ -45,7 +45,11 @@ impl Target {
 
 /// Spreads the tables over the nodes and chooses the write buffer size by `seed`. Returns a note on
 /// these settings for the report.
-pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> Result<String> {
+pub(crate) async fn configure_layout(
+    cluster: &Cluster,
+    tables: &[Table],
+    seed: u64,
+) -> Result<String> {
     spread(cluster, tables).await?;
     let buffer = if seed.is_multiple_of(2) { "4MiB" } else { "1B" };
     let set = format!("SET CLUSTER SETTING kv.transaction.max_buffered_writes = '{buffer}'");

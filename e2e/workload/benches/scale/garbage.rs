@@ -18,7 +18,7 @@ const WRITERS: usize = 4;
 /// The pause between updates in the session that measures latency during a removal.
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
 /// The time after the TTL for which a removal is watched.
-const WATCHED: Duration = Duration::from_secs(120);
+const OBSERVATION_PERIOD: Duration = Duration::from_secs(120);
 const WATCH_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, clap::Args)]
@@ -125,8 +125,9 @@ async fn remove(
     println!("Three stores: {before:.0} MiB empty, {after:.0} MiB loaded, {size:.0} MiB the table");
     println!("{removal}: {took:.1} s, gc.ttlseconds = {}", ttl.as_secs());
     println!("s after TTL  disk MiB  % returned  {}", Latencies::HEADER);
-    while removed.elapsed() < ttl + WATCHED {
-        let interval = WATCH_INTERVAL.min((ttl + WATCHED).saturating_sub(removed.elapsed()));
+    while removed.elapsed() < ttl + OBSERVATION_PERIOD {
+        let interval =
+            WATCH_INTERVAL.min((ttl + OBSERVATION_PERIOD).saturating_sub(removed.elapsed()));
         let seen = Latencies::new(update(client, interval, PROBE_PAUSE).await?);
         let (second, disk) =
             (removed.elapsed().as_secs_f64() - ttl.as_secs_f64(), disk_bytes(cluster));

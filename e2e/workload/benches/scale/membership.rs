@@ -122,7 +122,7 @@ impl Fixture {
             Scenario::HotRanges => self.hot_ranges().await,
             Scenario::Terminate => self.terminate().await,
             Scenario::Kill => self.kills().await,
-            Scenario::Leave => self.leave().await,
+            Scenario::Leave => self.decommission_one().await,
             Scenario::Cancel => {
                 self.start_decommission(&[4]).await?;
                 self.recommission(&[4]).await
@@ -131,7 +131,7 @@ impl Fixture {
                 self.cluster.grow().await?;
                 self.wait_balanced().await
             }
-            Scenario::TwoLeave => self.two_leave().await,
+            Scenario::TwoLeave => self.decommission_two().await,
             Scenario::DeadLeaves => {
                 self.cluster.node(5)?.kill();
                 self.decommission(1, &[5]).await
@@ -243,14 +243,14 @@ impl Fixture {
         Ok(())
     }
 
-    async fn leave(&self) -> Result<()> {
+    async fn decommission_one(&self) -> Result<()> {
         self.move_leases(5, "range_id <= 4").await?;
         self.decommission(5, &[5]).await?;
         self.command(1, "node decommission", &[5]).await.context("a repeat")?;
         self.recommission(&[5]).await
     }
 
-    async fn two_leave(&mut self) -> Result<()> {
+    async fn decommission_two(&mut self) -> Result<()> {
         self.start_decommission(&[4, 5]).await?;
         for victim in [4, 2] {
             self.cluster.node(victim)?.kill();

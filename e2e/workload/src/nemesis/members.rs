@@ -31,7 +31,7 @@ impl Nemesis<'_> {
         });
         let (from, to) = (from.context("no replica")?, to.context("no node is free")?);
         let sql = format!("ALTER RANGE {range} RELOCATE VOTERS FROM {from} TO {to}");
-        self.note(sql.clone());
+        self.log_fault(sql.clone());
         let moved =
             timeout(MOVE_TIMEOUT, query(self.any_port(), &sql)).await.context("timed out")??;
         let result = moved.first().and_then(|row| row.get("result")).map(String::as_str);
@@ -45,7 +45,7 @@ impl Nemesis<'_> {
         let (id, gateway) = (self.any_node() + 1, self.any_node());
         let whole = self.rng.random_bool(0.5);
         let wait = if whole { "--wait=all" } else { "--wait=none" };
-        self.note(format!("decommission n{id} {wait} at {gateway}"));
+        self.log_fault(format!("decommission n{id} {wait} at {gateway}"));
         self.decommissioned.insert(id);
         let command = ["node", "decommission", &id.to_string(), wait];
         let left = self.cluster.command(gateway, &command, MOVE_TIMEOUT).await;
@@ -53,7 +53,7 @@ impl Nemesis<'_> {
         if !whole && left.is_ok() && self.rng.random_bool(0.5) {
             self.kill_one(deadline).await?;
         } else {
-            self.hold(deadline).await;
+            self.hold_fault(deadline).await;
         }
         self.recommission_all().await?;
         left
@@ -61,11 +61,11 @@ impl Nemesis<'_> {
 
     async fn kill_one(&mut self, deadline: Instant) -> Result<()> {
         let victim = self.any_node();
-        self.note(format!("kill {victim}"));
+        self.log_fault(format!("kill {victim}"));
         self.cluster.kill(victim)?;
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         self.cluster.start_node(victim)?;
-        self.note(format!("start {victim}"));
+        self.log_fault(format!("start {victim}"));
         Ok(())
     }
 
@@ -76,7 +76,7 @@ impl Nemesis<'_> {
             let gateway = self.any_node();
             let command = ["node", "recommission", &id.to_string()];
             match self.cluster.command(gateway, &command, STATEMENT_TIMEOUT).await {
-                Ok(()) => self.note(format!("recommission n{id} at {gateway}")),
+                Ok(()) => self.log_fault(format!("recommission n{id} at {gateway}")),
                 // The decommission was refused, or the response to an earlier attempt was lost.
                 Err(error) if format!("{error:#}").contains("found to be active") => {}
                 Err(error) => {

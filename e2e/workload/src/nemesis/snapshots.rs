@@ -42,19 +42,19 @@ impl Nemesis<'_> {
         run(&rows(1, 8)).await?;
         run(THROTTLE).await?;
 
-        self.note(format!("kill {absent} until it needs a snapshot"));
+        self.log_fault(format!("kill {absent} until it needs a snapshot"));
         self.cluster.kill(absent)?;
         tokio::time::sleep(Duration::from_millis(self.rng.random_range(SILENCE_MS))).await;
         // Write more than the 16 MiB of log that are kept for the node, and roll back to keep the
         // range small.
         let filled = run(&format!("BEGIN; {}; ROLLBACK", rows(9, 104))).await;
         self.cluster.start_node(absent)?;
-        self.note(format!("start {absent}, kill {second}"));
+        self.log_fault(format!("start {absent}, kill {second}"));
         self.cluster.kill(second)?;
         tokio::time::sleep(SECOND_OUTAGE).await;
-        self.hold(deadline).await;
+        self.hold_fault(deadline).await;
         self.cluster.start_node(second)?;
-        self.note(format!("start {second}"));
+        self.log_fault(format!("start {second}"));
         let node = self.cluster.nodes().get(gateway).context("no such node")?;
         node.execute_retrying(UNTHROTTLE).await?;
         filled.map(drop)

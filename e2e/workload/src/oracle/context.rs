@@ -20,7 +20,8 @@ impl SqlState {
     pub(super) const UNKNOWN: &str = "40003";
     /// The errors that killed, partitioned, paused or tightly limited nodes return: shutdown,
     /// unavailable range or node, timeout, out of memory, or an unavailable table.
-    const FROM_FAULTS: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
+    const FAULT_SQLSTATES: [&str; 7] =
+        ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
 }
 
 /// The counters of an oracle run.
@@ -81,10 +82,10 @@ impl RunContext {
     }
 
     /// Whether an injected fault or a conflicting transaction explains a failure.
-    pub(super) fn allows(&self, failure: &Failure) -> bool {
+    pub(super) fn is_expected_failure(&self, failure: &Failure) -> bool {
         match failure.state() {
             Some(SqlState::RESTART | SqlState::UNKNOWN) => true,
-            Some(state) => self.may_fail && SqlState::FROM_FAULTS.contains(&state),
+            Some(state) => self.may_fail && SqlState::FAULT_SQLSTATES.contains(&state),
             None => self.may_fail,
         }
     }

@@ -103,7 +103,7 @@ impl Generator {
     /// Generates the next transaction on `table`.
     pub(super) fn next(&mut self, table: &Table) -> Script {
         if self.rng.random_bool(0.45) {
-            return self.implicit(table);
+            return self.implicit_transaction(table);
         }
         let isolation = *[Isolation::Serializable, Isolation::ReadCommitted]
             .choose(&mut self.rng)
@@ -129,7 +129,7 @@ impl Generator {
     /// Generates a small transaction with one statement of each kind. With tiny limits on a slow
     /// machine a run has only dozens of transactions, too few to cover every kind by chance.
     pub(super) fn one_of_each_kind(&mut self, table: &Table) -> Script {
-        let (n, fill) = (self.number(), self.fill(100));
+        let (n, fill) = (self.number(), self.value_pattern(100));
         let series = |to, conflict| Statement::Series {
             from: 0,
             to,
@@ -158,7 +158,7 @@ impl Generator {
     }
 
     /// Generates an implicit transaction.
-    fn implicit(&mut self, table: &Table) -> Script {
+    fn implicit_transaction(&mut self, table: &Table) -> Script {
         let mut open = Transaction::begin(table);
         let statement = self.change(&open);
         let expected = open.perform(&statement);
@@ -182,7 +182,7 @@ impl Generator {
             .choose(&mut self.rng)
             .unwrap_or(&(300, 20_000));
         let first = self.rng.random_range(0..KEY_COUNT);
-        let fill = self.fill(bytes);
+        let fill = self.value_pattern(bytes);
         for k in (first..).take(count / self.divisor) {
             let (keys, n, conflict) = (vec![k % KEY_COUNT], self.number(), Conflict::Upsert);
             let written_out = self.rng.random_bool(0.5);
@@ -293,7 +293,7 @@ impl Generator {
     }
 
     /// Draws a value pattern of at most about `bytes` bytes.
-    fn fill(&mut self, bytes: usize) -> Fill {
+    fn value_pattern(&mut self, bytes: usize) -> Fill {
         // Most patterns include the key, which takes up to four characters.
         let numbered = bytes >= 64 && self.rng.random_bool(0.8);
         let most = (bytes / 8).clamp(1, 12);
@@ -307,9 +307,9 @@ impl Generator {
     /// Draws a value pattern for existing rows, so that together they get at most about `most`
     /// bytes.
     fn fill_of_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
-        let count = open.table().rows().keys().filter(|k| rows.has(**k)).count().max(1);
+        let count = open.table().rows().keys().filter(|k| rows.matches_row(**k)).count().max(1);
         let (_, bytes) = self.size();
-        self.fill(bytes.min(most / self.divisor / count).max(1))
+        self.value_pattern(bytes.min(most / self.divisor / count).max(1))
     }
 
     fn number(&mut self) -> i64 {
@@ -333,7 +333,7 @@ impl Generator {
         let (count, bytes) = self.size();
         // The length of a statement is limited, too.
         let count = count.min(300);
-        let (n, fill, conflict) = (self.number(), self.fill(bytes), self.conflict());
+        let (n, fill, conflict) = (self.number(), self.value_pattern(bytes), self.conflict());
         // Literal values count towards the size limit of the message.
         let written_out = count * bytes < VALUE_BYTES_ACCEPTED / 2 && self.rng.random_bool(0.5);
         Statement::Insert { keys: self.some_keys(count), n, fill, conflict, written_out }
@@ -345,7 +345,7 @@ impl Generator {
         let from = self.rng.random_range(0..KEY_COUNT - 1);
         let count = i64::try_from(count).unwrap_or(1);
         let to = (from + (count - 1) * step).min(KEY_COUNT - 1);
-        let (n, fill, conflict) = (self.number(), self.fill(bytes), self.conflict());
+        let (n, fill, conflict) = (self.number(), self.value_pattern(bytes), self.conflict());
         Statement::Series { from, to, step, n, fill, conflict }
     }
 
@@ -356,7 +356,7 @@ impl Generator {
         if self.rng.random_bool(0.9) {
             keys.retain(|k| !open.table().rows().contains_key(k));
         }
-        Statement::Copy { keys, n: self.number(), fill: self.fill(bytes) }
+        Statement::Copy { keys, n: self.number(), fill: self.value_pattern(bytes) }
     }
 
     fn rows(&mut self, open: &Transaction) -> Rows {
@@ -381,7 +381,7 @@ impl Generator {
 
     fn update(&mut self, open: &Transaction) -> Statement {
         let rows = self.rows(open);
-        let matched = open.table().rows().keys().filter(|k| rows.has(**k)).count().max(1);
+        let matched = open.table().rows().keys().filter(|k| rows.matches_row(**k)).count().max(1);
         let change = match self.rng.random_range(0..10) {
             0..5 => {
                 let fill = self.fill_of_rows(open, rows, TABLE_BYTES / 2);

@@ -47,7 +47,7 @@ use crate::nemesis::FaultLog;
 use crate::plan::Plan;
 use crate::progress::RunProgress;
 use crate::report::{self, RunReport, inconclusive_reason, verdict_name};
-use crate::target::{Target, arrange, run_nemesis};
+use crate::target::{Target, configure_layout, run_nemesis};
 use crate::verdict::Verdict;
 use crate::workload;
 
@@ -102,7 +102,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
         states.push(seen);
     }
     if let Target::Cluster(cluster) = target {
-        verdict.note(arrange(cluster, &tables, plan.seed).await?);
+        verdict.note(configure_layout(cluster, &tables, plan.seed).await?);
     } else {
         // No concurrent readers: PostgreSQL's TRUNCATE is visible to transactions that began before
         // it.
@@ -111,7 +111,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
     let (began, progress, clock) = (Instant::now(), plan.start(), EventClock::default());
     let nemesis = run_nemesis(&clock, tables, target, plan, &progress);
     let (ended, fault_log) =
-        tokio::join!(until_ended(&context, streams, states, plan, &progress), nemesis);
+        tokio::join!(run_streams(&context, streams, states, plan, &progress), nemesis);
     let (fault_log, seconds) = (fault_log?, began.elapsed().as_secs_f64());
     ended?;
     if let Target::Cluster(cluster) = target {
@@ -121,7 +121,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
 }
 
 /// Runs the streams until the run is over or an anomaly is found.
-async fn until_ended(
+async fn run_streams(
     context: &Arc<RunContext>,
     streams: Vec<Stream>,
     states: Vec<Arc<StateHistory>>,

@@ -85,7 +85,7 @@ impl Table {
             Statement::Update(rows, change) => self.update(*rows, change),
             Statement::Delete(rows) => {
                 let before = self.rows.len();
-                self.rows.retain(|k, _| !rows.has(*k));
+                self.rows.retain(|k, _| !rows.matches_row(*k));
                 Ok(Changed { rows: (before - self.rows.len()) as u64, bytes: 0 })
             }
             Statement::Truncate => {
@@ -125,7 +125,7 @@ impl Table {
 
     fn update(&mut self, which: Rows, change: &Change) -> Result<Changed, &'static str> {
         let mut new = Vec::new();
-        for (k, Row { n, v }) in self.rows.iter().filter(|(k, _)| which.has(**k)) {
+        for (k, Row { n, v }) in self.rows.iter().filter(|(k, _)| which.matches_row(**k)) {
             let row = match change {
                 Change::Fill(n, fill) => Row { n: *n, v: fill.text(*k).into() },
                 Change::Add(more) => Row { n: n + more, v: Arc::clone(v) },
@@ -202,7 +202,7 @@ impl Transaction {
         match statement {
             Statement::Savepoint(name) => self.savepoints.push((*name, self.table.clone())),
             Statement::RollbackTo(name) => {
-                if let Some(place) = self.place_of(*name) {
+                if let Some(place) = self.savepoint_index(*name) {
                     // The savepoint itself stays.
                     self.savepoints.truncate(place + 1);
                     let saved = self.savepoints.last().map(|(_, table)| table.clone());
@@ -211,7 +211,7 @@ impl Transaction {
                 }
             }
             Statement::Release(name) => {
-                if let Some(place) = self.place_of(*name) {
+                if let Some(place) = self.savepoint_index(*name) {
                     self.savepoints.truncate(place);
                 }
             }
@@ -238,7 +238,7 @@ impl Transaction {
         self.table
     }
 
-    fn place_of(&self, name: u32) -> Option<usize> {
+    fn savepoint_index(&self, name: u32) -> Option<usize> {
         self.savepoints.iter().rposition(|(saved, _)| *saved == name)
     }
 }

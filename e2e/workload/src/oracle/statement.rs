@@ -142,7 +142,7 @@ pub(super) enum Rows {
 
 impl Rows {
     /// Whether row `k` matches.
-    pub(super) fn has(self, k: i64) -> bool {
+    pub(super) fn matches_row(self, k: i64) -> bool {
         match self {
             Rows::All => true,
             Rows::One(one) => k == one,
@@ -331,14 +331,14 @@ impl Statement {
     }
 
     /// Renders the statement for a log, with bulk data abbreviated.
-    pub(super) fn shown(&self, table: &str, keys: Keys) -> String {
+    pub(super) fn abbreviated(&self, table: &str, keys: Keys) -> String {
         match self {
             Statement::Insert { keys: ks, n, fill, conflict, written_out: true } => {
                 let (keys_of, n, conflict) = (ks.clone(), *n, *conflict);
                 let fill = fill.clone();
                 let same =
                     Statement::Insert { keys: keys_of, n, fill, conflict, written_out: false };
-                format!("{} -- values written out", same.shown(table, keys))
+                format!("{} -- values written out", same.abbreviated(table, keys))
             }
             Statement::Copy { keys: ks, n, fill } => {
                 let (first, last) = (ks.first(), ks.last());

@@ -35,7 +35,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The number of transactions between full comparisons. In between, only the summary is compared.
 const CONTENTS_EVERY: u64 = 8;
 /// The number of recent transactions shown with a finding.
-const SHOWN: usize = 4;
+const RECENT_TRANSACTIONS: usize = 4;
 /// The number of lines shown from each end of a long transaction.
 const SHOWN_LINES: usize = 6;
 
@@ -171,7 +171,7 @@ impl Stream {
     pub(super) async fn run(mut self) {
         let mut session: Option<Session> = None;
         while !self.context.is_over() {
-            let Some(open) = self.ready(session.take()).await else { continue };
+            let Some(open) = self.usable_session(session.take()).await else { continue };
             let (kept, found) = self.transaction(open).await;
             session = kept;
             if let Err(finding) = found {
@@ -188,7 +188,7 @@ impl Stream {
     }
 
     /// Returns a usable session, occasionally replacing a good one with a new connection.
-    async fn ready(&mut self, session: Option<Session>) -> Option<Session> {
+    async fn usable_session(&mut self, session: Option<Session>) -> Option<Session> {
         if let Some(session) = session.filter(Session::is_clean)
             && !self.rng.random_bool(0.02)
         {
@@ -224,14 +224,14 @@ impl Stream {
         };
         self.states.propose(script.after.summary());
         let began = Instant::now();
-        let ended = self.repeat(&mut session, &script).await;
+        let ended = self.run_with_retries(&mut session, &script).await;
         self.note(&script, &ended, began.elapsed());
         self.context.counters.lock().count(&script, matches!(ended, TxnOutcome::Committed));
-        (session, self.conclude(script, ended).await)
+        (session, self.apply_outcome(script, ended).await)
     }
 
     /// Updates the model by the transaction's outcome, and compares the table with it.
-    async fn conclude(&mut self, script: Script, ended: TxnOutcome) -> Result<(), String> {
+    async fn apply_outcome(&mut self, script: Script, ended: TxnOutcome) -> Result<(), String> {
         match ended {
             TxnOutcome::Committed => {
                 self.context.counters.lock().ended += 1;
@@ -245,11 +245,11 @@ impl Stream {
             TxnOutcome::Failed(failure) => {
                 self.context.counters.lock().failed += 1;
                 self.states.withdraw();
-                self.allow(&failure)?;
+                self.check_failure(&failure)?;
             }
             TxnOutcome::Unknown(failure) => {
                 self.context.counters.lock().unknown += 1;
-                self.allow(&failure)?;
+                self.check_failure(&failure)?;
                 return self.resolve_unknown(script.after, &failure).await;
             }
             TxnOutcome::Wrong(what) => return Err(what),
@@ -263,7 +263,11 @@ impl Stream {
     }
 
     /// Runs a transaction, retrying it on 40001.
-    async fn repeat(&mut self, session: &mut Option<Session>, script: &Script) -> TxnOutcome {
+    async fn run_with_retries(
+        &mut self,
+        session: &mut Option<Session>,
+        script: &Script,
+    ) -> TxnOutcome {
         let mut attempts = 0;
         let deadline = Instant::now() + Timeout::Short.duration();
         loop {
@@ -273,7 +277,7 @@ impl Stream {
                         "timed out opening a session".to_owned(),
                     ));
                 }
-                *session = self.ready(None).await;
+                *session = self.usable_session(None).await;
                 continue;
             };
             attempts += 1;
@@ -426,15 +430,15 @@ impl Stream {
                 Ok(Err(failure)) => failure,
                 Err(_) => Failure::Fail(format!("no answer in {ATTEMPT_TIMEOUT:?}")),
             };
-            self.allow(&failure).map_err(|error| format!("{sql}: {error}"))?;
+            self.check_failure(&failure).map_err(|error| format!("{sql}: {error}"))?;
             poll.retry(failure).await.map_err(|error| error.to_string())?;
         }
     }
 
     /// Records a failure, and returns an error if no fault explains it.
-    fn allow(&self, failure: &Failure) -> Result<(), String> {
+    fn check_failure(&self, failure: &Failure) -> Result<(), String> {
         self.context.counters.lock().failures.push(failure.to_string());
-        if self.context.allows(failure) {
+        if self.context.is_expected_failure(failure) {
             return Ok(());
         }
         Err(format!("a statement failed with an error that no fault explains: {failure}"))
@@ -442,7 +446,7 @@ impl Stream {
 
     fn note(&mut self, script: &Script, ended: &TxnOutcome, took: Duration) {
         let show = |step: &Step| {
-            let sql = step.statement.shown(&self.table, self.generator.keys());
+            let sql = step.statement.abbreviated(&self.table, self.generator.keys());
             match &step.expected {
                 Expected::Refused(state) => format!("    {sql}; -- to fail with {state}"),
                 _ => format!("    {sql};"),
@@ -468,7 +472,7 @@ impl Stream {
             }
         }
         self.recent.push_back(shown.join("\n"));
-        if self.recent.len() > SHOWN {
+        if self.recent.len() > RECENT_TRANSACTIONS {
             self.recent.pop_front();
         }
     }

@@ -17,7 +17,7 @@ use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
 const ACCOUNTS: i64 = 12;
-const EACH: i64 = 100;
+const INITIAL_BALANCE: i64 = 100;
 
 /// Transfers of this amount lock the payer first. All others lock in key order, so that deadlocks
 /// occur but do not dominate a run.
@@ -65,7 +65,8 @@ impl Workload for Bank {
     }
 
     fn preload(&self) -> Vec<String> {
-        let rows: Vec<String> = (0..ACCOUNTS).map(|id| format!("({id}, {EACH})")).collect();
+        let rows: Vec<String> =
+            (0..ACCOUNTS).map(|id| format!("({id}, {INITIAL_BALANCE})")).collect();
         vec![format!("INSERT INTO {} (id, balance) VALUES {}", self.table, rows.join(", "))]
     }
 
@@ -153,7 +154,7 @@ impl Bank {
 
 fn check(calls: &[Call<Op>]) -> Verdict {
     let mut verdict = Verdict::valid();
-    let mut balance: BTreeMap<i64, i64> = (0..ACCOUNTS).map(|id| (id, EACH)).collect();
+    let mut balance: BTreeMap<i64, i64> = (0..ACCOUNTS).map(|id| (id, INITIAL_BALANCE)).collect();
     let mut open = BTreeSet::new();
     let mut last_write = 0;
     for call in calls {
@@ -185,13 +186,13 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 
 fn read(verdict: &mut Verdict, call: &Call<Op>, seen: &BTreeMap<i64, i64>) {
     let sum: i64 = seen.values().sum();
-    let whole = i64::try_from(seen.len()) == Ok(ACCOUNTS) && sum == ACCOUNTS * EACH;
+    let whole = i64::try_from(seen.len()) == Ok(ACCOUNTS) && sum == ACCOUNTS * INITIAL_BALANCE;
     if !whole || seen.values().any(|balance| *balance < 0) {
         verdict.find(format!(
             "call {} read a sum of {sum} in {} accounts, expected {}: {seen:?}",
             call.invoked,
             seen.len(),
-            ACCOUNTS * EACH
+            ACCOUNTS * INITIAL_BALANCE
         ));
     }
 }
@@ -202,7 +203,7 @@ mod tests {
     use crate::history::builder::HistoryBuilder;
 
     fn balances(changes: &[(i64, i64)]) -> Op {
-        let mut all: BTreeMap<i64, i64> = (0..ACCOUNTS).map(|id| (id, EACH)).collect();
+        let mut all: BTreeMap<i64, i64> = (0..ACCOUNTS).map(|id| (id, INITIAL_BALANCE)).collect();
         for (id, change) in changes {
             *all.entry(*id).or_default() += change;
         }

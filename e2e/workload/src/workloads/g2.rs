@@ -17,7 +17,7 @@ use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
 /// The index of the third table.
-const ALSO: i64 = 2;
+const THIRD_TABLE: i64 = 2;
 
 /// An operation of the G2 workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -81,7 +81,7 @@ impl Workload for G2 {
                     session.rollback().await?;
                     return Err(Failure::Fail("the pair already has a row".to_owned()));
                 }
-                let also = (pair % 2 == 0).then_some(ALSO);
+                let also = (pair % 2 == 0).then_some(THIRD_TABLE);
                 for n in [id % 2].into_iter().chain(also) {
                     let table = self.table(n);
                     let columns = "pair, id, v, pad";

@@ -103,7 +103,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
     for (group, reads) in &groups {
         for (n, (a, first)) in reads.iter().enumerate() {
             for (b, second) in reads.iter().skip(n + 1) {
-                if forked(a, b) {
+                if is_fork(a, b) {
                     verdict.find(format!(
                         "group {group}: call {first} saw {a:?} and call {second} saw {b:?}"
                     ));
@@ -115,7 +115,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 }
 
 /// Whether each of two reads saw something that the other did not.
-fn forked(a: &[bool], b: &[bool]) -> bool {
+fn is_fork(a: &[bool], b: &[bool]) -> bool {
     let more = |a: &[bool], b: &[bool]| a.iter().zip(b).any(|(a, b)| *a && !*b);
     more(a, b) && more(b, a)
 }

@@ -130,11 +130,11 @@ fn check(calls: &[Call<Op>]) -> Verdict {
         }
     }
     for (counter, list) in &mut added {
-        in_real_time(&mut verdict, *counter, list);
+        check_real_time_order(&mut verdict, *counter, list);
     }
     for call in calls.iter().filter(|call| call.is_ok()) {
         let Op::Read(counter, seen) = &call.op else { continue };
-        counted(&mut verdict, *counter, seen);
+        check_sequence(&mut verdict, *counter, seen);
         for (id, value) in seen {
             match rows.get(id) {
                 None => verdict.find(format!("row {id} was never added")),
@@ -161,7 +161,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 }
 
 /// Checks that the values count up from 1 without gaps or duplicates.
-fn counted(verdict: &mut Verdict, counter: i64, seen: &[(i64, i64)]) {
+fn check_sequence(verdict: &mut Verdict, counter: i64, seen: &[(i64, i64)]) {
     let mut values: Vec<i64> = seen.iter().map(|(_, value)| *value).collect();
     values.sort_unstable();
     if values.iter().zip(1_i64..).any(|(value, expected)| *value != expected) {
@@ -169,7 +169,7 @@ fn counted(verdict: &mut Verdict, counter: i64, seen: &[(i64, i64)]) {
     }
 }
 
-fn in_real_time(verdict: &mut Verdict, counter: i64, list: &mut [(u64, u64, i64)]) {
+fn check_real_time_order(verdict: &mut Verdict, counter: i64, list: &mut [(u64, u64, i64)]) {
     // Walk the calls by invocation, tracking the highest value acknowledged before each.
     list.sort_unstable();
     let mut ended: Vec<(u64, i64)> = list.iter().map(|(_, end, value)| (*end, *value)).collect();
