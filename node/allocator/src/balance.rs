@@ -85,12 +85,13 @@ impl<'a> Rebalancer<'a> {
         let slack = self.replica_slack() / 2;
         let (distribution, bytes) =
             (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
-        let lightens = |old| distribution.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
+        let lightens =
+            |old| distribution.should_move_load(old, new, bytes, bytes.saturating_mul(3) / 2);
         let replaced = self.voters.iter().copied().filter(|old| {
             let (with, without) = (self.score_with(old, new), self.score(&self.voters));
             let relief = old.replicas.saturating_sub(new.replicas);
             let balances =
-                lightens(old) || (relief > slack && !distribution.overloads(new, bytes, 1));
+                lightens(old) || (relief > slack && !distribution.would_overload(new, bytes, 1));
             with > without || (with == without && balances && self.voters.len() > 1)
         });
         let replaced = replaced.max_by_key(|old| {
@@ -115,7 +116,7 @@ impl<'a> Rebalancer<'a> {
     }
 
     /// Starts a move that reduces the constraint violations, if there is one.
-    pub(crate) fn conform(&self) -> Action {
+    pub(crate) fn reduce_violations(&self) -> Action {
         let now = self.config.violations(&self.voters);
         if now == ConstraintViolations::default() {
             return Action::None;
@@ -155,9 +156,9 @@ impl<'a> Rebalancer<'a> {
             (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
         let is_worthwhile = |score, old: &StoreInfo, new: &StoreInfo| {
             // The thresholds are higher than in `finish`, by the bytes that the learner will add.
-            let lightens = distribution.relieves(old, new, bytes, bytes.saturating_mul(3));
+            let lightens = distribution.should_move_load(old, new, bytes, bytes.saturating_mul(3));
             let fewer = old.replicas.saturating_sub(new.replicas) > slack;
-            let balances = (lightens || fewer) && !distribution.overloads(new, bytes, 2);
+            let balances = (lightens || fewer) && !distribution.would_overload(new, bytes, 2);
             score > now || (score == now && balances)
         };
         self.move_replica(is_worthwhile).or_else(|| self.move_lease()).unwrap_or(Action::None)
@@ -192,21 +193,21 @@ impl<'a> Rebalancer<'a> {
     }
 
     fn replica_slack(&self) -> u64 {
-        slack(self.stores.iter().map(|store| store.replicas))
+        balance_tolerance(self.stores.iter().map(|store| store.replicas))
     }
 
     /// Transfers the lease to a store with less load, or else to one with fewer leases.
     fn move_lease(&self) -> Option<Action> {
-        let slack = slack(self.stores.iter().map(|store| store.leases));
+        let slack = balance_tolerance(self.stores.iter().map(|store| store.leases));
         let own = self.voters.iter().find(|it| it.store_id == self.state.leaseholder)?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
         let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
         let (distribution, load) =
             (WeightDistribution::of_load(self.stores), self.state.weight.load);
         let coolest = others.clone().min_by_key(|voter| (voter.weight.load, voter.store_id));
-        let by_load =
-            coolest.filter(|to| distribution.relieves(own, to, load, load.saturating_mul(3) / 2));
-        let with_room = others.filter(|voter| !distribution.overloads(voter, load, 1));
+        let by_load = coolest
+            .filter(|to| distribution.should_move_load(own, to, load, load.saturating_mul(3) / 2));
+        let with_room = others.filter(|voter| !distribution.would_overload(voter, load, 1));
         let least = with_room.min_by_key(|voter| (voter.leases, voter.store_id));
         let by_count = least.filter(|to| own.leases > to.leases.saturating_add(slack));
         let to = by_load.or(by_count).filter(|_| own.leases > LEASES_KEPT_MIN)?;
@@ -229,7 +230,7 @@ impl<'a> Rebalancer<'a> {
     fn score(&self, voters: &[&StoreInfo]) -> CandidateScore {
         CandidateScore {
             fit: Reverse(self.config.violations(voters)),
-            spread: diversity::spread(voters),
+            spread: diversity::total_distance(voters),
         }
     }
 }
@@ -255,11 +256,11 @@ pub fn imbalance(action: &Action, stores: &[StoreInfo]) -> u32 {
         stores.iter().filter(|store| !store.needs_replacement()).map(load).collect();
     let most = loads.iter().max().copied().unwrap_or_default();
     let apart = most - loads.iter().min().copied().unwrap_or_default();
-    u32::try_from(apart / slack(loads.iter().copied())).unwrap_or(u32::MAX).max(1)
+    u32::try_from(apart / balance_tolerance(loads.iter().copied())).unwrap_or(u32::MAX).max(1)
 }
 
 /// Returns the difference in counts up to which stores are considered balanced.
-fn slack(loads: impl ExactSizeIterator<Item = u64>) -> u64 {
+fn balance_tolerance(loads: impl ExactSizeIterator<Item = u64>) -> u64 {
     let stores = u64::try_from(loads.len()).unwrap_or(u64::MAX).max(1);
     let mean = loads.sum::<u64>() / stores;
     (mean * SLACK_PERCENT / 100).max(SLACK_MIN)

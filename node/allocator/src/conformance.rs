@@ -10,7 +10,7 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 use crate::balance::Rebalancer;
 use crate::plan::next_action;
 use crate::store::holders;
-use crate::target::{live_voters_min, members};
+use crate::target::{count_eligible_nodes, live_voters_min};
 use crate::{Action, Conjunction, RangeState, SpanConfig, StoreInfo, StoreStatus, WaitReason};
 
 /// The differences between a range and its configuration.
@@ -60,7 +60,7 @@ impl Conformance {
             pending: match next_action(range, &state, stores, config) {
                 Action::None => Rebalancer::of(range, &state, stores, config).lacks_diversity(),
                 Action::Wait(WaitReason::NoStore) => {
-                    members(range, stores, |it| config.allows_voter(it)) > 0
+                    count_eligible_nodes(range, stores, |it| config.allows_voter(it)) > 0
                 }
                 _ => true,
             },

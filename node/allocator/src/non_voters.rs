@@ -40,8 +40,8 @@ impl<'a> NonVoters<'a> {
     }
 
     /// Whether the learner on `store` should stay as a non-voter.
-    pub(crate) fn keeps(&self, store: StoreId) -> bool {
-        self.stores.iter().any(|it| it.store_id == store && self.wants(it))
+    pub(crate) fn should_keep(&self, store: StoreId) -> bool {
+        self.stores.iter().any(|it| it.store_id == store && self.should_add(it))
     }
 
     /// Returns the next action for a range without learners. A replacement is added before a bad
@@ -54,7 +54,7 @@ impl<'a> NonVoters<'a> {
                 .max_by_key(|old| (self.score(Some(old), None), old.replicas, old.store_id));
             return spare.map(|old| Action::RemoveNonVoter(old.store_id));
         }
-        let wanted = self.stores.iter().filter(|new| self.wants(new));
+        let wanted = self.stores.iter().filter(|new| self.should_add(new));
         let best = wanted
             .max_by_key(|new| (self.score(None, Some(new)), Reverse((new.replicas, new.store_id))));
         best.map(|new| Action::AddLearner(new.store_id))
@@ -62,7 +62,7 @@ impl<'a> NonVoters<'a> {
     }
 
     /// Whether a non-voter on `new` would fill a gap, or be better than an existing one.
-    fn wants(&self, new: &StoreInfo) -> bool {
+    fn should_add(&self, new: &StoreInfo) -> bool {
         let taken = self.voters.iter().chain(&self.good).any(|it| it.node_id == new.node_id);
         if taken || !new.is_candidate() || !self.config.allows(new) {
             return false;
@@ -77,6 +77,6 @@ impl<'a> NonVoters<'a> {
     fn score(&self, old: Option<&StoreInfo>, new: Option<&StoreInfo>) -> (Reverse<usize>, u64) {
         let mut all: Vec<_> = self.voters.iter().chain(&self.good).copied().chain(new).collect();
         all.retain(|store| old.is_none_or(|old| old.store_id != store.store_id));
-        (Reverse(shortfall(&self.config.constraints, &all)), diversity::spread(&all))
+        (Reverse(shortfall(&self.config.constraints, &all)), diversity::total_distance(&all))
     }
 }

@@ -23,7 +23,7 @@ pub fn next_action(
 ) -> Action {
     let non_voters = || NonVoters::of(range, stores, config);
     match voter_action(range, state, stores, config) {
-        Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.keeps(store)) => {
+        Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.should_keep(store)) => {
             // A learner counts against the limit of concurrent moves, so it stays a learner until
             // it has its snapshot, unless that would delay a repair.
             let urgent = crate::priority(range, stores, config) > crate::Priority::Placement;
@@ -82,17 +82,17 @@ fn voter_action(
         return match learners.first() {
             Some(learner) => find(*learner)
                 .map_or(Action::RemoveLearner(*learner), |learner| rebalancer.finish(learner)),
-            None if rebalancer.voters.len() == target => rebalancer.conform(),
+            None if rebalancer.voters.len() == target => rebalancer.reduce_violations(),
             None => Action::None,
         };
     }
     if good.len() >= target {
-        return shrink(state, &good, &bad, target, config, find);
+        return remove_excess_voters(state, &good, &bad, target, config, find);
     }
     let missing = target - good.len();
     if learners.len() < missing {
         let held: Vec<_> = good.iter().chain(&learners).filter_map(|store| find(*store)).collect();
-        if let Some(store) = candidate(range, stores, &held, config) {
+        if let Some(store) = best_candidate(range, stores, &held, config) {
             return Action::AddLearner(store);
         }
     }
@@ -139,7 +139,7 @@ fn leave_joint(range: &RangeDescriptor, state: &RangeState) -> Action {
 
 /// Returns the action that removes the bad and the surplus voters of a range that has enough good
 /// ones.
-fn shrink<'a>(
+fn remove_excess_voters<'a>(
     state: &RangeState,
     good: &[StoreId],
     bad: &[StoreId],
@@ -204,7 +204,7 @@ fn is_joint(replica: &ReplicaDescriptor) -> bool {
 
 /// Returns the best store for a new replica of `range`, given its replicas on `held`. Stores are
 /// ranked by constraint violations, then by diversity, then by replica count.
-fn candidate(
+fn best_candidate(
     range: &RangeDescriptor,
     stores: &[StoreInfo],
     held: &[&StoreInfo],

@@ -77,7 +77,7 @@ impl fmt::Display for Conjunction {
 }
 
 /// Whether the constraints in `sets` allow one of `replicas` replicas on `store`.
-fn admit(sets: &[Conjunction], replicas: usize, store: &StoreInfo) -> bool {
+fn constraints_allow(sets: &[Conjunction], replicas: usize, store: &StoreInfo) -> bool {
     let mut of_some = sets.iter().filter(|set| set.replicas.is_some());
     let asked: usize = sets.iter().filter_map(|set| set.replicas).map(|n| n as usize).sum();
     sets.iter().all(|set| set.replicas.is_some() || set.allows(store))
@@ -147,13 +147,13 @@ impl SpanConfig {
     /// and, if per-replica constraints account for every replica, one of those too.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
-        admit(&self.constraints, self.replicas as usize, store)
+        constraints_allow(&self.constraints, self.replicas as usize, store)
     }
 
     /// Whether a voter may be on `store`.
     #[must_use]
     pub fn allows_voter(&self, store: &StoreInfo) -> bool {
-        self.allows(store) && admit(&self.voter_constraints, self.voters(), store)
+        self.allows(store) && constraints_allow(&self.voter_constraints, self.voters(), store)
     }
 
     /// Whether the constraints can exclude a store entirely; see [`Self::allows`].

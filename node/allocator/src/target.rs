@@ -20,8 +20,9 @@ use crate::{SpanConfig, StoreInfo};
 /// does not know all others yet, and must not treat them as gone.
 #[must_use]
 pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
-    let nodes = members(range, stores, |store| config.allows_voter(store));
-    let takes_two = || range.replicas.len() > 1 || members(range, stores, |_| true) > nodes;
+    let nodes = count_eligible_nodes(range, stores, |store| config.allows_voter(store));
+    let takes_two =
+        || range.replicas.len() > 1 || count_eligible_nodes(range, stores, |_| true) > nodes;
     match voter_target(nodes, config) {
         1 if nodes.min(config.voters()) == 2 && takes_two() => 2,
         target => crate::survival::voter_count(target, range, stores, config),
@@ -37,12 +38,12 @@ pub fn live_voters_min(
     config: &SpanConfig,
 ) -> usize {
     let wanted = (config.live_voters_min as usize).min(config.voters());
-    if members(range, stores, |_| true) > 1 { wanted } else { 1 }
+    if count_eligible_nodes(range, stores, |_| true) > 1 { wanted } else { 1 }
 }
 
 /// Counts the nodes that are `allowed` and not decommissioning, plus those of the range's replicas
 /// that `stores` does not list.
-pub(crate) fn members(
+pub(crate) fn count_eligible_nodes(
     range: &RangeDescriptor,
     stores: &[StoreInfo],
     allowed: impl Fn(&StoreInfo) -> bool,

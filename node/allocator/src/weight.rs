@@ -67,7 +67,13 @@ impl WeightDistribution {
 
     /// Rule 1: whether a range of `weight` should move from one store to the other. The stores must
     /// be at least `gap` apart, or the move would only reverse the difference.
-    pub(crate) fn relieves(&self, from: &StoreInfo, to: &StoreInfo, weight: u64, gap: u64) -> bool {
+    pub(crate) fn should_move_load(
+        &self,
+        from: &StoreInfo,
+        to: &StoreInfo,
+        weight: u64,
+        gap: u64,
+    ) -> bool {
         let ((own, ranges), (other, _)) = ((self.of)(from), (self.of)(to));
         let heavy = weight > 0 && weight >= own / ranges.max(1);
         heavy && own > self.limit && other < self.limit && own - other >= gap
@@ -75,7 +81,7 @@ impl WeightDistribution {
 
     /// Rule 2: whether a range of `weight` is heavy, and `times` that weight would overload the
     /// store `to`.
-    pub(crate) fn overloads(&self, to: &StoreInfo, weight: u64, times: u64) -> bool {
+    pub(crate) fn would_overload(&self, to: &StoreInfo, weight: u64, times: u64) -> bool {
         let after = (self.of)(to).0.saturating_add(weight.saturating_mul(times));
         weight > self.average && after > self.limit
     }
