@@ -35,7 +35,7 @@ struct State {
 }
 
 impl State {
-    fn woken(&mut self, unblocked: Vec<LockTicket>) -> Vec<Waker> {
+    fn take_wakers(&mut self, unblocked: Vec<LockTicket>) -> Vec<Waker> {
         unblocked.into_iter().filter_map(|ticket| self.wakers.remove(&ticket)).collect()
     }
 }
@@ -115,13 +115,13 @@ impl Locks {
         self.update(|state| {
             let mut unblocked = Vec::new();
             for (key, txn) in intents {
-                let wanted = request.wanted_of(key, txn);
+                let wanted = request.conflicting_access(key, txn);
                 unblocked.extend(state.table.add_intent(key, txn, wanted, now_nanos));
             }
             let Some((key, txn)) = intents.first() else {
                 return (Sequenced::Ready(guard), unblocked);
             };
-            let place = (key.clone(), request.wanted_of(key, txn));
+            let place = (key.clone(), request.conflicting_access(key, txn));
             let (queued, more) = self.enqueue(state, request.txn.as_ref(), guard, place, now_nanos);
             unblocked.extend(more);
             (queued, unblocked)
@@ -269,7 +269,7 @@ impl Locks {
         let (result, woken) = {
             let state = &mut *self.state.lock();
             let (result, unblocked) = change(state);
-            (result, state.woken(unblocked))
+            (result, state.take_wakers(unblocked))
         };
         woken.into_iter().for_each(Waker::wake);
         result

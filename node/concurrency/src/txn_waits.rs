@@ -45,7 +45,7 @@ struct Pushers {
 
 impl Pushers {
     /// Iterates over all pushers once, cyclically, starting `skip` entries after `next`.
-    fn in_turn(&self, skip: usize) -> impl Iterator<Item = (&Bytes, &Wait)> {
+    fn round_robin(&self, skip: usize) -> impl Iterator<Item = (&Bytes, &Wait)> {
         let behind = self.waits.range::<Bytes, _>(&self.next..);
         let before = self.waits.range::<Bytes, _>(..&self.next);
         let skip = skip % self.waits.len().max(1);
@@ -121,10 +121,10 @@ impl TxnWaits {
             if found.len() >= max {
                 break;
             }
-            let turn = self.turn();
+            let turn = self.next_random();
             let Some(pushers) = self.waits.get_mut(&pushee) else { continue };
             let mut next = None;
-            for (pusher, wait) in pushers.in_turn(turn % max) {
+            for (pusher, wait) in pushers.round_robin(turn % max) {
                 if found.len() >= max {
                     next = Some(pusher.clone());
                     break;
@@ -145,7 +145,7 @@ impl TxnWaits {
         found.into_iter().collect()
     }
 
-    fn turn(&mut self) -> usize {
+    fn next_random(&mut self) -> usize {
         self.turns =
             self.turns.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
         usize::try_from(self.turns >> 33).unwrap_or(0)

@@ -97,7 +97,7 @@ pub struct LockRequest {
 impl LockRequest {
     /// Returns the request's access to `key`, where it found an intent of `holder`. The result
     /// always conflicts with that intent.
-    pub(crate) fn wanted_of(&self, key: &Key, holder: &TxnMeta) -> LockUse {
+    pub(crate) fn conflicting_access(&self, key: &Key, holder: &TxnMeta) -> LockUse {
         let uses = self.spans.iter().filter(|(span, _)| span.contains_key(key));
         let strongest = uses.map(|(_, wanted)| *wanted).max_by_key(|wanted| wanted.strength());
         let met = key::timestamp(holder);

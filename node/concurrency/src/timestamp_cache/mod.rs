@@ -109,14 +109,14 @@ fn hash(key: &[u8]) -> u64 {
         let product = u128::from(hash ^ word).wrapping_mul(u128::from(ODD));
         let bytes = product.to_le_bytes();
         let (low, high) = bytes.split_at(8);
-        word_of(low) ^ word_of(high)
+        read_le_word(low) ^ read_le_word(high)
     };
     let mut result = mix(ODD, key.len() as u64);
     let (words, rest) = key.as_chunks::<8>();
     for word in words {
         result = mix(result.rotate_left(23), u64::from_le_bytes(*word));
     }
-    mix(result.rotate_left(23), word_of(rest)).wrapping_mul(ODD)
+    mix(result.rotate_left(23), read_le_word(rest)).wrapping_mul(ODD)
 }
 
 /// Whether a span holds exactly one key, either as a point or as the span up to the key's
@@ -126,7 +126,7 @@ fn is_one_key(span: &Span) -> bool {
 }
 
 /// Reads up to eight bytes as a little-endian number.
-fn word_of(bytes: &[u8]) -> u64 {
+fn read_le_word(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte))
 }
 
@@ -153,8 +153,8 @@ impl Generation {
     }
 
     fn add_span(&mut self, start: &[u8], end: &[u8], read: LatestRead) {
-        self.cut(start);
-        self.cut(end);
+        self.split_at_key(start);
+        self.split_at_key(end);
         let mut before = self.before(start);
         let mut equal = Vec::new();
         let inside = (Bound::Included(start), Bound::Included(end));
@@ -174,7 +174,7 @@ impl Generation {
     }
 
     /// Makes `key` an interval boundary.
-    fn cut(&mut self, key: &[u8]) {
+    fn split_at_key(&mut self, key: &[u8]) {
         if !self.spans.contains_key(key) {
             let mark = self.at(key);
             self.spans.insert(Bytes::copy_from_slice(key), mark);
