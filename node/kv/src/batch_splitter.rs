@@ -189,12 +189,12 @@ impl BatchSplitter {
 
     /// Records the responses to a sub-batch. There may be fewer responses than requests if the
     /// range stopped at one of its limits.
-    pub(crate) fn absorb(&mut self, sub_batch: &SubBatch, responses: Vec<Response>) {
+    pub(crate) fn record_responses(&mut self, sub_batch: &SubBatch, responses: Vec<Response>) {
         let sent = sub_batch.positions.iter().zip(&sub_batch.requests);
         for ((position, request), response) in sent.zip(responses) {
             if let (Some(request_state), Some(sent), Some(answer)) =
                 (self.request_states.get_mut(*position), &request.kind, response.kind)
-                && request_state.absorb(sent, &sub_batch.key_bounds, answer)
+                && request_state.record_responses(sent, &sub_batch.key_bounds, answer)
             {
                 self.progress += 1;
             }
@@ -281,7 +281,7 @@ fn clip(span: &Span, key_bounds: &KeyBounds) -> Option<Span> {
 }
 
 /// Returns the parts of a span or single key that lie outside the range.
-fn outside(span: &Span, key_bounds: &KeyBounds) -> Vec<Span> {
+fn parts_outside(span: &Span, key_bounds: &KeyBounds) -> Vec<Span> {
     if span.end.is_empty() {
         return Vec::from_iter(clip(span, key_bounds).is_none().then(|| span.clone()));
     }
@@ -314,7 +314,12 @@ impl RequestState {
 
     /// Records a range's response to `sent`, its part of the request. Returns whether the response
     /// made progress.
-    fn absorb(&mut self, sent: &Kind, key_bounds: &KeyBounds, mut answer: Answer) -> bool {
+    fn record_responses(
+        &mut self,
+        sent: &Kind,
+        key_bounds: &KeyBounds,
+        mut answer: Answer,
+    ) -> bool {
         let at = match (span_of(sent), self.reverse()) {
             (Some((_, end)), true) => end.clone(),
             (Some((start, _)), false) => start.clone(),
@@ -340,7 +345,11 @@ impl RequestState {
             Unsent::Spans(left) => {
                 if let Some((start, end)) = span_of(sent) {
                     let sent = KeyBounds { start: start.clone(), end: end.clone() };
-                    *left = left.iter().flat_map(|span| outside(span, &sent)).chain(rest).collect();
+                    *left = left
+                        .iter()
+                        .flat_map(|span| parts_outside(span, &sent))
+                        .chain(rest)
+                        .collect();
                 }
             }
             // A point request with a resume span is sent again unchanged.
@@ -364,7 +373,7 @@ impl RequestState {
         let done = rest != sent.spans;
         let mut left = rest;
         if let Unsent::Spans(spans) = &self.unsent {
-            left.extend(spans.iter().flat_map(|span| outside(span, key_bounds)));
+            left.extend(spans.iter().flat_map(|span| parts_outside(span, key_bounds)));
         }
         self.unsent = if left.is_empty() { Unsent::Done } else { Unsent::Spans(left) };
         done
@@ -406,7 +415,7 @@ impl RequestState {
     fn with_span(&self, span: Span) -> Kind {
         let mut kind = self.kind.clone();
         let (start, end) = (span.start, span.end);
-        let (units, bytes) = self.used();
+        let (units, bytes) = self.count_items_and_bytes();
         let left = |bound: u64, used: u64| if bound == 0 { 0 } else { (bound - used).max(1) };
         match &mut kind {
             Kind::Scan(r) => {
@@ -439,7 +448,7 @@ impl RequestState {
 
     /// Returns the number of items (rows, keys, versions or locks) and of bytes in the responses so
     /// far.
-    fn used(&self) -> (u64, u64) {
+    fn count_items_and_bytes(&self) -> (u64, u64) {
         let mut units = 0;
         let mut bytes = 0;
         for (_, answer) in &self.answers {
@@ -460,7 +469,7 @@ impl RequestState {
 
     /// Whether a limit of the request is used up.
     fn is_full(&self) -> bool {
-        let (units, bytes) = self.used();
+        let (units, bytes) = self.count_items_and_bytes();
         let full = |bound: u64, used: u64| bound != 0 && used >= bound;
         match &self.kind {
             Kind::Scan(r) => full(r.max_rows, units) || full(r.max_bytes, bytes),

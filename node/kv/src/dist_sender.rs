@@ -143,7 +143,7 @@ impl LockTimeout {
     }
 
     /// Restores the caller's timeout, for sub-batches that each track their own wait.
-    fn restore(&self, batch: &mut BatchRequest) {
+    fn restore_timeout(&self, batch: &mut BatchRequest) {
         if let Some(header) = &mut batch.header {
             header.lock_timeout_ms = self.allowed;
         }
@@ -249,7 +249,7 @@ impl DistSender {
         loop {
             let Some(range) = self.find_range(batch).await? else {
                 // This can also follow a range mismatch. No part of the batch has been proposed.
-                locks.restore(batch);
+                locks.restore_timeout(batch);
                 return Ok(Routed::MultiRange);
             };
             address(batch, &range.descriptor, self.transport.local_node());
@@ -261,7 +261,7 @@ impl DistSender {
             };
             match outcome {
                 Some(NextAction::Done(response)) => {
-                    locks.restore(batch);
+                    locks.restore_timeout(batch);
                     return Ok(Routed::Answered(range, response));
                 }
                 // The range is available, and only a slice of the lock timeout has passed.
@@ -274,7 +274,7 @@ impl DistSender {
                 Some(NextAction::Fail(error)) => return Err(error),
                 Some(NextAction::Next { reason: why, hint, rerouted }) => {
                     reason = why;
-                    self.note_change(&mut round, hint);
+                    self.on_leaseholder_change(&mut round, hint);
                     round.hint = hint.filter(|node| !round.tried.contains(node));
                     if rerouted {
                         round.tried.clear();
@@ -304,7 +304,7 @@ impl DistSender {
 
     /// Extends the timeout when a new leaseholder is reported, because a busy cluster may need
     /// several attempts. The number of extensions is limited, in case two nodes name each other.
-    fn note_change(&self, round: &mut RoutingState, serves: Option<NodeId>) {
+    fn on_leaseholder_change(&self, round: &mut RoutingState, serves: Option<NodeId>) {
         if serves.is_some() && serves != round.serves {
             round.serves = serves;
             round.changes += 1;
@@ -323,7 +323,7 @@ impl DistSender {
 
     /// Chooses the next replica: the hint, the cached leaseholder, the local node, then the others.
     /// A follower read first tries the nearest replica, preferring a follower in a tie.
-    fn candidate(
+    fn next_replica(
         &self,
         range: &CachedRange,
         round: &RoutingState,
@@ -354,7 +354,7 @@ impl DistSender {
         range: &CachedRange,
         round: &mut RoutingState,
     ) -> Option<NextAction> {
-        let node = self.candidate(range, round, &[])?;
+        let node = self.next_replica(range, round, &[])?;
         let keepalive = LastKeepalive::default();
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
@@ -448,7 +448,7 @@ impl DistSender {
         // All copies of the read share one keepalive.
         let keepalive = LastKeepalive::default();
         loop {
-            match self.candidate(range, round, &pending) {
+            match self.next_replica(range, round, &pending) {
                 Some(node) if flight.is_empty() || !self.is_alive(&keepalive, round) => {
                     pending.push(node);
                     flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
@@ -456,7 +456,7 @@ impl DistSender {
                 None if flight.is_empty() => return None,
                 _ => {}
             }
-            match self.next_answer(&mut flight, self.config.probe_after).await {
+            match self.next_response(&mut flight, self.config.probe_after).await {
                 Some((node, answer)) => {
                     pending.retain(|n| *n != node);
                     match self.classify(node, answer, range, round, false) {
@@ -472,7 +472,7 @@ impl DistSender {
                     let reason = "no replica answered in time".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: false });
                 }
-                None if self.candidate(range, round, &pending).is_none() => {
+                None if self.next_replica(range, round, &pending).is_none() => {
                     // The replicas that rejected the read may serve it by now. The silent ones stay
                     // pending.
                     round.tried.clear();
@@ -575,7 +575,7 @@ impl DistSender {
     }
 
     /// Returns the next response in `flight`, or `None` after `timeout` or if nothing is in flight.
-    async fn next_answer(
+    async fn next_response(
         &self,
         flight: &mut InFlight<'_>,
         timeout: Duration,

@@ -188,7 +188,7 @@ impl Local {
     }
 
     /// Advances the store's monotonic time to `until` and steps the store.
-    fn pass(&self, until: Mono) {
+    fn advance_time(&self, until: Mono) {
         self.mono.fetch_max(until.0, Ordering::Relaxed);
         self.step(Vec::new());
     }
@@ -201,7 +201,7 @@ impl Local {
             if self.handle.lease_of(range, now).is_some_and(|lease| lease.bound > until) {
                 return;
             }
-            self.pass(now.after(TICK));
+            self.advance_time(now.after(TICK));
         }
     }
 }
@@ -221,7 +221,7 @@ impl EvalHost for Local {
         Box::pin(async move {
             sleep(duration).await;
             if let Some(local) = me.upgrade() {
-                local.pass(until);
+                local.advance_time(until);
             }
         })
     }

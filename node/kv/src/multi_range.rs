@@ -96,7 +96,7 @@ impl DistSender {
         });
         let mut splitter = BatchSplitter::new(batch);
         let mut totals = ResponseTotals::default();
-        self.rounds(&mut splitter, header, (reads, writes), &mut totals).await?;
+        self.send_rounds(&mut splitter, header, (reads, writes), &mut totals).await?;
         self.complete(splitter, totals)
     }
 
@@ -110,9 +110,11 @@ impl DistSender {
         let writes = batch.has_writes();
         let mut splitter = BatchSplitter::new(batch.clone());
         let sub_batches = splitter.split(vec![bounds_of(range)]);
-        let [sub_batch] = sub_batches.as_slice() else { return Err(partial(writes)) };
+        let [sub_batch] = sub_batches.as_slice() else {
+            return Err(incomplete_response_error(writes));
+        };
         if !BatchSplitter::is_allowed(&batch) || response.responses.is_empty() {
-            return Err(partial(writes));
+            return Err(incomplete_response_error(writes));
         }
         let mut header = batch.header.clone().unwrap_or_default();
         header.can_forward_read_timestamp = false;
@@ -122,14 +124,14 @@ impl DistSender {
         // that the range acknowledged before the batch arrived is below it, even after a lease
         // change.
         header.read_timestamp = response.read_timestamp.or(header.read_timestamp);
-        splitter.absorb(sub_batch, response.responses);
-        self.rounds(&mut splitter, &mut header, (false, writes), &mut totals).await?;
+        splitter.record_responses(sub_batch, response.responses);
+        self.send_rounds(&mut splitter, &mut header, (false, writes), &mut totals).await?;
         self.complete(splitter, totals)
     }
 
     /// Sends rounds of sub-batches until the batch is complete. If it `reads` and has no timestamp
     /// yet, the first sub-batch picks one for all.
-    async fn rounds(
+    async fn send_rounds(
         &self,
         splitter: &mut BatchSplitter,
         header: &mut BatchHeader,
@@ -154,7 +156,7 @@ impl DistSender {
             let rest = sub_batches.get(answered..).unwrap_or_default();
             self.send_all(rest, header, writes, splitter, totals).await?;
             if splitter.progress() == before {
-                return Err(partial(writes));
+                return Err(incomplete_response_error(writes));
             }
         }
     }
@@ -190,7 +192,7 @@ impl DistSender {
             let wall = picked.wall_nanos.saturating_add(offset);
             header.uncertainty_limit = Some(Timestamp::new(wall, picked.logical).into());
         }
-        splitter.absorb(sub_batch, response.responses);
+        splitter.record_responses(sub_batch, response.responses);
         Ok(())
     }
 
@@ -219,10 +221,10 @@ impl DistSender {
             match answer {
                 Ok(response) => {
                     totals.add(&response);
-                    splitter.absorb(sub_batch, response.responses);
+                    splitter.record_responses(sub_batch, response.responses);
                 }
                 Err(error) if !writes => return Err(error),
-                Err(error) => failed = Some(worse(failed, error)),
+                Err(error) => failed = Some(more_severe_error(failed, error)),
             }
         }
         failed.map_or(Ok(()), Err)
@@ -284,7 +286,7 @@ fn bounds_of(range: &CachedRange) -> KeyBounds {
 }
 
 /// The error for a range that returned an incomplete response.
-fn partial(writes: bool) -> SendError {
+fn incomplete_response_error(writes: bool) -> SendError {
     let message = "a range returned an incomplete response and made no progress".to_owned();
     match writes {
         true => SendError::Ambiguous { message },
@@ -311,7 +313,7 @@ fn without_overlap(mut key_bounds: Vec<KeyBounds>) -> Vec<KeyBounds> {
 }
 
 /// Chooses which of two errors to report. An ambiguous result takes precedence.
-fn worse(first: Option<SendError>, second: SendError) -> SendError {
+fn more_severe_error(first: Option<SendError>, second: SendError) -> SendError {
     match first {
         Some(first) if !matches!(second, SendError::Ambiguous { .. }) => first,
         _ => second,

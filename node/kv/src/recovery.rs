@@ -89,7 +89,7 @@ pub(crate) async fn query(
 
 /// Forces a decision on a transaction whose coordinator has stopped working on it. Returns the
 /// commit timestamp, or `None` if it can never commit.
-pub(crate) async fn outcome(
+pub(crate) async fn force_outcome(
     sender: &dyn Sender,
     txn: &TxnMeta,
     limits: &Limits,

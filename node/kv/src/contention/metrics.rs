@@ -89,7 +89,7 @@ impl ContentionMetrics {
         }
     }
 
-    pub(super) fn pushed(&self, outcome: PushOutcome) {
+    pub(super) fn record_push(&self, outcome: PushOutcome) {
         if let Some(counter) = self.pushes.get(outcome.index()) {
             counter.fetch_add(1, Ordering::Relaxed);
         }

@@ -70,7 +70,7 @@ pub(super) async fn push_until_released(
         host.sleep(FIRST_PUSH_DELAY).await;
     }
     loop {
-        match attempt(host, &*sender, waiter, &wait, repeats).await {
+        match query_and_push(host, &*sender, waiter, &wait, repeats).await {
             Ok(None) => {}
             Ok(Some(aborted)) => return aborted,
             Err(error) => tracing::debug!(%error, "the holder of a lock could not be pushed"),
@@ -81,7 +81,7 @@ pub(super) async fn push_until_released(
 
 /// Queries the waiter's record and pushes the holder once. Returns an error for the client if the
 /// waiter was aborted.
-async fn attempt(
+async fn query_and_push(
     host: &dyn EvalHost,
     sender: &dyn Sender,
     waiter: &Waiter,
@@ -102,7 +102,7 @@ async fn attempt(
     let push = PushTxnRequest {
         pushee: Some(holder.clone()),
         pusher: waiter.txn.clone(),
-        force: deadlock && own.is_some_and(|own| wins(own, holder)),
+        force: deadlock && own.is_some_and(|own| wins_deadlock(own, holder)),
         dependents,
     };
     push_once(host, sender, waiter, wait, push, repeats).await?;
@@ -151,7 +151,8 @@ async fn push_once(
 ) -> Result<bool, SendError> {
     let force = push.force;
     let pushed = recovery::push(sender, push).await;
-    let count = |outcome| host.metrics().into_iter().for_each(|metrics| metrics.pushed(outcome));
+    let count =
+        |outcome| host.metrics().into_iter().for_each(|metrics| metrics.record_push(outcome));
     let pushed = pushed.inspect_err(|_| count(PushOutcome::Failed))?;
     let mut record = pushed.record;
     #[cfg(feature = "planted-bugs")]
@@ -224,7 +225,7 @@ async fn send(
 }
 
 /// Whether `a` aborts `b` when the two are deadlocked.
-fn wins(a: &TxnMeta, b: &TxnMeta) -> bool {
+fn wins_deadlock(a: &TxnMeta, b: &TxnMeta) -> bool {
     (rank(a), &a.id).cmp(&(rank(b), &b.id)) == Ordering::Greater
 }
 

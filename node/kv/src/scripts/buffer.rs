@@ -116,7 +116,7 @@ impl goldenscript::Runner for Script {
                 Ok(format!("{} keys, {} bytes", self.buffer.len(), self.buffer.bytes()))
             }
             "savepoint" => {
-                self.buffer.keep(self.sequence);
+                self.buffer.register_savepoint(self.sequence);
                 Ok(self.sequence.to_string())
             }
             "release" => {
@@ -124,7 +124,7 @@ impl goldenscript::Runner for Script {
                 Ok(format!("{:?}", self.buffer.savepoints()))
             }
             "sent" => {
-                self.buffer.sent(word.parse()?);
+                self.buffer.drop_sent(word.parse()?);
                 Ok(format!("{} keys, {} bytes", self.buffer.len(), self.buffer.bytes()))
             }
             "rollback" => {

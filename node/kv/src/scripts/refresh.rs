@@ -55,21 +55,21 @@ impl goldenscript::Runner for Script {
                 for n in 0..word.parse::<u32>()? {
                     self.0.add(bytes(&format!("k{n:05}")), bytes(""), time, false);
                 }
-                let validations = self.0.validations(Timestamp::MAX);
+                let validations = self.0.validation_requests(Timestamp::MAX);
                 let spans: usize = validations.iter().map(|v| v.spans.len()).sum();
                 let first = validations.first().and_then(|v| v.spans.first()).unwrap();
                 let first = span_text(&first.start, &first.end);
                 return Ok(format!("{spans} spans, the first {first}"));
             }
             "statement" => self.0.begin_statement(),
-            "held" => return Ok(format!("{:?}", self.0.held_at().map(|at| at.wall_nanos))),
+            "held" => return Ok(format!("{:?}", self.0.reads_valid_at().map(|at| at.wall_nanos))),
             "known" => {
                 let (start, end) = span(&word);
                 return Ok(self.0.has_read(&start, &end).to_string());
             }
             "refresh" => {
                 let mut out = String::new();
-                for validate in self.0.validations(at(&word)) {
+                for validate in self.0.validation_requests(at(&word)) {
                     let since = validate.since.map(Timestamp::from).unwrap_or_default();
                     write!(out, "since {}:", since.wall_nanos)?;
                     for span in &validate.spans {
@@ -79,7 +79,7 @@ impl goldenscript::Runner for Script {
                 }
                 return Ok(if out.is_empty() { "nothing to look at".to_owned() } else { out });
             }
-            "refreshed" => self.0.refreshed(at(&word)),
+            "refreshed" => self.0.record_refresh(at(&word)),
             other => return Err(format!("no such command: {other}").into()),
         }
         Ok(String::new())

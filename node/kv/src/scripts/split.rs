@@ -167,7 +167,7 @@ impl Script {
                     responses.push(Response { kind: Some(self.answer(kind)) });
                 }
                 writeln!(out)?;
-                split.absorb(sub_batch, responses);
+                split.record_responses(sub_batch, responses);
             }
             if split.progress() == before {
                 return Err("no progress".into());
@@ -292,7 +292,7 @@ fn a_response_is_matched_to_the_span_that_was_sent() {
         split.split(vec![key_bounds("a", "g"), key_bounds("g", "n"), key_bounds("n", "z")]);
     // The last range answers first.
     for (sub_batch, left) in [(2, ("o", "z")), (0, ("b", "g")), (1, ("h", "n"))] {
-        split.absorb(&sub_batches[sub_batch], answer(resume(left.0, left.1)));
+        split.record_responses(&sub_batches[sub_batch], answer(resume(left.0, left.1)));
     }
     let mut rounds = Vec::new();
     while !split.lookups().is_empty() {
@@ -300,7 +300,7 @@ fn a_response_is_matched_to_the_span_that_was_sent() {
         rounds
             .extend(sub_batches.iter().flat_map(|sub_batch| sub_batch.requests.iter().map(shown)));
         for sub_batch in sub_batches.iter().rev() {
-            split.absorb(sub_batch, answer(None));
+            split.record_responses(sub_batch, answer(None));
         }
     }
     rounds.sort();

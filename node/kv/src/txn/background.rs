@@ -10,7 +10,7 @@
 //! Invariants:
 //! 1. The queue is bounded. A transaction that finds it full, or finds no worker, runs its cleanup
 //!    itself.
-//! 2. `work` returns after [`Background::close`], once every job is done.
+//! 2. `run_jobs` returns after [`Background::close`], once every job is done.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
@@ -112,13 +112,13 @@ impl Background {
     }
 
     /// Returns the transactions whose last heartbeat was earlier than `before`.
-    pub(crate) fn silent_since(&self, before: Timestamp) -> Vec<Arc<HeartbeatState>> {
+    pub(crate) fn last_heartbeat_before(&self, before: Timestamp) -> Vec<Arc<HeartbeatState>> {
         let heartbeats = self.heartbeats.lock();
         heartbeats.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
     }
 
     /// Runs jobs until the queue is closed and empty. A second concurrent caller returns at once.
-    pub(crate) async fn work(&self) {
+    pub(crate) async fn run_jobs(&self) {
         if self.workers.fetch_add(1, Ordering::AcqRel) > 0 {
             // A second worker would steal the wakeups of the first.
             self.workers.fetch_sub(1, Ordering::AcqRel);

@@ -126,7 +126,7 @@ impl WriteBuffer {
 
     /// Registers a savepoint at `sequence`, the latest sequence number, so that earlier writes are
     /// kept.
-    pub(crate) fn keep(&mut self, sequence: u32) {
+    pub(crate) fn register_savepoint(&mut self, sequence: u32) {
         match self.kept.last_mut() {
             Some((latest, count)) if *latest >= sequence => *count += 1,
             _ => self.kept.push((sequence, 1)),
@@ -171,7 +171,7 @@ impl WriteBuffer {
     }
 
     /// Whether a key of the span was written.
-    pub(crate) fn touches(&self, start: &[u8], end: &[u8]) -> bool {
+    pub(crate) fn has_write_in(&self, start: &[u8], end: &[u8]) -> bool {
         start < end && self.range(start, end).next().is_some()
     }
 
@@ -237,7 +237,7 @@ impl WriteBuffer {
         let mut chunks = BatchBuilder::default();
         for (key, entry) in &self.entries {
             let newest = entry.newest();
-            let requests = chunks.room(size(key, newest), limits);
+            let requests = chunks.batch_with_capacity(size(key, newest), limits);
             add_write(requests, key, newest, entry.absent);
         }
         chunks.into_batches(sequence).collect()
@@ -255,7 +255,7 @@ impl WriteBuffer {
                 let (latest, chunks) = levels.entry(level_of(*newest)).or_default();
                 *latest = (*latest).max(*newest);
                 let bytes = writes.iter().map(|(_, value)| size(key, value.as_ref())).sum();
-                let requests = chunks.room(bytes, limits);
+                let requests = chunks.batch_with_capacity(bytes, limits);
                 for (_, value) in writes {
                     add_write(requests, key, value.as_ref(), std::mem::take(&mut absent));
                 }
@@ -265,7 +265,7 @@ impl WriteBuffer {
     }
 
     /// Drops the writes up to `sequence`, which have been sent.
-    pub(crate) fn sent(&mut self, sequence: u32) {
+    pub(crate) fn drop_sent(&mut self, sequence: u32) {
         let mut bytes = 0;
         self.entries.retain(|key, entry| {
             entry.absent &= entry.writes.first().is_none_or(|(first, _)| *first > sequence);
@@ -313,7 +313,7 @@ impl BatchBuilder {
 
     /// Returns the batch for the next key, whose writes take `bytes`. The writes to one key stay in
     /// one batch, because a second batch with the same sequence number would count as a replay.
-    fn room(&mut self, bytes: usize, limits: &Limits) -> &mut Vec<Request> {
+    fn batch_with_capacity(&mut self, bytes: usize, limits: &Limits) -> &mut Vec<Request> {
         let full = self.bytes + bytes > limits.flush_bytes || self.keys >= limits.flush_keys;
         if full && !self.last.is_empty() {
             self.full.push(std::mem::take(&mut self.last));

@@ -148,8 +148,12 @@ impl Cleanup {
         let id = &self.meta.id;
         if self.commit.is_none() {
             // Release the locks first, because other transactions may be waiting for them.
-            self.send_all(self.footprint.releases(id, self.unanswered, self.client.limits()))
-                .await?;
+            self.send_all(self.footprint.release_requests(
+                id,
+                self.unanswered,
+                self.client.limits(),
+            ))
+            .await?;
         }
         if self.recorded {
             self.end().await?;
@@ -161,7 +165,7 @@ impl Cleanup {
         let sender = &**self.client.sender();
         let resolved = ended.resolve(sender, &self.footprint.intent_spans(&limits)).await?;
         if self.commit.is_some() {
-            self.send_all(self.footprint.releases(id, self.unanswered, &limits)).await?;
+            self.send_all(self.footprint.release_requests(id, self.unanswered, &limits)).await?;
         }
         if self.recorded && !self.keep_record {
             ended.remove_record(sender, resolved).await?;

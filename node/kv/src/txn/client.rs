@@ -172,7 +172,7 @@ impl TxnClient {
     ///
     /// While it is not running, transactions clean up before they return.
     pub async fn run_cleanup(&self) {
-        self.background().work().await;
+        self.background().run_jobs().await;
     }
 
     /// Makes [`TxnClient::run_cleanup`] return once its queue is empty, and

@@ -80,9 +80,9 @@ impl Txn {
             match answer {
                 Ok(response) => {
                     let keys = requests.iter().filter_map(written_key);
-                    keys.for_each(|key| self.footprint.confirm(key, sequence));
+                    keys.for_each(|key| self.footprint.confirm_intent(key, sequence));
                     if last {
-                        self.buffer.sent(sequence);
+                        self.buffer.drop_sent(sequence);
                     }
                     let at = response.write_timestamp.map(Timestamp::from).unwrap_or_default();
                     self.raise_write_timestamp(at);
@@ -95,12 +95,12 @@ impl Txn {
                 // Overwritten intents count towards the command size too. Retry in halves; intents
                 // that were already written count as replays.
                 Err(SendError::TooLarge { .. }) if keys_of(&requests) > 1 => {
-                    let (first, second) = halves(requests);
+                    let (first, second) = split_in_half(requests);
                     batches.push_front(IntentBatch { sequence, last, requests: second });
                     batches.push_front(IntentBatch { sequence, last: false, requests: first });
                 }
                 Err(error) => {
-                    let error = self.unless_aborted(error.into()).await;
+                    let error = self.verify_duplicate_key(error.into()).await;
                     self.record_error(&error);
                     return Err(error);
                 }
@@ -113,7 +113,7 @@ impl Txn {
     /// Checks whether a duplicate-key error is real. If the transaction was aborted, its own
     /// deletions may be gone, so the abort is reported instead. If it has committed, the result is
     /// ambiguous.
-    async fn unless_aborted(&self, error: TxnError) -> TxnError {
+    async fn verify_duplicate_key(&self, error: TxnError) -> TxnError {
         if !matches!(error, TxnError::Duplicate { .. }) || !self.footprint.has_intents() {
             return error;
         }
@@ -137,7 +137,7 @@ impl Txn {
             self.anchor_at(first);
         }
         for key in self.buffer.keys() {
-            self.footprint.intent(key.clone(), sequence);
+            self.footprint.record_intent(key.clone(), sequence);
         }
     }
 
@@ -246,7 +246,7 @@ impl Txn {
         };
         match outcome {
             Ok(CommitOutcome::Committed(info)) => {
-                self.client.metrics().committed(&info);
+                self.client.metrics().record_commit(&info);
                 self.state = TxnState::Committed;
                 self.after_commit(&info).await;
                 Ok(CommitOutcome::Committed(info))
@@ -256,14 +256,14 @@ impl Txn {
                 Ok(CommitOutcome::Blocked)
             }
             Err(error) => {
-                let error = self.unless_aborted(error).await;
+                let error = self.verify_duplicate_key(error).await;
                 Err(self.fail(error))
             }
         }
     }
 
     fn start_committer(&mut self) -> (Committer, CommitStep) {
-        let held_at = self.refresher.held_at();
+        let held_at = self.refresher.reads_valid_at();
         if held_at.is_none() {
             // No read pins the timestamp, so commit at the current time, which leaseholders need
             // not push.
@@ -436,7 +436,7 @@ impl Txn {
         }
         let mut requests = Vec::new();
         if !exact && !self.client.has(PlantedTxnBug::SkipRefresh) {
-            let validations = self.refresher.validations(Timestamp::MAX).into_iter();
+            let validations = self.refresher.validation_requests(Timestamp::MAX).into_iter();
             requests
                 .extend(validations.map(|v| Request { kind: Some(request::Kind::Validate(v)) }));
         }
@@ -532,7 +532,8 @@ impl Txn {
     /// one.
     pub(super) async fn query_outcome(&self, started: Timestamp) -> Option<Option<Timestamp>> {
         for _ in 0..self.client.limits().outcome_queries {
-            match recovery::outcome(&**self.client.sender(), &self.meta, self.client.limits()).await
+            match recovery::force_outcome(&**self.client.sender(), &self.meta, self.client.limits())
+                .await
             {
                 Ok(None) if after(started, RECORD_WINDOW) < self.client.clock().now() => {
                     return None;
@@ -561,7 +562,7 @@ fn keys_of(requests: &[Request]) -> usize {
 }
 
 /// Splits the requests into two halves by key.
-fn halves(mut requests: Vec<Request>) -> (Vec<Request>, Vec<Request>) {
+fn split_in_half(mut requests: Vec<Request>) -> (Vec<Request>, Vec<Request>) {
     let first = keys_of(&requests) / 2;
     let by_key = requests.chunk_by(|a, b| written_key(a) == written_key(b));
     let at = by_key.take(first).map(<[Request]>::len).sum();

@@ -212,7 +212,7 @@ impl Committer {
     }
 
     /// Retries `step` at the timestamp `needed` or later.
-    fn raise(&mut self, needed: Timestamp, step: CommitStep) -> CommitStep {
+    fn retry_at_timestamp(&mut self, needed: Timestamp, step: CommitStep) -> CommitStep {
         self.pushes += 1;
         if self.pushes > self.max_pushes {
             return CommitStep::Fail(TxnError::Retry { cause: RetryCause::Serializable });
@@ -227,7 +227,7 @@ impl Committer {
             (
                 step @ (CommitStep::OnePhase { .. } | CommitStep::Commit),
                 CommitEvent::Failed(SendError::DeadlineExceeded { would_be, .. }),
-            ) => self.raise(would_be, step),
+            ) => self.retry_at_timestamp(would_be, step),
             (CommitStep::OnePhase { .. }, CommitEvent::Committed(at)) => {
                 CommitStep::Done(CommitKind::OnePhase, at)
             }
@@ -241,7 +241,7 @@ impl Committer {
             (
                 CommitStep::OnePhase { exact: true },
                 CommitEvent::Failed(SendError::TxnRetry { needed }),
-            ) => self.raise(needed, CommitStep::OnePhase { exact: true }),
+            ) => self.retry_at_timestamp(needed, CommitStep::OnePhase { exact: true }),
             (CommitStep::Stage, CommitEvent::Flushed(at)) => {
                 self.write_timestamp = self.write_timestamp.max(at);
                 self.at_timestamp(CommitStep::Stage)
@@ -250,17 +250,17 @@ impl Committer {
                 CommitStep::Done(CommitKind::Parallel, staged)
             }
             (CommitStep::Stage, CommitEvent::Staged { highest, .. }) => {
-                self.raise(highest, CommitStep::Commit)
+                self.retry_at_timestamp(highest, CommitStep::Commit)
             }
             (CommitStep::Stage, CommitEvent::Failed(SendError::TxnRetry { needed })) => {
                 self.may_have_intents = true;
-                self.raise(needed, CommitStep::Stage)
+                self.retry_at_timestamp(needed, CommitStep::Stage)
             }
             (CommitStep::Commit, CommitEvent::Committed(at)) => {
                 CommitStep::Done(CommitKind::Explicit, at)
             }
             (CommitStep::Commit, CommitEvent::Failed(SendError::TxnRetry { needed })) => {
-                self.raise(needed, CommitStep::Commit)
+                self.retry_at_timestamp(needed, CommitStep::Commit)
             }
             (
                 CommitStep::Stage | CommitStep::Commit,

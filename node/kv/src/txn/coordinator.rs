@@ -252,7 +252,7 @@ impl Txn {
 
     /// Records an error that is about to be returned to the caller.
     pub(super) fn record_error(&mut self, error: &TxnError) {
-        self.client.metrics().failed(error);
+        self.client.metrics().record_failure(error);
         // The pusher left an ABORTED record, which the cleanup must remove.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
     }
@@ -298,7 +298,7 @@ impl Txn {
     }
 
     /// Rejects a write if the buffer is full. [`Txn::flush`] makes room.
-    fn make_room(&self) -> Result<(), TxnError> {
+    fn check_buffer_capacity(&self) -> Result<(), TxnError> {
         self.check_writable()?;
         let full = self.buffer.bytes() >= self.client.buffer_bytes()
             || self.buffer.len() >= self.client.limits().buffer_keys;
@@ -307,7 +307,7 @@ impl Txn {
 
     /// Writes a value.
     pub fn put(&mut self, key: Bytes, value: Bytes) -> Result<(), TxnError> {
-        self.make_room()?;
+        self.check_buffer_capacity()?;
         let sequence = self.next_sequence();
         self.buffer.write(key, Some(value), sequence);
         Ok(())
@@ -316,7 +316,7 @@ impl Txn {
     /// Writes a value to a key that must not exist. A duplicate in the write buffer is reported at
     /// once. Any other duplicate is reported by [`Txn::flush`] or [`Txn::commit`].
     pub fn insert(&mut self, key: Bytes, value: Bytes) -> Result<(), TxnError> {
-        self.make_room()?;
+        self.check_buffer_capacity()?;
         let sequence = self.next_sequence();
         self.buffer
             .insert(key.clone(), value, sequence)
@@ -325,7 +325,7 @@ impl Txn {
 
     /// Deletes a key, whether it exists or not.
     pub fn delete(&mut self, key: Bytes) -> Result<(), TxnError> {
-        self.make_room()?;
+        self.check_buffer_capacity()?;
         let sequence = self.next_sequence();
         self.buffer.write(key, None, sequence);
         Ok(())
@@ -333,7 +333,7 @@ impl Txn {
 
     /// Creates a savepoint for [`Txn::rollback_to`].
     pub fn savepoint(&mut self) -> SavepointId {
-        self.buffer.keep(self.sequence);
+        self.buffer.register_savepoint(self.sequence);
         SavepointId { sequence: self.sequence, locks: self.footprint.locks_taken() }
     }
 

@@ -157,7 +157,7 @@ impl Footprint {
     }
 
     /// Records that an intent is about to be written at a key of the write buffer.
-    pub(crate) fn intent(&mut self, key: Bytes, sequence: u32) {
+    pub(crate) fn record_intent(&mut self, key: Bytes, sequence: u32) {
         let new = IntentSequences { latest: sequence, confirmed: None };
         let bytes = key.len() + OVERHEAD;
         let known = self.intents.len();
@@ -205,7 +205,7 @@ impl Footprint {
     }
 
     /// Records that a range confirmed the intent with this sequence number.
-    pub(crate) fn confirm(&mut self, key: &[u8], sequence: u32) {
+    pub(crate) fn confirm_intent(&mut self, key: &[u8], sequence: u32) {
         if let Some(writes) = self.intents.get_mut(key) {
             writes.confirmed.get_or_insert(sequence);
         }
@@ -266,7 +266,12 @@ impl Footprint {
     /// Returns the requests that release the unreplicated locks. Set `ended` if locking or writing
     /// requests may still be in flight: the releases then also cover the intent spans, and tell the
     /// ranges that the transaction has ended.
-    pub(crate) fn releases(&self, txn_id: &Bytes, ended: bool, limits: &Limits) -> Vec<Request> {
+    pub(crate) fn release_requests(
+        &self,
+        txn_id: &Bytes,
+        ended: bool,
+        limits: &Limits,
+    ) -> Vec<Request> {
         let intents = if ended { self.intent_spans(limits) } else { Vec::new() };
         let intents = intents.into_iter().map(|span| (span.start, span.end));
         let release = |(start, end): (Bytes, Bytes)| {
@@ -315,7 +320,7 @@ mod tests {
     fn with_intents(keys: usize) -> Footprint {
         let mut footprint = Footprint::default();
         for n in 0..keys {
-            footprint.intent(format!("k{n:06}").into(), 1);
+            footprint.record_intent(format!("k{n:06}").into(), 1);
         }
         footprint
     }
@@ -339,7 +344,7 @@ mod tests {
     #[test]
     fn writes_above_a_savepoint_are_reverted_once() {
         let mut footprint = with_intents(1);
-        footprint.intent("z".into(), 5);
+        footprint.record_intent("z".into(), 5);
         assert_eq!(footprint.revert_to(3).len(), 1);
         assert_eq!(footprint.revert_to(3).len(), 0);
         assert_eq!(footprint.intent_spans(&Limits::default()).len(), 2);
@@ -349,11 +354,11 @@ mod tests {
     fn intents_count_from_confirmation_until_revert() {
         let mut footprint = with_intents(2);
         assert_eq!(footprint.count_confirmed(b"k", b"l"), 0);
-        footprint.confirm(b"k000000", 1);
-        footprint.intent("k000000".into(), 5);
-        footprint.confirm(b"k000000", 5);
-        footprint.intent("k000001".into(), 5);
-        footprint.confirm(b"k000001", 5);
+        footprint.confirm_intent(b"k000000", 1);
+        footprint.record_intent("k000000".into(), 5);
+        footprint.confirm_intent(b"k000000", 5);
+        footprint.record_intent("k000001".into(), 5);
+        footprint.confirm_intent(b"k000001", 5);
         assert_eq!(footprint.count_confirmed(b"k", b"l"), 2);
         assert_eq!(footprint.count_confirmed(b"k000001", b"l"), 1);
         assert_eq!(footprint.count_confirmed(b"l", b"k"), 0);
@@ -371,7 +376,7 @@ mod tests {
             for n in 0..1000 {
                 footprint.lock(format!("k{n:06}").into(), Bytes::new(), &limits);
             }
-            let releases = footprint.releases(&Bytes::new(), false, &limits);
+            let releases = footprint.release_requests(&Bytes::new(), false, &limits);
             assert!(releases.len() <= most, "{}", releases.len());
         }
     }
@@ -382,8 +387,8 @@ mod tests {
         let mut footprint = Footprint::default();
         for n in 0..500_u32 {
             let key = Bytes::from(format!("k{:06}", n * 7919 % 500));
-            footprint.intent(key.clone(), n);
-            footprint.confirm(&key, n);
+            footprint.record_intent(key.clone(), n);
+            footprint.confirm_intent(&key, n);
             footprint.condense(&limits);
             assert!(footprint.bytes <= 1000 && footprint.wide.len() <= 7, "{footprint:?}");
             assert!(footprint.is_condensed(&key, &Bytes::new()) || footprint.is_confirmed(&key));
@@ -407,7 +412,7 @@ mod tests {
         let limits = Limits { recorded_bytes: 5000, ..Limits::default() };
         let mut footprint = Footprint::default();
         for n in 0..20 {
-            footprint.intent(format!("{n:01000}").into(), 1);
+            footprint.record_intent(format!("{n:01000}").into(), 1);
         }
         let spans = footprint.intent_spans(&limits);
         let bytes: usize = spans.iter().map(|span| span.start.len() + span.end.len()).sum();

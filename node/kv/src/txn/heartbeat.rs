@@ -51,7 +51,7 @@ impl TxnClient {
             }
             let now = Timestamp::new(self.clock().wall_nanos(), 0);
             let before = Timestamp::new(now.wall_nanos.saturating_sub(INTERVAL_NANOS), 0);
-            let due = self.background().silent_since(before).into_iter();
+            let due = self.background().last_heartbeat_before(before).into_iter();
             let idle =
                 due.filter(|heartbeat| !heartbeat.heartbeat_in_flight.swap(true, Ordering::AcqRel));
             beats.extend(idle.map(|heartbeat| send_heartbeat(self, heartbeat)));

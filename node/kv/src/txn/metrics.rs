@@ -66,7 +66,7 @@ pub(crate) fn add(counter: &AtomicU64, n: u64) {
 }
 
 impl TxnMetrics {
-    pub(crate) fn committed(&self, info: &CommitInfo) {
+    pub(crate) fn record_commit(&self, info: &CommitInfo) {
         add(
             match info.kind {
                 CommitKind::ReadOnly => &self.commits_read_only,
@@ -80,7 +80,7 @@ impl TxnMetrics {
     }
 
     /// Counts an error that goes to the caller.
-    pub(crate) fn failed(&self, error: &TxnError) {
+    pub(crate) fn record_failure(&self, error: &TxnError) {
         match error {
             TxnError::Retry { cause } => add(
                 match cause {

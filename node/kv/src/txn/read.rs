@@ -96,7 +96,7 @@ impl Txn {
                 Some(request::Kind::Scan(scan)) => {
                     let mut scan_sent = scan.clone();
                     // Counting rows that overlap buffered writes needs their keys.
-                    scan_sent.count_only &= !self.buffer.touches(&scan.start, &scan.end);
+                    scan_sent.count_only &= !self.buffer.has_write_in(&scan.start, &scan.end);
                     sent.push(Request { kind: Some(request::Kind::Scan(scan_sent)) });
                     (&scan.start, scan.end.clone(), scan.lock())
                 }
@@ -135,34 +135,34 @@ impl Txn {
         match (request.kind, answer.and_then(|answer| answer.kind)) {
             (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
                 if self.footprint.is_confirmed(&get.key) && !value.own_intent {
-                    return Err(self.found_aborted());
+                    return Err(self.mark_aborted());
                 }
                 let locked = get.lock() != LockStrength::LockNone;
                 if !skips || locked && (value.value.is_some() || get.lock_absent) {
-                    self.note(get.key, Bytes::new(), at, locked);
+                    self.record_read(get.key, Bytes::new(), at, locked);
                 }
                 Ok(response::Kind::Get(value))
             }
             (Some(request::Kind::Scan(scan)), Some(response::Kind::Scan(read))) => {
-                let (start, end) = served(&scan, &read);
+                let (start, end) = covered_span(&scan, &read);
                 if read.own_intents < self.footprint.count_confirmed(start, end) {
-                    return Err(self.found_aborted());
+                    return Err(self.mark_aborted());
                 }
                 let locked = scan.lock() != LockStrength::LockNone;
                 if skips && locked {
                     for row in &read.rows {
-                        self.note(row.key.clone(), Bytes::new(), at, true);
+                        self.record_read(row.key.clone(), Bytes::new(), at, true);
                     }
                 }
-                let read = if self.buffer.touches(&scan.start, &scan.end) {
+                let read = if self.buffer.has_write_in(&scan.start, &scan.end) {
                     self.buffer.overlay(&scan, read)
                 } else {
                     read
                 };
 
-                let (start, end) = served(&scan, &read);
+                let (start, end) = covered_span(&scan, &read);
                 if start < end && !skips {
-                    self.note(start.clone(), end.clone(), at, locked);
+                    self.record_read(start.clone(), end.clone(), at, locked);
                     self.refresher.add_size(read.count, row_bytes(&read), locked);
                 }
                 Ok(response::Kind::Scan(read))
@@ -186,26 +186,26 @@ impl Txn {
     async fn check_not_aborted(&self) -> Result<(), TxnError> {
         let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
         match answer.record.map(|record| record.status()) {
-            Some(TxnStatus::Aborted) => Err(self.found_aborted()),
+            Some(TxnStatus::Aborted) => Err(self.mark_aborted()),
             Some(TxnStatus::Pending | TxnStatus::Staging | TxnStatus::Committed) => Ok(()),
             None => {
                 let began = self.meta.min_timestamp.map(Timestamp::from).unwrap_or_default();
                 let now = after(self.client.clock().now(), self.client.max_offset());
-                if now < after(began, RECORD_WINDOW) { Ok(()) } else { Err(self.found_aborted()) }
+                if now < after(began, RECORD_WINDOW) { Ok(()) } else { Err(self.mark_aborted()) }
             }
         }
     }
 
     /// Marks the transaction as aborted and returns the error. Only an abort removes one of its
     /// intents, and then others may be missing too.
-    fn found_aborted(&self) -> TxnError {
+    fn mark_aborted(&self) -> TxnError {
         if let Some(heartbeat) = &self.heartbeat {
             heartbeat.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
         }
         aborted()
     }
 
-    fn note(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
+    fn record_read(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
         // Historical reads cannot be invalidated.
         if self.options.as_of.is_none() {
             self.refresher.add(start, end, at, locked);
@@ -227,7 +227,7 @@ impl Txn {
             };
             let error = match outcome {
                 Ok(response) => {
-                    self.served_at(&response)?;
+                    self.adopt_read_timestamp(&response)?;
                     return Ok(response);
                 }
                 Err(error) => error,
@@ -253,7 +253,7 @@ impl Txn {
 
     /// Whether all requests repeat earlier reads. Any newer version was then written after this
     /// transaction began, and is not uncertain.
-    fn reads_again(&self, requests: &[Request]) -> bool {
+    fn repeats_earlier_reads(&self, requests: &[Request]) -> bool {
         requests.iter().all(|request| match &request.kind {
             Some(request::Kind::Get(get)) => self.refresher.has_read(&get.key, &Bytes::new()),
             Some(request::Kind::Scan(scan)) => self.refresher.has_read(&scan.start, &scan.end),
@@ -267,7 +267,7 @@ impl Txn {
             // limit.
             Some(Timestamp::ZERO)
         } else {
-            self.uncertainty_limit.filter(|_| self.unread || !self.reads_again(requests))
+            self.uncertainty_limit.filter(|_| self.unread || !self.repeats_earlier_reads(requests))
         };
         let historical = self.options.as_of;
         let nearest = historical.is_some_and(|as_of| as_of.nearest);
@@ -286,7 +286,7 @@ impl Txn {
         }
     }
 
-    fn served_at(&mut self, response: &BatchResponse) -> Result<(), TxnError> {
+    fn adopt_read_timestamp(&mut self, response: &BatchResponse) -> Result<(), TxnError> {
         let at = response.read_timestamp.map(Timestamp::from).unwrap_or_default();
         if at.is_zero() {
             return Err(TxnError::invalid("a range returned no read timestamp"));
@@ -299,7 +299,7 @@ impl Txn {
     /// Refreshes the reads to `timestamp`. Returns `false` if any of them has changed.
     pub(super) async fn refresh(&mut self, timestamp: Timestamp) -> Result<bool, TxnError> {
         let metrics = self.client.metrics();
-        let validations = self.refresher.validations(timestamp);
+        let validations = self.refresher.validation_requests(timestamp);
         if !validations.is_empty() && !self.client.has(PlantedTxnBug::SkipRefresh) {
             let requests = validations
                 .into_iter()
@@ -313,7 +313,7 @@ impl Txn {
                 }
                 Err(error) => return Err(error.into()),
             }
-            self.refresher.refreshed(timestamp);
+            self.refresher.record_refresh(timestamp);
         }
         self.read_timestamp = self.read_timestamp.max(Some(timestamp));
         self.raise_write_timestamp(timestamp);
@@ -353,7 +353,7 @@ impl Txn {
 }
 
 /// Returns the part of a scan's span that the response covers.
-fn served<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a Bytes) {
+fn covered_span<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a Bytes) {
     match &read.resume {
         None => (&scan.start, &scan.end),
         Some(resume) if scan.reverse => (&resume.end, &scan.end),

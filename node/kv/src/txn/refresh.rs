@@ -1,7 +1,7 @@
 //! The read spans that a transaction must validate when it moves to a later timestamp.
 //!
 //! Each span carries the timestamp after which no other transaction may have written to it. This
-//! module does no I/O; [`Refresher::validations`] returns the requests to send.
+//! module does no I/O; [`Refresher::validation_requests`] returns the requests to send.
 //!
 //! ```text
 //! read at T ─▶ span (since T) ─ refresh to T2: Validate{spans, since} at T2 ─▶ span (since T2)
@@ -136,7 +136,7 @@ impl Refresher {
 
     /// Returns the latest timestamp at which all reads are known to be valid, or `None` if there
     /// are none.
-    pub(crate) fn held_at(&self) -> Option<Timestamp> {
+    pub(crate) fn reads_valid_at(&self) -> Option<Timestamp> {
         self.spans.iter().map(|span| span.since).min()
     }
 
@@ -175,7 +175,7 @@ impl Refresher {
 
     /// Returns the requests that validate the reads up to `timestamp`, one for each distinct
     /// `since` below it.
-    pub(crate) fn validations(&self, timestamp: Timestamp) -> Vec<ValidateRequest> {
+    pub(crate) fn validation_requests(&self, timestamp: Timestamp) -> Vec<ValidateRequest> {
         let mut validations: Vec<ValidateRequest> = Vec::new();
         for span in self.spans.iter().filter(|span| span.since < timestamp) {
             let since = Some(span.since.into());
@@ -190,8 +190,8 @@ impl Refresher {
         validations
     }
 
-    /// Records that the [`Refresher::validations`] up to `timestamp` succeeded.
-    pub(crate) fn refreshed(&mut self, timestamp: Timestamp) {
+    /// Records that the [`Refresher::validation_requests`] up to `timestamp` succeeded.
+    pub(crate) fn record_refresh(&mut self, timestamp: Timestamp) {
         for span in &mut self.spans {
             span.since = span.since.max(timestamp);
         }

@@ -223,7 +223,7 @@ async fn a_transaction_with_heartbeats_keeps_its_locks() {
                 world.wall.advance(Duration::from_secs(2));
                 let due = Timestamp::new(world.local.clock().wall_nanos() - 1_000_000_000, 0);
                 wait_until_empty("a heartbeat is sent", || {
-                    world.client.background().silent_since(due)
+                    world.client.background().last_heartbeat_before(due)
                 })
                 .await;
             }
