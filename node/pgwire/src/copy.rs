@@ -7,7 +7,7 @@ use tokio::io::AsyncWrite;
 use crate::frame::Message;
 use crate::inbox::Inbox;
 use crate::interrupt::{WorkerError, WorkerResult};
-use crate::report::{Fatal, frame_error, shutting_down, violation};
+use crate::report::{Fatal, frame_error, protocol_violation, shutting_down};
 use crate::rows::{PendingRows, RowEncoding};
 use crate::worker::Worker;
 
@@ -73,7 +73,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                     let kind = char::from(queued.kind);
                     let message =
                         format!("unexpected message type \"{kind}\" during COPY from stdin");
-                    return Err(WorkerError::Fatal(Fatal(violation(message))));
+                    return Err(WorkerError::Fatal(Fatal(protocol_violation(message))));
                 }
                 Err(error) if error.is_recoverable() => {
                     return Err(WorkerError::Sql(frame_error(&error)));

@@ -12,7 +12,7 @@ use crate::inbox::Inbox;
 use crate::interrupt::WorkerResult;
 use crate::output::Formats;
 use crate::portal::{Portal, PortalState, Statement};
-use crate::report::{from_parse, violation};
+use crate::report::{from_parse, protocol_violation};
 use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
@@ -219,7 +219,7 @@ fn parameters(
 ) -> Result<Vec<Datum>, SqlError> {
     let (given, wanted) = (bind.params.len(), types.len());
     if given != wanted {
-        return Err(violation(format!(
+        return Err(protocol_violation(format!(
             "bind message supplies {given} parameters, but prepared statement \"{}\" requires \
              {wanted}",
             bind.statement
@@ -227,7 +227,7 @@ fn parameters(
     }
     let formats = &bind.param_formats;
     if formats.len() > 1 && formats.len() != given {
-        return Err(violation(format!(
+        return Err(protocol_violation(format!(
             "bind message has {} parameter formats but {given} parameters",
             formats.len()
         )));
@@ -275,7 +275,7 @@ fn result_formats(formats: &[i16], columns: usize) -> Result<Formats, SqlError> 
             .map(|format| is_binary(*format))
             .collect::<Result<_, _>>()
             .map(Formats::Each),
-        each => Err(violation(format!(
+        each => Err(protocol_violation(format!(
             "bind message has {} result formats but query has {columns} columns",
             each.len()
         ))),

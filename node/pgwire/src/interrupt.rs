@@ -56,7 +56,7 @@ impl Interrupts {
         let mut statement = pin!(statement);
         let end = tokio::select! {
             biased;
-            result = &mut statement => return self.ended(result),
+            result = &mut statement => return self.map_statement_result(result),
             () = self.flag.cancelled() => self.cancelled(),
             () = self.closed.cancelled() => WorkerError::Disconnected,
             () = self.stopping.cancelled() => WorkerError::Fatal(shutting_down()),
@@ -68,12 +68,12 @@ impl Interrupts {
         match statement.await {
             // The statement saw the same cancellation and had no effect.
             Err(error) if error.code == SqlState::QUERY_CANCELED => Err(end),
-            result => self.ended(result),
+            result => self.map_statement_result(result),
         }
     }
 
     /// Converts a statement's result. The error of a cancelled session becomes fatal.
-    fn ended<T>(&self, result: Result<T, SqlError>) -> WorkerResult<T> {
+    fn map_statement_result<T>(&self, result: Result<T, SqlError>) -> WorkerResult<T> {
         result.map_err(|error| {
             let closed = self.flag.is_closed() && error.code == SqlState::ADMIN_SHUTDOWN;
             if closed { WorkerError::Fatal(Fatal(error)) } else { WorkerError::Sql(error) }

@@ -16,7 +16,7 @@ impl Fatal {
 }
 
 /// Returns a protocol violation error (08P01).
-pub(crate) fn violation(message: impl Into<String>) -> SqlError {
+pub(crate) fn protocol_violation(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState("08P01"), message)
 }
 
@@ -95,7 +95,7 @@ pub(crate) fn frame_error(error: &FrameError) -> SqlError {
             "Use COPY, split the rows over several statements, or send large values as parameters.",
         ),
         FrameError::TooShort(..) | FrameError::UnknownType(_) | FrameError::Malformed(_) => {
-            violation(error.to_string())
+            protocol_violation(error.to_string())
         }
     }
 }

@@ -22,7 +22,7 @@ impl Retirement {
     }
 
     /// Waits for the request, and returns the error for the client.
-    pub(crate) async fn requested(&self) -> Fatal {
+    pub(crate) async fn wait_for_request(&self) -> Fatal {
         self.requested.cancelled().await;
         let reason = self.reason.get().copied().unwrap_or_default();
         let error = SqlError::new(SqlState::ADMIN_SHUTDOWN, reason);

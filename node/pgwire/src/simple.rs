@@ -122,7 +122,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let (mut result, mut rows) = PendingRows::of(answer);
         self.result_offset = Some(self.output.buffer.len());
         self.send_notices(&result.notices, &result.parameters);
-        self.effect(std::mem::take(&mut result.effect))?;
+        self.apply_effect(std::mem::take(&mut result.effect))?;
         let mut sent = 0;
         if let Some(columns) = &result.columns {
             self.output.row_description(columns, &Formats::Text);

@@ -134,7 +134,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             () = self.server.draining.cancelled(), if !self.in_batch && !in_transaction => {
                 Err(WorkerError::Fatal(shutting_down()))
             }
-            fatal = self.retirement.requested(), if !self.in_batch && !in_transaction => {
+            fatal = self.retirement.wait_for_request(), if !self.in_batch && !in_transaction => {
                 Err(WorkerError::Fatal(fatal))
             }
             queued = inbox.next() => queued.ok_or(WorkerError::Disconnected),
@@ -259,7 +259,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let (result, rows) = PendingRows::of(answer);
         self.result_offset = Some(self.output.buffer.len());
         self.send_notices(&result.notices, &result.parameters);
-        self.effect(result.effect.clone())?;
+        self.apply_effect(result.effect.clone())?;
         Ok((result, rows))
     }
 
@@ -278,7 +278,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     /// Applies a statement's effect on prepared statements and portals.
-    pub(crate) fn effect(&mut self, effect: Effect) -> WorkerResult {
+    pub(crate) fn apply_effect(&mut self, effect: Effect) -> WorkerResult {
         match effect {
             Effect::None => {}
             Effect::Deallocate(name) => {
