@@ -128,7 +128,7 @@ fn split<E: Engine>(
     let response = Box::new(Response::Split(kv::SplitResponse { right: Some(right.clone()) }));
     let span = Span::new(right.start_key.clone(), right.end_key.clone());
     let handover = replica.build_handover(Some(&span), limits, now);
-    let mut stats = match recount::divide(store.engine(), snapshot, (&left, &right), limits) {
+    let mut stats = match recount::split_stats(store.engine(), snapshot, (&left, &right), limits) {
         Ok(stats) => stats,
         Err(error) => return AdminOutcome::Reply(Err(unavailable(error.to_string()))),
     };

@@ -39,7 +39,7 @@ struct Bounds {
     suspensions: u64,
 }
 
-/// Proof that a timestamp was closed, to be validated by [`ClosedTimestamps::still_holds`].
+/// Proof that a timestamp was closed, to be validated by [`ClosedTimestamps::is_token_valid`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClosedToken {
     suspensions: u64,
@@ -72,7 +72,7 @@ impl ClosedTimestamps {
 
     /// Whether the data has stayed in place since `token` was issued. Checking the closed timestamp
     /// again is not enough: a snapshot may have cleared and replaced the data in between.
-    pub(crate) fn still_holds(&self, token: ClosedToken) -> bool {
+    pub(crate) fn is_token_valid(&self, token: ClosedToken) -> bool {
         self.bounds.lock().suspensions == token.suspensions
     }
 
@@ -115,13 +115,13 @@ impl SideTransportUpdate {
     }
 
     /// Whether this update is at least as new as `known`.
-    pub(crate) fn replaces(&self, known: Option<Self>) -> bool {
+    pub(crate) fn supersedes(&self, known: Option<Self>) -> bool {
         known.is_none_or(|it| (it.lease_sequence, it.closed) <= (self.lease_sequence, self.closed))
     }
 
     /// Whether a replica that has applied `lease_index` under `lease_sequence` has all the writes
     /// that this update covers.
-    pub(crate) fn counts(&self, lease_sequence: u64, lease_index: u64) -> bool {
+    pub(crate) fn is_usable_at(&self, lease_sequence: u64, lease_index: u64) -> bool {
         self.lease_sequence == lease_sequence && self.lease_index <= lease_index
     }
 }
@@ -137,9 +137,9 @@ mod tests {
             lease_index: 10,
             closed: Timestamp::new(5, 0),
         };
-        assert!(!update.counts(3, 9));
-        assert!(update.counts(3, 10) && update.counts(3, 11));
-        assert!(!update.counts(2, 10) && !update.counts(4, 10));
+        assert!(!update.is_usable_at(3, 9));
+        assert!(update.is_usable_at(3, 10) && update.is_usable_at(3, 11));
+        assert!(!update.is_usable_at(2, 10) && !update.is_usable_at(4, 10));
     }
 
     #[test]
@@ -161,9 +161,9 @@ mod tests {
         closed_timestamps.close(read);
         let token = closed_timestamps.token_for(read).unwrap();
         closed_timestamps.close(Timestamp::new(6, 0));
-        assert!(closed_timestamps.still_holds(token));
+        assert!(closed_timestamps.is_token_valid(token));
         closed_timestamps.suspend();
         closed_timestamps.close(Timestamp::new(7, 0));
-        assert!(!closed_timestamps.still_holds(token));
+        assert!(!closed_timestamps.is_token_valid(token));
     }
 }

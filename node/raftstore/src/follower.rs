@@ -63,7 +63,7 @@ pub(crate) fn read<E: Engine>(
     };
     // The order matters: a snapshot that narrows the replica publishes the new bounds before any
     // timestamp is closed again.
-    let still = replica.closed_timestamps.still_holds(token)
+    let still = replica.closed_timestamps.is_token_valid(token)
         && !replica.is_removed()
         && !store.is_stopped()
         && evaluate::out_of_bounds(request, &replica.descriptor()).is_none();

@@ -26,7 +26,7 @@ fn of(batch: &BatchRequest) -> Option<&GcRequest> {
 }
 
 /// Whether `batch` collects garbage.
-pub(crate) fn collects(batch: &BatchRequest) -> bool {
+pub(crate) fn is_gc_batch(batch: &BatchRequest) -> bool {
     of(batch).is_some()
 }
 

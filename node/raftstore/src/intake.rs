@@ -96,7 +96,9 @@ impl<E: Engine> Store<E> {
                 }
             }
             Input::Counted { range_id, began, base } => {
-                self.on_range(now, range_id, |replica, ctx| replica.counted(ctx, began, base));
+                self.on_range(now, range_id, |replica, ctx| {
+                    replica.finish_recount(ctx, began, base)
+                });
             }
             Input::Drain(draining) => self.draining = draining,
             Input::Unhealthy(unhealthy) => self.unhealthy = unhealthy,
@@ -121,7 +123,7 @@ impl<E: Engine> Store<E> {
         mut batch: RaftBatch,
     ) -> Result<(), StoreError> {
         let sent_at = batch.sent_at.map(Timestamp::from).unwrap_or_default();
-        let creditable = self.creditable(&batch);
+        let creditable = self.may_acknowledge(&batch);
         if let Err(error) = self.clock().update(sent_at) {
             tracing::warn!(%from, %error, "a peer's clock is off");
         }
@@ -228,7 +230,7 @@ impl<E: Engine> Store<E> {
             return Ok(());
         }
         let to = ReplicaId(envelope.to_replica);
-        if self.sender_is_gone(range, message.from) {
+        if self.sender_was_removed(range, message.from) {
             self.send_gone(meta.from, range, message.from);
             return Ok(());
         }
@@ -268,7 +270,9 @@ impl<E: Engine> Store<E> {
             }
         }
         let store = self.config().store_id;
-        let Some(descriptor) = descriptor.filter(|descriptor| lists(descriptor, store, to)) else {
+        let Some(descriptor) =
+            descriptor.filter(|descriptor| contains_replica(descriptor, store, to))
+        else {
             return Ok(false);
         };
         if self.replicas.contains_key(&range) {
@@ -278,7 +282,7 @@ impl<E: Engine> Store<E> {
             }
             self.destroy(range);
         }
-        if self.overlaps(range, &descriptor) {
+        if self.overlaps_other_range(range, &descriptor) {
             // The split that created the range is not applied here yet.
             return Ok(false);
         }
@@ -320,7 +324,7 @@ impl<E: Engine> Store<E> {
 
     /// Creates the replica of the range `right`, which split off from `left`. Its state is already
     /// on disk.
-    pub(crate) fn create_right(
+    pub(crate) fn create_right_replica(
         &mut self,
         now: Mono,
         left: RangeId,
@@ -372,7 +376,8 @@ impl<E: Engine> Store<E> {
         let to = ReplicaId(incoming.message.to);
         let mut unused = Some(incoming);
         if let Some(incoming) = &unused
-            && (incoming.message.term == 0 || self.overlaps(range, &incoming.descriptor))
+            && (incoming.message.term == 0
+                || self.overlaps_other_range(range, &incoming.descriptor))
         {
             tracing::warn!(%range, %from, "rejected a snapshot that overlaps another range");
         } else if self.admit(range, to, unused.as_ref().map(|new| new.descriptor.clone()))? {
@@ -397,7 +402,7 @@ impl<E: Engine> Store<E> {
         let store = self.config().store_id;
         result.map_err(|source| StoreError::Storage { store, source })?;
         let mut batch = std::mem::take(&mut self.log_batch);
-        self.on_range(now, range, |replica, ctx| replica.ingested(ctx, files, &mut batch));
+        self.on_range(now, range, |replica, ctx| replica.on_ingested(ctx, files, &mut batch));
         self.log_batch = batch;
         // The removal of the record must be durable before the files are deleted.
         self.sync_needed = true;
@@ -406,7 +411,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Whether a range other than `range` here holds keys of `descriptor`.
-    fn overlaps(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
+    fn overlaps_other_range(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
         // Fast path for the usual case, a split that is not applied here yet.
         if self.handle.find_by_key(&descriptor.start_key).is_some_and(|it| it.range_id != range) {
             return true;
@@ -418,21 +423,21 @@ impl<E: Engine> Store<E> {
     fn handle_lease_ack(&mut self, now: Mono, from: StoreId, ack: &LeaseAck) {
         let range = RangeId(ack.range_id);
         let config = &self.handle.shared.config;
-        let sent = self.outbox.sent(from, ack.sequence);
+        let sent = self.outbox.send_time(from, ack.sequence);
         let Some(mut sent) = sent.filter(|_| ack.incarnation == config.incarnation) else { return };
         if config.has(PlantedBug::AckCreditsNewest) {
             sent = self.outbox.newest_sent(from).unwrap_or(sent);
         }
         let idle = self.idle.get_mut(&range).filter(|idle| idle.is(ack.to_replica));
-        if idle.is_some_and(|idle| idle.credit(ack, sent, config)) {
+        if idle.is_some_and(|idle| idle.record_ack(ack, sent, config)) {
             self.renewing.push(range);
         } else if self.is_addressed(range, ack.to_replica) {
-            self.on_range(now, range, |replica, ctx| replica.credit(ctx, ack, sent));
+            self.on_range(now, range, |replica, ctx| replica.record_ack(ctx, ack, sent));
         }
     }
 
     /// Whether the descriptor applied here shows that the replica `from` of `range` was removed.
-    fn sender_is_gone(&self, range: RangeId, from: u64) -> bool {
+    fn sender_was_removed(&self, range: RangeId, from: u64) -> bool {
         let here = self.replicas.get(&range).and_then(|here| here.descriptor());
         here.is_some_and(|descriptor| {
             from < descriptor.next_replica_id
@@ -447,7 +452,7 @@ impl<E: Engine> Store<E> {
 
     fn handle_probe(&mut self, from: StoreId, probe: &ReplicaProbe) {
         let range = RangeId(probe.range_id);
-        if self.sender_is_gone(range, probe.replica_id) {
+        if self.sender_was_removed(range, probe.replica_id) {
             self.send_gone(from, range, probe.replica_id);
         }
     }
@@ -527,7 +532,7 @@ impl<E: Engine> Store<E> {
 }
 
 /// Whether `descriptor` has the replica `replica` on `store`.
-fn lists(descriptor: &RangeDescriptor, store: StoreId, replica: ReplicaId) -> bool {
+fn contains_replica(descriptor: &RangeDescriptor, store: StoreId, replica: ReplicaId) -> bool {
     descriptor
         .replicas
         .iter()

@@ -112,7 +112,7 @@ impl Lease {
     }
 
     /// Returns this lease as relinquished at `end`.
-    pub(crate) fn ended(&self, end: Timestamp) -> Self {
+    pub(crate) fn relinquished_at(&self, end: Timestamp) -> Self {
         Self { end: Some(end.into()), ..self.clone() }
     }
 }
@@ -138,20 +138,20 @@ impl LeaseTracker {
     }
 
     /// Records that `replica` acknowledged the batch sent at `sent`.
-    pub(crate) fn credit_among(
+    pub(crate) fn record_ack_in(
         &mut self,
         voters: &[u64],
         replica: u64,
         sent: SentAt,
         config: &StoreConfig,
     ) {
-        self.credit(replica, sent);
+        self.record_ack(replica, sent);
         if config.has(PlantedBug::LearnerInQuorum) && !voters.contains(&replica) {
-            voters.iter().for_each(|voter| self.credit(*voter, sent));
+            voters.iter().for_each(|voter| self.record_ack(*voter, sent));
         }
     }
 
-    fn credit(&mut self, replica: u64, sent: SentAt) {
+    fn record_ack(&mut self, replica: u64, sent: SentAt) {
         match self.acks.iter_mut().find(|(id, _)| *id == replica) {
             Some((_, ack)) => {
                 ack.mono = ack.mono.max(sent.mono);
@@ -168,7 +168,7 @@ impl LeaseTracker {
 
     /// Returns the newest send time that a majority of each set of `voters` has acknowledged. The
     /// leader `own` counts as having acknowledged `own_sent`.
-    pub(crate) fn quorum<'a>(
+    pub(crate) fn quorum_ack_time<'a>(
         &self,
         own: u64,
         own_sent: SentAt,
@@ -280,7 +280,7 @@ mod tests {
         let second = first.successor(7, ReplicaId(2), at(11), &bounds);
         assert_eq!((second.sequence, second.start()), (2, at(12).next()));
         // Once a lease has ended, bounds for its own term are obsolete too, but later ones are not.
-        let ended = second.ended(at(13));
+        let ended = second.relinquished_at(at(13));
         let bounds = [Bound::new((at(20), 7)), Bound::new((at(14), 8))];
         let third = ended.successor(9, ReplicaId(3), at(13), &bounds);
         assert_eq!(third.start(), at(14).next());
@@ -291,20 +291,20 @@ mod tests {
     fn a_lease_rests_on_a_majority_of_each_configuration() {
         let mut tracker = LeaseTracker::default();
         let voters: &[u64] = &[1, 2, 3];
-        assert_eq!(tracker.quorum(1, sent(9), [voters]), None);
-        tracker.credit(2, sent(5));
-        assert_eq!(tracker.quorum(1, sent(9), [voters]), Some(sent(5)));
-        tracker.credit(3, sent(7));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [voters]), None);
+        tracker.record_ack(2, sent(5));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [voters]), Some(sent(5)));
+        tracker.record_ack(3, sent(7));
         // Late and duplicate acknowledgements change nothing.
-        tracker.credit(3, sent(4));
-        assert_eq!(tracker.quorum(1, sent(9), [voters]), Some(sent(7)));
+        tracker.record_ack(3, sent(4));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [voters]), Some(sent(7)));
         // Joint: the majority of the other set is 1 and 4, and 4 is silent.
         let joint: &[u64] = &[1, 4];
-        assert_eq!(tracker.quorum(1, sent(9), [voters, joint]), None);
-        tracker.credit(4, sent(6));
-        assert_eq!(tracker.quorum(1, sent(9), [voters, joint]), Some(sent(6)));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [voters, joint]), None);
+        tracker.record_ack(4, sent(6));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [voters, joint]), Some(sent(6)));
         // A sole voter is its own quorum.
-        assert_eq!(tracker.quorum(1, sent(9), [&[1_u64][..], &[]]), Some(sent(9)));
+        assert_eq!(tracker.quorum_ack_time(1, sent(9), [&[1_u64][..], &[]]), Some(sent(9)));
     }
 
     #[test]

@@ -83,7 +83,7 @@ impl<E: Engine> LogStore<E> {
                 ));
             }
             last = (entry.index, entry.term);
-            sizes.push_back(stored(value.len()));
+            sizes.push_back(entry_size_u32(value.len()));
             Ok(std::ops::ControlFlow::Continue(()))
         })?;
         // The stored commit index may be stale, but every applied entry was committed.
@@ -158,7 +158,7 @@ impl<E: Engine> LogStore<E> {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(());
         };
-        self.cut_from(first.index);
+        self.drop_cached_from(first.index);
         for stale in last.index + 1..=self.last.0 {
             let (family, key) = record::log_key(self.range, stale);
             batch.delete(family, key);
@@ -170,8 +170,8 @@ impl<E: Engine> LogStore<E> {
                     error.to_string(),
                 )
             })?;
-            self.sizes.push_back(stored(encoded.len()));
-            self.bytes += u64::from(stored(encoded.len()));
+            self.sizes.push_back(entry_size_u32(encoded.len()));
+            self.bytes += u64::from(entry_size_u32(encoded.len()));
             self.cache_bytes += size(entry);
             self.cache.push_back(entry.clone());
             let (family, key) = record::log_key(self.range, entry.index);
@@ -182,7 +182,7 @@ impl<E: Engine> LogStore<E> {
     }
 
     /// Drops the cached entries and sizes from `index` on.
-    fn cut_from(&mut self, index: u64) {
+    fn drop_cached_from(&mut self, index: u64) {
         for _ in index..=self.last.0 {
             let size = self.sizes.pop_back().unwrap_or_default();
             self.bytes = self.bytes.saturating_sub(size.into());
@@ -196,7 +196,7 @@ impl<E: Engine> LogStore<E> {
 
     /// Returns the highest index, up to `index`, at which a truncation removes at most `bytes_max`
     /// bytes. The first entry is always included.
-    pub(crate) fn cut_within(&self, index: u64, bytes_max: u64) -> u64 {
+    pub(crate) fn truncation_index_within(&self, index: u64, bytes_max: u64) -> u64 {
         let mut total = 0;
         let sizes = (self.truncated.index + 1..=index).zip(&self.sizes);
         let within = sizes.take_while(|(at, size)| {
@@ -332,7 +332,7 @@ fn decode(bytes: &[u8]) -> Result<Entry, crdb_storage::Error> {
 }
 
 /// Converts an entry's size to `u32`. Real entries are far too small to saturate it.
-fn stored(bytes: usize) -> u32 {
+fn entry_size_u32(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 

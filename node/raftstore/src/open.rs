@@ -86,7 +86,7 @@ impl<E: Engine> Store<E> {
             // A store without a stamp has never acknowledged anything.
             None => Timestamp::ZERO,
             Some(stamp) => {
-                warn_of_clock(store_id, clock.wall_nanos(), stamp);
+                warn_if_clock_behind(store_id, clock.wall_nanos(), stamp);
                 clock.forward(stamp);
                 let offset = nanos(clock.max_offset());
                 leader_support::bound_after_restart(clock.now(), stamp, offset, &config)
@@ -127,7 +127,7 @@ fn remove_stale_files<E: Engine>(
     let engine = &handle.shared.engine;
     for files in engine.files()? {
         handle.shared.next_files.fetch_max(files + 1, Ordering::SeqCst);
-        if !replicas.values().any(|replica| replica.ingests(files)) {
+        if !replicas.values().any(|replica| replica.is_ingesting_files(files)) {
             engine.remove_files(files)?;
         }
     }
@@ -136,7 +136,7 @@ fn remove_stale_files<E: Engine>(
 
 /// Warns if the wall clock is behind the stored stamp. Leases start above the stamp, so nothing is
 /// served until the clock has caught up.
-fn warn_of_clock(store: StoreId, wall_nanos: u64, stamp: Timestamp) {
+fn warn_if_clock_behind(store: StoreId, wall_nanos: u64, stamp: Timestamp) {
     let behind = Duration::from_nanos(stamp.wall_nanos.saturating_sub(wall_nanos));
     if behind > Duration::from_secs(1) {
         tracing::warn!(

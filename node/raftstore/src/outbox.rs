@@ -124,7 +124,7 @@ impl Outbox {
     }
 
     /// Returns a prompt batch for `to` with room for one more signal.
-    fn signal(&mut self, to: StoreId) -> &mut RaftBatch {
+    fn batch_for_signal(&mut self, to: StoreId) -> &mut RaftBatch {
         self.peers.entry(to).or_default().prompt.with_room_for_signal(self.signals_max)
     }
 
@@ -140,24 +140,24 @@ impl Outbox {
     }
 
     pub(crate) fn heartbeat(&mut self, to: StoreId, heartbeat: RangeHeartbeat) {
-        self.signal(to).heartbeats.push(heartbeat);
+        self.batch_for_signal(to).heartbeats.push(heartbeat);
     }
 
     pub(crate) fn heartbeat_response(&mut self, to: StoreId, response: RangeHeartbeat) {
-        self.signal(to).heartbeat_responses.push(response);
+        self.batch_for_signal(to).heartbeat_responses.push(response);
     }
 
     pub(crate) fn lease_ack(&mut self, to: StoreId, ack: LeaseAck) {
-        self.signal(to).lease_acks.push(ack);
+        self.batch_for_signal(to).lease_acks.push(ack);
     }
 
     pub(crate) fn closed(&mut self, to: StoreId, closed: ClosedTimestamp) {
-        self.signal(to).closed.push(closed);
+        self.batch_for_signal(to).closed.push(closed);
     }
 
     pub(crate) fn probe(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
         let probe = ReplicaProbe { range_id: range.get(), replica_id };
-        self.signal(to).probes.push(probe);
+        self.batch_for_signal(to).probes.push(probe);
     }
 
     pub(crate) fn gone(&mut self, to: StoreId, gone: ReplicaGone) {
@@ -188,7 +188,7 @@ impl Outbox {
     }
 
     /// Returns the send time of batch `sequence` to `to`, if it can still be acknowledged.
-    pub(crate) fn sent(&self, to: StoreId, sequence: u64) -> Option<SentAt> {
+    pub(crate) fn send_time(&self, to: StoreId, sequence: u64) -> Option<SentAt> {
         let ring = &self.peers.get(&to)?.ring;
         let at = ring.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
         ring.get(at).map(|(_, sent)| *sent)
@@ -196,7 +196,8 @@ impl Outbox {
 
     /// Updates the round-trip estimate for `from` with `ack`, which arrived at `now`.
     pub(crate) fn sample_round_trip(&mut self, from: StoreId, ack: &LeaseAck, now: Mono) {
-        let sent = self.sent(from, ack.sequence).filter(|_| ack.incarnation == self.incarnation);
+        let sent =
+            self.send_time(from, ack.sequence).filter(|_| ack.incarnation == self.incarnation);
         if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
             let sample = now.since(sent.mono);
             peer.round_trip = Some(peer.round_trip.map_or(sample, |old| (old * 3 + sample) / 4));
@@ -253,7 +254,7 @@ mod tests {
         ];
         assert_eq!(shape, wanted);
         assert!(batches.iter().all(|(_, batch)| batch.incarnation == 7));
-        assert!((1..=5).all(|sequence| outbox.sent(to, sequence).is_some()));
+        assert!((1..=5).all(|sequence| outbox.send_time(to, sequence).is_some()));
         assert!(outbox.flush(sent).is_empty());
     }
 

@@ -18,7 +18,7 @@ use crate::record::{AppliedState, RecordError};
 
 /// Computes the statistics for a split. The range is latched meanwhile, so it counts only a side
 /// that is small. If neither is, it estimates the right side from the sizes on disk.
-pub(crate) fn divide<E: Engine>(
+pub(crate) fn split_stats<E: Engine>(
     engine: &E,
     snapshot: &E::Snapshot,
     (left, right): (&RangeDescriptor, &RangeDescriptor),

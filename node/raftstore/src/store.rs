@@ -207,18 +207,18 @@ impl<E: Engine> Store<E> {
     /// Runs the first half of a step, which handles `inputs`. The returned messages can be sent at
     /// once.
     pub fn begin(&mut self, now: Mono, inputs: &mut Vec<Input>) -> Result<Outputs<E>, StoreError> {
-        self.guarded(|store| store.begin_inner(now, inputs))
+        self.run_unless_failed(|store| store.begin_inner(now, inputs))
     }
 
     /// Runs the second half of a step: syncs the log, applies committed entries and renews leases.
     pub fn finish(&mut self, now: Mono) -> Result<Outputs<E>, StoreError> {
-        self.guarded(|store| store.finish_inner(now))
+        self.run_unless_failed(|store| store.finish_inner(now))
     }
 
     /// Runs half a step, unless the store has failed. Any error stops the store and fails all
     /// waiting requests. So does a panic, the raft library's reaction to a violated invariant; the
     /// process would otherwise look alive but serve nothing.
-    fn guarded<T>(
+    fn run_unless_failed<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
@@ -227,8 +227,9 @@ impl<E: Engine> Store<E> {
             return Err(StoreError::Stopped { store });
         }
         // Unwind safety: state that a panic leaves inconsistent is never used again.
-        let result = catch_unwind(AssertUnwindSafe(|| work(self)))
-            .unwrap_or_else(|panic| Err(StoreError::Panicked { store, detail: text_of(&*panic) }));
+        let result = catch_unwind(AssertUnwindSafe(|| work(self))).unwrap_or_else(|panic| {
+            Err(StoreError::Panicked { store, detail: panic_message(&*panic) })
+        });
         if let Err(error) = &result {
             tracing::error!(%error, "the store stops");
             self.stop();
@@ -251,7 +252,7 @@ impl<E: Engine> Store<E> {
         inputs: &mut Vec<Input>,
     ) -> Result<Outputs<E>, StoreError> {
         self.sent = SentAt { mono: now, timestamp: self.clock().now() };
-        self.restamp();
+        self.refresh_wall_stamp();
         if !self.started {
             self.started = true;
             self.for_each(now, |replica, ctx| {
@@ -338,7 +339,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Adds a new wall stamp to the log batch when the one on disk gets old.
-    fn restamp(&mut self) {
+    fn refresh_wall_stamp(&mut self) {
         let old = self.stamp.is_none_or(|stamp| {
             self.sent.timestamp.wall_nanos.saturating_sub(stamp.wall_nanos) > nanos(STAMP_INTERVAL)
         });
@@ -404,9 +405,9 @@ impl<E: Engine> Store<E> {
         }
         for (range, mut effects) in applied {
             for right in std::mem::take(&mut effects.created) {
-                self.create_right(now, range, &right)?;
+                self.create_right_replica(now, range, &right)?;
             }
-            self.with(now, range, |replica, ctx| replica.applied(ctx, effects));
+            self.with(now, range, |replica, ctx| replica.on_applied(ctx, effects));
         }
         for range in dirty {
             let more = self.with(now, range, |replica, ctx| {
@@ -605,7 +606,7 @@ impl<E: Engine> Store<E> {
 
     /// Whether `batch` may get a lease acknowledgement: its sender's clock is at most the maximum
     /// offset ahead.
-    pub(crate) fn creditable(&self, batch: &RaftBatch) -> bool {
+    pub(crate) fn may_acknowledge(&self, batch: &RaftBatch) -> bool {
         let sent_at = batch.sent_at.map(Timestamp::from).unwrap_or_default();
         let clock = self.clock();
         let limit = clock.wall_nanos().saturating_add(nanos(clock.max_offset()));
@@ -614,7 +615,7 @@ impl<E: Engine> Store<E> {
 }
 
 /// Returns the message of a panic.
-fn text_of(panic: &(dyn Any + Send)) -> String {
+fn panic_message(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());
     text.unwrap_or("a panic of unknown kind").to_owned()

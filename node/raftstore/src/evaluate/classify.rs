@@ -64,11 +64,11 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
     for kind in batch.requests.iter().filter_map(|request| request.kind.as_ref()) {
         match kind {
             Kind::Get(get) => {
-                spans.push((Span::point(get.key.clone()), wanted(get.lock(), upto)));
+                spans.push((Span::point(get.key.clone()), lock_use(get.lock(), upto)));
             }
             Kind::Scan(scan) => {
                 let span = Span::new(scan.start.clone(), scan.end.clone());
-                spans.push((span, wanted(scan.lock(), upto)));
+                spans.push((span, lock_use(scan.lock(), upto)));
             }
             Kind::Put(put) => spans.push(exclusive(&put.key)),
             Kind::ConditionalPut(put) => spans.push(exclusive(&put.key)),
@@ -124,7 +124,7 @@ fn lock_of(batch: &BatchRequest, key: &Key) -> Option<LockStrength> {
     strengths.max().filter(|strength| *strength != LockStrength::LockNone)
 }
 
-fn wanted(lock: LockStrength, upto: Timestamp) -> LockUse {
+fn lock_use(lock: LockStrength, upto: Timestamp) -> LockUse {
     match lock {
         LockStrength::LockNone => LockUse::Read { upto },
         LockStrength::LockShared => LockUse::Shared,
@@ -156,7 +156,7 @@ pub(super) fn latest_timestamp(batch: &BatchRequest) -> Timestamp {
 
 /// Returns the highest timestamp at which a `QueryIntent` in the batch prevents a missing intent
 /// from being written.
-pub(super) fn prevented(batch: &BatchRequest) -> Timestamp {
+pub(super) fn prevented_write_timestamp(batch: &BatchRequest) -> Timestamp {
     let prevented = batch.requests.iter().filter_map(|request| match &request.kind {
         Some(Kind::QueryIntent(query)) if query.prevent => query.txn.as_ref()?.write_timestamp,
         _ => None,

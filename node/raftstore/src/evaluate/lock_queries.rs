@@ -33,7 +33,7 @@ pub(super) fn query_intents(
             return Ok(Response::default());
         };
         let span = Span::or_point(&query.start, &query.end);
-        let (max, mut locks) = (shown_max(query, most), Vec::new());
+        let (max, mut locks) = (lock_limit(query, most), Vec::new());
         lock::scan_intents(reader, &span, Direction::Forward, &mut |key, intent| {
             locks.push(kv::LockInfo {
                 key,
@@ -80,7 +80,7 @@ pub(super) fn complete<E: Engine>(
                 *answer = Some(Answer::ReleaseLocks(kv::ReleaseLocksResponse {}));
             }
             (Some(Request::QueryLocks(query)), Some(Answer::QueryLocks(answer))) => {
-                let max = shown_max(query, store.shared.config.limits.locks_shown_max);
+                let max = lock_limit(query, store.shared.config.limits.locks_shown_max);
                 add_known_locks(replica, query, &mut answer.locks, max, now);
             }
             _ => {}
@@ -125,7 +125,7 @@ fn add_known_locks(
     }
 }
 
-fn shown_max(query: &kv::QueryLocksRequest, most: usize) -> usize {
+fn lock_limit(query: &kv::QueryLocksRequest, most: usize) -> usize {
     let wanted = usize::try_from(query.max_locks).unwrap_or(usize::MAX);
     if wanted == 0 { most } else { wanted.min(most) }
 }

@@ -24,7 +24,7 @@ impl<E: Engine> Evaluation<E> {
             return Progress::Done(response);
         }
         if self.writes_after_txn_end(&replica, now) {
-            return done(self.ended());
+            return done(self.txn_ended_error());
         }
         let policy = self.wait_policy();
         if policy != WaitPolicy::WaitSkip && !replica.locks.is_empty() {
@@ -41,7 +41,7 @@ impl<E: Engine> Evaluation<E> {
                     return self.queue(lock_guard, now, waker);
                 }
                 Sequenced::QueueFull => return done(self.lock_queue_full()),
-                Sequenced::TxnEnded => return done(self.ended()),
+                Sequenced::TxnEnded => return done(self.txn_ended_error()),
             }
         }
         self.stage = EvalStage::Unlocked(latch);
@@ -132,7 +132,7 @@ impl<E: Engine> Evaluation<E> {
                 done(self.invalid("the request reported a conflict without an intent"))
             }
             Sequenced::QueueFull => done(self.lock_queue_full()),
-            Sequenced::TxnEnded => done(self.ended()),
+            Sequenced::TxnEnded => done(self.txn_ended_error()),
         }
     }
 
@@ -158,7 +158,7 @@ impl<E: Engine> Evaluation<E> {
                 }
                 Sequenced::Queued(lock_guard) => lock_guard,
                 Sequenced::QueueFull => return Err(Box::new(done(self.lock_queue_full()))),
-                Sequenced::TxnEnded => return Err(Box::new(done(self.ended()))),
+                Sequenced::TxnEnded => return Err(Box::new(done(self.txn_ended_error()))),
             };
         Err(Box::new(match (self.wait_policy(), lock_guard.blocker(waker)) {
             (WaitPolicy::WaitError, Some(wait)) => {

@@ -124,7 +124,7 @@ struct ChosenTimestamps {
 
 impl ChosenTimestamps {
     /// Returns the timestamps of a follower read at `read`.
-    fn reading(read: Timestamp) -> Self {
+    fn follower_read_timestamps(read: Timestamp) -> Self {
         Self { read, write: Timestamp::ZERO, wrote: None, lease_sequence: 0 }
     }
 }
@@ -244,7 +244,7 @@ impl<E: Engine> Evaluation<E> {
             EvalStage::Latching(latch) => self.latch(latch, waker),
             EvalStage::Latched(latch) => self.lock(latch, now, waker),
             EvalStage::Queued(lock_guard) => self.queue(lock_guard, now, waker),
-            EvalStage::Unlocked(latch) => self.choose(latch, now, waker),
+            EvalStage::Unlocked(latch) => self.choose_timestamps(latch, now, waker),
             EvalStage::Checked(guards, chosen) => {
                 let snapshot = self.store.shared.engine.short_lived_snapshot();
                 self.stage = EvalStage::Snapshotted(guards, chosen, snapshot);
@@ -284,7 +284,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     fn start(&mut self, now: Mono, waker: &Waker) -> Progress {
-        if let Err(response) = self.accept() {
+        if let Err(response) = self.validate_and_update_clock() {
             return Progress::Done(response);
         }
         let replica = match self.find_replica() {
@@ -301,7 +301,7 @@ impl<E: Engine> Evaluation<E> {
         replica.served.fetch_add(1, Ordering::Relaxed);
         let latch = match admin::of(&self.request) {
             Some(request) => Some(admin::latch(request, &replica.latches)),
-            None if gc::collects(&self.request) => {
+            None if gc::is_gc_batch(&self.request) => {
                 replica.latches.try_acquire(&gc::latches(&self.spans))
             }
             None if classify::skips_latches(&self.request) => Some(replica.latches.acquire(&[])),
@@ -356,7 +356,7 @@ impl<E: Engine> Evaluation<E> {
             return Ok(());
         }
         if let Some(error) = evaluate::out_of_bounds(&self.request, &descriptor) {
-            return Err(Box::new(self.misrouted(error)));
+            return Err(Box::new(self.range_mismatch_response(error)));
         }
         self.descriptor = Some(descriptor);
         Ok(())
@@ -371,7 +371,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Whether the lease `serving` allows this request at the `chosen` timestamps.
-    fn covers(&self, serving: &ActiveLease, now: Mono, chosen: &ChosenTimestamps) -> bool {
+    fn lease_covers(&self, serving: &ActiveLease, now: Mono, chosen: &ChosenTimestamps) -> bool {
         if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
             return true;
         }
@@ -391,7 +391,7 @@ impl<E: Engine> Evaluation<E> {
     /// Whether the lease under which the timestamps were chosen is still valid and covers them.
     fn still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &ChosenTimestamps) -> bool {
         self.serving(replica).is_some_and(|serving| {
-            serving.sequence == chosen.lease_sequence && self.covers(&serving, now, chosen)
+            serving.sequence == chosen.lease_sequence && self.lease_covers(&serving, now, chosen)
         })
     }
 
@@ -400,7 +400,9 @@ impl<E: Engine> Evaluation<E> {
     fn no_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
         if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
             return done(match answer {
-                Ok(responses) => self.success(&ChosenTimestamps::reading(read), responses),
+                Ok(responses) => {
+                    self.success(&ChosenTimestamps::follower_read_timestamps(read), responses)
+                }
                 Err(error) => BatchResponse { error: Some(*error), ..self.empty_response() },
             });
         }
@@ -483,7 +485,7 @@ impl<E: Engine> Evaluation<E> {
         now: Mono,
         waker: &Waker,
     ) -> Progress {
-        let chosen = self.raise(chosen, &evaluated);
+        let chosen = self.raise_timestamps(chosen, &evaluated);
         if !self.still_covers(replica, now, &chosen) {
             drop(guards);
             return self.no_lease(replica, now, waker);

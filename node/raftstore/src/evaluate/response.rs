@@ -39,7 +39,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Builds a range mismatch response with this store's descriptors for the request's keys.
-    pub(super) fn misrouted(&self, mut error: kv::Error) -> BatchResponse {
+    pub(super) fn range_mismatch_response(&self, mut error: kv::Error) -> BatchResponse {
         let keys = self.spans.iter().map(|(span, _)| span.start.clone());
         admin::add_known_descriptors(&self.store, keys, &mut error);
         BatchResponse { error: Some(error), ..self.empty_response() }
@@ -91,7 +91,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Builds the error for a request whose transaction ended while the request waited.
-    pub(super) fn ended(&self) -> BatchResponse {
+    pub(super) fn txn_ended_error(&self) -> BatchResponse {
         let reason = abort::CLIENT_REJECT.to_owned();
         let message = format!("the transaction has ended: {reason}");
         self.failure(message, ErrorKind::TxnAborted(kv::TxnAborted { reason }))

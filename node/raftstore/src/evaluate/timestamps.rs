@@ -24,7 +24,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Validates the batch and forwards the clock past every timestamp in it.
-    pub(super) fn accept(&self) -> Result<(), Box<kv::BatchResponse>> {
+    pub(super) fn validate_and_update_clock(&self) -> Result<(), Box<kv::BatchResponse>> {
         if let Err(unknown) = self.request.check_known() {
             return Err(Box::new(self.invalid(&unknown.to_string())));
         }
@@ -62,7 +62,12 @@ impl<E: Engine> Evaluation<E> {
 
     /// Chooses the timestamps and checks that the lease covers them. Runs under the latches, after
     /// the lock table check.
-    pub(super) fn choose(&mut self, latch: LatchGuard, now: Mono, waker: &Waker) -> Progress {
+    pub(super) fn choose_timestamps(
+        &mut self,
+        latch: LatchGuard,
+        now: Mono,
+        waker: &Waker,
+    ) -> Progress {
         let Some(replica) = self.replica.clone() else {
             return self.start(now, waker);
         };
@@ -72,7 +77,7 @@ impl<E: Engine> Evaluation<E> {
         };
         let clock = &self.store.shared.clock;
         let read = self.read_timestamp().unwrap_or_else(|| clock.now());
-        let read = read.max(classify::prevented(&self.request));
+        let read = read.max(classify::prevented_write_timestamp(&self.request));
         let lowest = match self.versions {
             WriteMode::Nothing => None,
             WriteMode::Present => Some(clock.now()),
@@ -90,7 +95,7 @@ impl<E: Engine> Evaluation<E> {
         let lease_sequence = serving.sequence;
         let chosen = ChosenTimestamps { read, write: write_at, wrote: None, lease_sequence };
         let guards = EvalGuards { write, latch };
-        if !self.covers(&serving, now, &chosen) {
+        if !self.lease_covers(&serving, now, &chosen) {
             drop(guards);
             return self.no_lease(&replica, now, waker);
         }
@@ -106,7 +111,7 @@ impl<E: Engine> Evaluation<E> {
         chosen: &ChosenTimestamps,
         snapshot: &E::Snapshot,
     ) -> Result<Evaluated, EvalError> {
-        self.learn_commits(replica);
+        self.record_commit_timestamps(replica);
         let own = self.txn().and_then(|txn| ReaderId::new(&txn.id));
         // The lowest write timestamp that the lease and the closed timestamp allow.
         let lowest = guards.write.as_ref().map(|write| write.timestamp()).unwrap_or_default();
@@ -134,7 +139,7 @@ impl<E: Engine> Evaluation<E> {
 
     /// Records the commit timestamps found in intent resolution requests, so that reads need not
     /// wait until all of a transaction's intents are resolved.
-    fn learn_commits(&self, replica: &ReplicaHandle) {
+    fn record_commit_timestamps(&self, replica: &ReplicaHandle) {
         for request in &self.request.requests {
             if let Some(request::Kind::ResolveIntent(resolve)) = &request.kind
                 && resolve.status() == TxnStatus::Committed
@@ -163,7 +168,7 @@ impl<E: Engine> Evaluation<E> {
 
     /// Returns the timestamps after the evaluation, which may have raised them, and forwards the
     /// clock past them.
-    pub(super) fn raise(
+    pub(super) fn raise_timestamps(
         &self,
         chosen: ChosenTimestamps,
         evaluated: &Evaluated,

@@ -1,6 +1,6 @@
 //! Application of committed entries.
 //!
-//! `apply` adds the entries' writes to the store's apply batch. `applied` runs once the batch is
+//! `apply` adds the entries' writes to the store's apply batch. `on_applied` runs once the batch is
 //! written; it publishes the new state to evaluations and completes the waiting proposals. The
 //! batch need not be synced: it includes the applied index, so after a crash the lost entries are
 //! applied again from the log.
@@ -71,7 +71,7 @@ impl<E: Engine> Replica<E> {
                 .map_err(|error| fatal(self.store_id, error))?;
             self.applied.index = index;
             self.applied.term = term;
-            effects.decided.extend(self.decide(index, term, outcome));
+            effects.decided.extend(self.take_decided(index, term, outcome));
         }
         effects.index = self.applied.index;
         record::write(batch, self.range_id, RangeLocal::AppliedState, &self.applied);
@@ -138,7 +138,7 @@ impl<E: Engine> Replica<E> {
                 );
                 effects.lease_changed = true;
                 effects.handover = self.applied.handover.take();
-                effects.decided.extend(self.supersede(self.applied.lease.sequence));
+                effects.decided.extend(self.take_superseded(self.applied.lease.sequence));
             }
             return Ok(ProposalResult::Applied);
         }
@@ -150,7 +150,7 @@ impl<E: Engine> Replica<E> {
             return Ok(ProposalResult::NotLeaseholder);
         }
         self.applied.lease_index = command.lease_index;
-        self.applied.closed = latest(self.applied.closed, command.closed);
+        self.applied.closed = max_timestamp(self.applied.closed, command.closed);
         let stats = self.applied.stats.get_or_insert_default();
         match command.kind {
             Some(Kind::Write(effect)) => {
@@ -159,8 +159,8 @@ impl<E: Engine> Replica<E> {
             }
             Some(Kind::Recount(recount)) => stats.recount(&recount, entry.index),
             Some(Kind::EndLease(end)) => {
-                self.applied.lease = self.applied.lease.ended(end.end.into());
-                self.applied.closed = latest(self.applied.closed, Some(end.handover.closed));
+                self.applied.lease = self.applied.lease.relinquished_at(end.end.into());
+                self.applied.closed = max_timestamp(self.applied.closed, Some(end.handover.closed));
                 self.applied.handover = Some(end.handover);
                 effects.lease_changed = true;
             }
@@ -170,7 +170,8 @@ impl<E: Engine> Replica<E> {
             }
             Some(Kind::Split(split)) => return self.apply_split(*split, batch, effects),
             Some(Kind::Gc(gc)) => {
-                self.applied.gc_threshold = latest(self.applied.gc_threshold, Some(gc.threshold));
+                self.applied.gc_threshold =
+                    max_timestamp(self.applied.gc_threshold, Some(gc.threshold));
                 // Publish the threshold before the versions are removed, so that no reader misses
                 // them silently.
                 self.handle.closed_timestamps.raise_threshold(gc.threshold.into());
@@ -214,7 +215,7 @@ impl<E: Engine> Replica<E> {
             .apply_conf_change(&change)
             .map_err(|error| corrupt(format!("raft rejected the change: {error}")))?;
         self.applied.lease_index = command.lease_index;
-        self.applied.closed = latest(self.applied.closed, command.closed);
+        self.applied.closed = max_timestamp(self.applied.closed, command.closed);
         self.applied.conf = ConfState::from_raft(&conf);
         self.replace_descriptor(descriptor.clone(), batch, effects);
         Ok(ProposalResult::Applied)
@@ -233,7 +234,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Handles `effects` after the apply batch was written.
-    pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_, E>, effects: ApplyEffects) {
+    pub(crate) fn on_applied(&mut self, ctx: &mut Ctx<'_, E>, effects: ApplyEffects) {
         let applied = (effects.index, self.applied.term);
         self.raw.mut_store().set_applied(applied, &self.applied.conf);
         self.raw.advance_apply_to(effects.index);
@@ -275,7 +276,7 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-fn latest(
+fn max_timestamp(
     one: Option<crdb_proto::kv::Timestamp>,
     other: Option<crdb_proto::kv::Timestamp>,
 ) -> Option<crdb_proto::kv::Timestamp> {

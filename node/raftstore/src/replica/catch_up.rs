@@ -87,8 +87,9 @@ impl<E: Engine> Replica<E> {
         let limits = &ctx.config.limits;
         let by_entries = self.raw.raft.raft_log.committed.saturating_sub(limits.caught_up_entries);
         let led = self.leadership.as_ref().filter(|_| !ctx.config.has(PlantedBug::LagInEntries));
-        let by_time =
-            led.and_then(|led| led.catch_up.commits.before(ctx.now, limits.caught_up_lag));
+        let by_time = led.and_then(|led| {
+            led.catch_up.commits.commit_index_before(ctx.now, limits.caught_up_lag)
+        });
         by_time.map_or(by_entries, |index| index.min(by_entries))
     }
 

@@ -72,12 +72,22 @@ fn plan(
     let mut conf = ConfChangeV2::default();
     match change {
         ReplicaChange::MakeNonVoter(store) => {
-            conf = retype(&mut next, *store, ReplicaType::Learner, ReplicaType::NonVoter)?;
+            conf = change_replica_type(
+                &mut next,
+                *store,
+                ReplicaType::Learner,
+                ReplicaType::NonVoter,
+            )?;
         }
         ReplicaChange::AddLearner(store)
             if descriptor.replicas.iter().any(|replica| replica.store_id == store.get()) =>
         {
-            conf = retype(&mut next, *store, ReplicaType::NonVoter, ReplicaType::Learner)?;
+            conf = change_replica_type(
+                &mut next,
+                *store,
+                ReplicaType::NonVoter,
+                ReplicaType::Learner,
+            )?;
         }
         ReplicaChange::AddLearner(store) => {
             // An id is never reused, so messages for a removed replica reach no new one.
@@ -89,7 +99,9 @@ fn plan(
                 replica_id,
                 r#type: ReplicaType::Learner.into(),
             });
-            conf.set_changes(vec![single(ConfChangeType::AddLearnerNode, replica_id)].into());
+            conf.set_changes(
+                vec![single_change(ConfChangeType::AddLearnerNode, replica_id)].into(),
+            );
         }
         ReplicaChange::RemoveLearner(store) => {
             conf = remove(&mut next, *store, ReplicaType::Learner)?
@@ -105,12 +117,12 @@ fn plan(
             for store in promote {
                 let id = find(&next, *store, ReplicaType::Learner).ok_or("no learner there")?;
                 set_type(&mut next, id, ReplicaType::VoterIncoming);
-                changes.push(single(ConfChangeType::AddNode, id));
+                changes.push(single_change(ConfChangeType::AddNode, id));
             }
             for store in demote {
                 let id = find(&next, *store, ReplicaType::Voter).ok_or("no voter there")?;
                 set_type(&mut next, id, ReplicaType::VoterOutgoing);
-                changes.push(single(ConfChangeType::AddLearnerNode, id));
+                changes.push(single_change(ConfChangeType::AddLearnerNode, id));
             }
             if changes.is_empty() {
                 return Err("nothing to change");
@@ -133,7 +145,7 @@ fn plan(
 
 /// Turns a learner into a non-voter or back. Raft sees no difference, but a configuration change
 /// orders the step with all other changes of replicas.
-fn retype(
+fn change_replica_type(
     descriptor: &mut RangeDescriptor,
     store: StoreId,
     from: ReplicaType,
@@ -143,7 +155,7 @@ fn retype(
         find(descriptor, store, from).ok_or("the store has another type of replica, or none")?;
     set_type(descriptor, id, to);
     let mut conf = ConfChangeV2::default();
-    conf.set_changes(vec![single(ConfChangeType::AddLearnerNode, id)].into());
+    conf.set_changes(vec![single_change(ConfChangeType::AddLearnerNode, id)].into());
     Ok(conf)
 }
 
@@ -156,11 +168,11 @@ fn remove(
         find(descriptor, store, kind).ok_or("the store has another type of replica, or none")?;
     descriptor.replicas.retain(|replica| replica.replica_id != id);
     let mut conf = ConfChangeV2::default();
-    conf.set_changes(vec![single(ConfChangeType::RemoveNode, id)].into());
+    conf.set_changes(vec![single_change(ConfChangeType::RemoveNode, id)].into());
     Ok(conf)
 }
 
-fn single(kind: ConfChangeType, replica: u64) -> ConfChangeSingle {
+fn single_change(kind: ConfChangeType, replica: u64) -> ConfChangeSingle {
     let mut single = ConfChangeSingle::default();
     single.set_change_type(kind);
     single.node_id = replica;

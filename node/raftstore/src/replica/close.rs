@@ -46,7 +46,7 @@ impl<E: Engine> Replica<E> {
     }
 
     fn record_closed(&mut self, update: SideTransportUpdate) {
-        if update.replaces(self.side_update) && self.is_initialized() {
+        if update.supersedes(self.side_update) && self.is_initialized() {
             self.side_update = Some(update);
             self.publish_closed();
         }
@@ -59,7 +59,7 @@ impl<E: Engine> Replica<E> {
             return;
         }
         let (sequence, index) = (self.applied.lease.sequence, self.applied.lease_index);
-        let side = self.side_update.filter(|update| update.counts(sequence, index));
+        let side = self.side_update.filter(|update| update.is_usable_at(sequence, index));
         let side = side.map_or(Timestamp::ZERO, |update| update.closed);
         self.handle.closed_timestamps.close(self.applied.closed().max(side));
     }

@@ -328,11 +328,16 @@ impl IdleReplica {
 
     /// Records an acknowledgement of the batch sent at `sent`. Returns false if it is not for this
     /// leader's term.
-    pub(crate) fn credit(&mut self, ack: &LeaseAck, sent: SentAt, config: &StoreConfig) -> bool {
+    pub(crate) fn record_ack(
+        &mut self,
+        ack: &LeaseAck,
+        sent: SentAt,
+        config: &StoreConfig,
+    ) -> bool {
         let IdleRole::Leader(leader) = &mut self.role else { return false };
         let counts = ack.term == self.common.term;
         if counts {
-            leader.tracker.credit_among(&leader.voters, ack.from_replica, sent, config);
+            leader.tracker.record_ack_in(&leader.voters, ack.from_replica, sent, config);
         }
         counts
     }
@@ -346,7 +351,11 @@ impl IdleReplica {
         let serving = ctx
             .stamp
             .and_then(|_| {
-                leader.tracker.quorum(common.replica_id.get(), ctx.sent, [&leader.voters[..]])
+                leader.tracker.quorum_ack_time(
+                    common.replica_id.get(),
+                    ctx.sent,
+                    [&leader.voters[..]],
+                )
             })
             .map(|quorum| ActiveLease::new(&leader.lease, quorum, &ctx.config.timing));
         let Some(serving) = serving.filter(|serving| ctx.now < serving.expires) else {
@@ -378,9 +387,9 @@ impl IdleCommon {
     }
 
     fn record_closed(&mut self, update: SideTransportUpdate) {
-        if update.replaces(self.side_update) {
+        if update.supersedes(self.side_update) {
             self.side_update = Some(update);
-            if update.counts(self.applied.0, self.applied.1) {
+            if update.is_usable_at(self.applied.0, self.applied.1) {
                 self.handle.closed_timestamps.close(update.closed);
             }
         }

@@ -25,7 +25,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether the replica is ingesting the files with the id `files`.
-    pub(crate) fn ingests(&self, files: u64) -> bool {
+    pub(crate) fn is_ingesting_files(&self, files: u64) -> bool {
         self.ingestion.files == Some(files)
     }
 
@@ -70,7 +70,11 @@ impl<E: Engine> Replica<E> {
 
     /// Switches to the state of a snapshot that is now on disk, and requests the ingestion of its
     /// data.
-    pub(super) fn adopt(&mut self, ctx: &mut Ctx<'_, E>, incoming: IncomingSnapshot) {
+    pub(super) fn install_snapshot_state(
+        &mut self,
+        ctx: &mut Ctx<'_, E>,
+        incoming: IncomingSnapshot,
+    ) {
         let IncomingSnapshot { descriptor, applied, .. } = incoming;
         self.applied = applied;
         self.raw.advance_apply_to(self.applied.index);
@@ -98,7 +102,7 @@ impl<E: Engine> Replica<E> {
 
     /// Resumes the replica once `files` are ingested. Adds the removal of their record to `batch`,
     /// which must be synced before the files are deleted.
-    pub(crate) fn ingested(&mut self, ctx: &mut Ctx<'_, E>, files: u64, batch: &mut WriteBatch) {
+    pub(crate) fn on_ingested(&mut self, ctx: &mut Ctx<'_, E>, files: u64, batch: &mut WriteBatch) {
         if self.ingestion.files != Some(files) {
             return;
         }

@@ -91,7 +91,7 @@ impl CommitHistory {
     }
 
     /// Returns the commit index as of `lag` ago, or the first one of the term.
-    pub(super) fn before(&self, now: Mono, lag: Duration) -> Option<u64> {
+    pub(super) fn commit_index_before(&self, now: Mono, lag: Duration) -> Option<u64> {
         let old = self.samples.iter().take_while(|(at, _)| now.since(*at) >= lag);
         old.last().or(self.samples.front()).map(|(_, committed)| *committed)
     }

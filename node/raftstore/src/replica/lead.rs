@@ -74,7 +74,11 @@ impl<E: Engine> Replica<E> {
             && lease.replica_id == own
             && (lease.end().is_none() || ctx.config.has(PlantedBug::LeaseServesAfterEnd));
         let quorum = ctx.stamp.filter(|_| holds).and_then(|_| {
-            self.tracker.quorum(own, ctx.sent, [&conf.voters[..], &conf.voters_outgoing[..]])
+            self.tracker.quorum_ack_time(
+                own,
+                ctx.sent,
+                [&conf.voters[..], &conf.voters_outgoing[..]],
+            )
         });
         let mut serving = quorum
             .map(|quorum| ActiveLease::new(&self.applied.lease, quorum, &ctx.config.timing))
@@ -142,7 +146,8 @@ impl<E: Engine> Replica<E> {
             led.catching_up_at = ctx.now;
         }
         let voters = [&conf.voters[..], &conf.voters_outgoing[..]];
-        let quorum = ctx.stamp.and(self.tracker.quorum(self.replica_id.get(), ctx.sent, voters));
+        let quorum =
+            ctx.stamp.and(self.tracker.quorum_ack_time(self.replica_id.get(), ctx.sent, voters));
         let supported = quorum
             .is_some_and(|sent| ctx.now.since(sent.mono) < ctx.config.timing.lease_duration());
         let in_time = ctx.now.since(led.catching_up_at) < ctx.config.limits.lease_commit_timeout;

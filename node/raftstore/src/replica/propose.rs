@@ -36,14 +36,17 @@ enum LogBudget {
 impl<E: Engine> Replica<E> {
     /// Appends or queues `proposal`, or rejects it at once.
     pub(crate) fn propose(&mut self, ctx: &mut Ctx<'_, E>, proposal: Proposal) {
-        if !self.fits(&proposal) {
+        if !self.lease_still_matches(&proposal) {
             return proposal.slot.complete(ProposalResult::NotLeaseholder);
         }
         if matches!(proposal.effect, Effect::TransferLease(_) | Effect::Enqueue(_)) {
             return self.propose_now(ctx, proposal, LogBudget::Common);
         }
         let class = ProposalClass::of(&proposal, &ctx.config.limits);
-        match self.room(ctx, class, proposal.size()).filter(|_| self.waiting.is_empty(class)) {
+        match self
+            .budget_with_capacity(ctx, class, proposal.size())
+            .filter(|_| self.waiting.is_empty(class))
+        {
             Some(room) => self.propose_now(ctx, proposal, room),
             None => {
                 let store = &ctx.handle.shared.waiting;
@@ -53,7 +56,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether this replica still holds the lease under which `proposal` was evaluated.
-    fn fits(&self, proposal: &Proposal) -> bool {
+    fn lease_still_matches(&self, proposal: &Proposal) -> bool {
         let lease = &self.applied.lease;
         self.leadership.as_ref().is_some_and(|led| {
             !led.is_transferring()
@@ -66,7 +69,12 @@ impl<E: Engine> Replica<E> {
     /// Returns the budget that has room for `bytes` more bytes. An oversized command fits if
     /// nothing else is in flight. While bulk commands are queued, small ones use only the reserve,
     /// so that they cannot starve them.
-    fn room(&self, ctx: &Ctx<'_, E>, class: ProposalClass, bytes: usize) -> Option<LogBudget> {
+    fn budget_with_capacity(
+        &self,
+        ctx: &Ctx<'_, E>,
+        class: ProposalClass,
+        bytes: usize,
+    ) -> Option<LogBudget> {
         let limits = &ctx.config.limits;
         let max = usize::try_from(limits.uncommitted_bytes_max).unwrap_or(usize::MAX);
         let common = self.raw.raft.uncommitted_size().saturating_sub(self.reserved.bytes());
@@ -75,7 +83,7 @@ impl<E: Engine> Replica<E> {
         if fits && (class == ProposalClass::Bulk || self.waiting.is_empty(ProposalClass::Bulk)) {
             return Some(LogBudget::Common);
         }
-        let half = self.reserved.half(class)?;
+        let half = self.reserved.reserve_half(class)?;
         half.has_room(encoded, limits.reserved_bytes / 2).then(|| LogBudget::Reserve(half.clone()))
     }
 
@@ -83,8 +91,8 @@ impl<E: Engine> Replica<E> {
     pub(super) fn propose_waiting(&mut self, ctx: &mut Ctx<'_, E>) {
         for class in ProposalClass::ALL {
             while let Some(first) = self.waiting.first(class) {
-                let fits = self.fits(first);
-                let room = self.room(ctx, class, first.size());
+                let fits = self.lease_still_matches(first);
+                let room = self.budget_with_capacity(ctx, class, first.size());
                 if fits && room.is_none() {
                     break;
                 }
@@ -174,7 +182,7 @@ impl<E: Engine> Replica<E> {
 
     /// Removes the proposals that the entry at `index` and `term` decides, and returns them with
     /// their results.
-    pub(super) fn decide(
+    pub(super) fn take_decided(
         &mut self,
         index: u64,
         term: u64,
@@ -195,7 +203,10 @@ impl<E: Engine> Replica<E> {
 
     /// Removes and returns the proposals of leases before `sequence`, which can no longer take
     /// effect.
-    pub(super) fn supersede(&mut self, sequence: u64) -> Vec<(PendingProposal, ProposalResult)> {
+    pub(super) fn take_superseded(
+        &mut self,
+        sequence: u64,
+    ) -> Vec<(PendingProposal, ProposalResult)> {
         let (old, current): (Vec<_>, Vec<_>) =
             self.pending.drain(..).partition(|pending| pending.lease_sequence < sequence);
         self.pending.extend(current);

@@ -28,7 +28,7 @@ pub(super) struct ReplicateQueueState {
 
 impl ReplicateQueueState {
     /// Returns the reason why the queue cannot make progress, and since when.
-    pub(super) fn waits(&self) -> Option<(WaitReason, Mono)> {
+    pub(super) fn blocked_reason(&self) -> Option<(WaitReason, Mono)> {
         self.waits
     }
 

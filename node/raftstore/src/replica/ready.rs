@@ -63,7 +63,7 @@ impl<E: Engine> Replica<E> {
         }
         committed.extend(light.take_committed_entries());
         if let Some(incoming) = self.adopting.take() {
-            self.adopt(ctx, incoming);
+            self.install_snapshot_state(ctx, incoming);
         }
         self.release(ctx, committed)
     }
@@ -82,7 +82,7 @@ impl<E: Engine> Replica<E> {
         }
         match kind {
             MessageType::MsgHeartbeat
-                if message.context.is_empty() && !self.may_be_unknown(&message) =>
+                if message.context.is_empty() && !self.receiver_may_lack_range(&message) =>
             {
                 ctx.outbox.heartbeat(to, self.heartbeat(&message));
             }
@@ -150,7 +150,7 @@ impl<E: Engine> Replica<E> {
         let granted =
             message.get_msg_type() == MessageType::MsgRequestVoteResponse && !message.reject;
         let (bound, bound_term) = self.leader_support.bound();
-        let unknown = self.may_be_unknown(message);
+        let unknown = self.receiver_may_lack_range(message);
         Ok(RaftMessage {
             range_id: self.range_id.get(),
             from_replica: message.from,
@@ -167,7 +167,7 @@ impl<E: Engine> Replica<E> {
     /// because raft sends an unresponsive replica one append and then waits for a heartbeat
     /// response. Vote requests always carry it: the only other voter may have missed the split that
     /// created the range.
-    fn may_be_unknown(&self, message: &Message) -> bool {
+    fn receiver_may_lack_range(&self, message: &Message) -> bool {
         let kind = message.get_msg_type();
         let has_nothing =
             || self.raw.raft.prs().get(message.to).is_some_and(|progress| progress.matched == 0);

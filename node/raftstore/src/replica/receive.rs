@@ -206,7 +206,7 @@ impl<E: Engine> Replica<E> {
             && self.raw.raft.leader_id == from
         {
             self.silent_ticks = 0;
-            self.support(ctx, meta, from, term);
+            self.extend_leader_support(ctx, meta, from, term);
         }
         self.after_raft(ctx);
     }
@@ -225,7 +225,13 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Extends the support for the leader of `term`, and schedules a lease acknowledgement.
-    fn support(&mut self, ctx: &Ctx<'_, E>, meta: &BatchMeta, leader: u64, term: u64) {
+    fn extend_leader_support(
+        &mut self,
+        ctx: &Ctx<'_, E>,
+        meta: &BatchMeta,
+        leader: u64,
+        term: u64,
+    ) {
         if !meta.creditable {
             return;
         }
@@ -247,11 +253,11 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Records an acknowledgement of the batch sent at `sent`.
-    pub(crate) fn credit(&mut self, ctx: &mut Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
+    pub(crate) fn record_ack(&mut self, ctx: &mut Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
         if self.is_leader() && self.raw.raft.term == ack.term {
             let awaited = self.awaits_ack(ack.from_replica);
             let voters = &self.applied.conf.voters;
-            self.tracker.credit_among(voters, ack.from_replica, sent, ctx.config);
+            self.tracker.record_ack_in(voters, ack.from_replica, sent, ctx.config);
             if awaited && !self.awaits_ack(ack.from_replica) {
                 self.run_replicate_queue(ctx);
             }

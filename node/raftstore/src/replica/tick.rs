@@ -99,16 +99,16 @@ impl<E: Engine> Replica<E> {
         let unheard = u32::try_from(unheard).unwrap_or(u32::MAX).max(self.silent_ticks);
         let probe_ticks = ctx.config.limits.probe_ticks;
         if unheard > 0 && unheard.is_multiple_of(probe_ticks) {
-            self.probe(ctx);
+            self.probe_for_removal(ctx);
             if unheard > probe_ticks {
-                self.look_up(ctx);
+                self.request_descriptor(ctx);
             }
         }
     }
 
     /// Asks the other replicas whether this one was removed. A removed learner would otherwise
     /// never find out.
-    fn probe(&mut self, ctx: &mut Ctx<'_, E>) {
+    fn probe_for_removal(&mut self, ctx: &mut Ctx<'_, E>) {
         let stores: std::collections::BTreeSet<StoreId> =
             self.addresses.values().copied().filter(|store| *store != self.store_id).collect();
         for store in stores {
@@ -119,7 +119,7 @@ impl<E: Engine> Replica<E> {
     /// Requests the range's descriptor through the meta range, because the range may have left
     /// every store that this replica knows. Until the replica learns of its removal, it blocks
     /// other replicas of its keys on this store.
-    fn look_up(&self, ctx: &mut Ctx<'_, E>) {
+    fn request_descriptor(&self, ctx: &mut Ctx<'_, E>) {
         let Some(descriptor) = &self.descriptor else { return };
         ctx.outputs
             .lookups
@@ -148,7 +148,7 @@ impl<E: Engine> Replica<E> {
         let truncated = log.truncated_index();
         let index = needed.min().unwrap_or(applied).min(applied);
         let index = index.min(truncated.saturating_add(limits.truncated_entries_max));
-        let index = log.cut_within(index, limits.truncated_bytes_max);
+        let index = log.truncation_index_within(index, limits.truncated_bytes_max);
         let lease = &self.applied.lease;
         let current = lease.term == led.term && lease.end().is_none();
         if !current || index <= truncated.max(led.truncation) {
@@ -219,7 +219,7 @@ impl<E: Engine> Replica<E> {
             under_replicated,
             over_replicated: is_leader && self.queue_state.conformance.over_replicated,
             violates_constraints: is_leader && self.queue_state.conformance.violates_constraints(),
-            waits: if is_leader { self.queue_state.waits() } else { None },
+            waits: if is_leader { self.queue_state.blocked_reason() } else { None },
             unavailable: if is_leader { !is_leaseholder } else { raft.leader_id == 0 },
             live_voters: live,
             load: self.queue_state.meter.load().filter(|_| is_leader).unwrap_or_default(),
