@@ -162,15 +162,17 @@ impl ClusterView {
     /// The other nodes that have a known address, except decommissioned ones that have stopped.
     pub fn peers(&self, own: NodeId, now: Timestamp, mono: Duration) -> Vec<NodeId> {
         let nodes = self.nodes.read();
-        let is_peer = |node: &KnownNode| node.descriptor.is_some() && !node.is_gone(now, mono);
+        let is_peer = |node: &KnownNode| {
+            node.descriptor.is_some() && !node.is_decommissioned_and_down(now, mono)
+        };
         let known = nodes.iter().filter(|(id, node)| **id != own && is_peer(node));
         known.map(|(id, _)| *id).collect()
     }
 
     /// Whether a node was decommissioned and its process has ended. Its host name may not even
     /// resolve, so it is not dialed.
-    fn is_gone(&self, node: NodeId, now: Timestamp, mono: Duration) -> bool {
-        self.nodes.read().get(&node).is_some_and(|node| node.is_gone(now, mono))
+    fn is_decommissioned_and_down(&self, node: NodeId, now: Timestamp, mono: Duration) -> bool {
+        self.nodes.read().get(&node).is_some_and(|node| node.is_decommissioned_and_down(now, mono))
     }
 
     /// The number of live nodes.
@@ -182,7 +184,9 @@ impl ClusterView {
     /// The nodes that are not live and may still hold replicas, which excludes decommissioned ones.
     pub fn down_nodes(&self, now: Timestamp, mono: Duration) -> BTreeSet<NodeId> {
         let nodes = self.nodes.read();
-        let down = nodes.iter().filter(|(_, it)| !it.is_live(now, mono) && !it.is_gone(now, mono));
+        let down = nodes
+            .iter()
+            .filter(|(_, it)| !it.is_live(now, mono) && !it.is_decommissioned_and_down(now, mono));
         down.map(|(id, _)| *id).collect()
     }
 
@@ -295,7 +299,7 @@ impl KnownNode {
 
     /// Whether the node was decommissioned and has stopped. While it runs, it gossips every second
     /// and renews its liveness record.
-    fn is_gone(&self, now: Timestamp, mono: Duration) -> bool {
+    fn is_decommissioned_and_down(&self, now: Timestamp, mono: Duration) -> bool {
         let was_removed = self.record.as_ref().is_some_and(|record| record.removed().is_some());
         was_removed && !self.is_live(now, mono)
     }
@@ -367,7 +371,7 @@ pub(crate) struct LinkAddressBook {
 
 impl AddressBook for LinkAddressBook {
     fn peer_address(&self, node: NodeId) -> Option<PeerAddress> {
-        if self.view.is_gone(node, self.clock.now(), elapsed()) {
+        if self.view.is_decommissioned_and_down(node, self.clock.now(), elapsed()) {
             return None;
         }
         self.view.peer_address(node)

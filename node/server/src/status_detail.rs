@@ -45,17 +45,17 @@ pub const INVALID_ARGUMENT: &str = "InvalidArgument";
 #[must_use]
 pub fn status(code: Code, reason: &str, message: &str, cluster_id: &str) -> Status {
     let cluster_id = cluster_id.to_owned();
-    detailed(code, reason, message, ErrorDetail { cluster_id, ..ErrorDetail::default() })
+    with_detail(code, reason, message, ErrorDetail { cluster_id, ..ErrorDetail::default() })
 }
 
 /// Builds a `FailedPrecondition` status that lists the blockers of the operation.
 #[must_use]
 pub fn blocked(reason: &str, message: &str, blockers: Vec<String>) -> Status {
     let detail = ErrorDetail { blockers, ..ErrorDetail::default() };
-    detailed(Code::FailedPrecondition, reason, message, detail)
+    with_detail(Code::FailedPrecondition, reason, message, detail)
 }
 
-fn detailed(code: Code, reason: &str, message: &str, detail: ErrorDetail) -> Status {
+fn with_detail(code: Code, reason: &str, message: &str, detail: ErrorDetail) -> Status {
     let (reason, text) = (reason.to_owned(), message.to_owned());
     let detail = ErrorDetail { reason, message: text, ..detail };
     Status::with_details(code, message, detail.encode_to_vec().into())

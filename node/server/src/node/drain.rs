@@ -118,7 +118,7 @@ impl DrainOrderLoop {
                 std::future::pending::<()>().await;
             };
             tokio::select! {
-                () = order_ended(&mut orders, order) => {}
+                () = wait_for_order_end(&mut orders, order) => {}
                 () = work => {}
             }
             state.drained.store(false, Ordering::Release);
@@ -136,7 +136,7 @@ impl DrainOrderLoop {
 }
 
 /// Waits until `order` expires, is withdrawn, or is replaced by one with other options.
-async fn order_ended(orders: &mut watch::Receiver<Option<DrainOrder>>, order: DrainOrder) {
+async fn wait_for_order_end(orders: &mut watch::Receiver<Option<DrainOrder>>, order: DrainOrder) {
     loop {
         let now = *orders.borrow_and_update();
         let Some(now) = now.filter(|now| now.keep_clients == order.keep_clients) else { return };
@@ -197,7 +197,7 @@ mod tests {
         };
         let first = order(3_600, false);
         let (orders, mut changes) = watch::channel(Some(first));
-        let mut ended = std::pin::pin!(order_ended(&mut changes, first));
+        let mut ended = std::pin::pin!(wait_for_order_end(&mut changes, first));
         assert!(poll!(&mut ended).is_pending());
         // Renewing the order does not end it.
         orders.send_replace(Some(order(7_200, false)));
@@ -207,7 +207,7 @@ mod tests {
         let (orders, mut changes) = watch::channel(Some(first));
         for next in [None, Some(order(7_200, true))] {
             orders.send_replace(next);
-            order_ended(&mut changes, first).await;
+            wait_for_order_end(&mut changes, first).await;
         }
     }
 }

@@ -28,7 +28,7 @@ impl ClusterVersion {
     }
 
     /// Persists `version` and activates it, unless it is active already.
-    pub(crate) fn adopt(&self, version: Version) -> Result<(), NodeError> {
+    pub(crate) fn persist_and_activate(&self, version: Version) -> Result<(), NodeError> {
         version.check_own().map_err(NodeError::Version)?;
         if self.active.has(version) {
             return Ok(());

@@ -58,10 +58,10 @@ fn put_frame(frame: &mut impl BufMut, message: &impl Message, length: usize) {
 }
 
 fn frame(message: &impl Message) -> Bytes {
-    whole_frame(message, message.encoded_len())
+    encode_frame(message, message.encoded_len())
 }
 
-fn whole_frame(message: &impl Message, length: usize) -> Bytes {
+fn encode_frame(message: &impl Message, length: usize) -> Bytes {
     let mut frame = Vec::with_capacity(LENGTH_BYTES + length);
     put_frame(&mut frame, message, length);
     frame.into()
@@ -97,7 +97,10 @@ pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer
 }
 
 /// Sends the server's response to an offer.
-pub(super) async fn answer(stream: &mut NetStream, answer: &StreamAnswer) -> io::Result<()> {
+pub(super) async fn respond_to_offer(
+    stream: &mut NetStream,
+    answer: &StreamAnswer,
+) -> io::Result<()> {
     stream.write_all(&frame(answer)).await
 }
 
@@ -161,7 +164,7 @@ impl FrameWriter {
     }
 
     /// Waits until the queue is below its limit, which may be never if the connection has ended.
-    pub(super) async fn room(&self) {
+    pub(super) async fn wait_for_capacity(&self) {
         loop {
             let room = self.room.notified();
             if self.has_room() {
@@ -177,7 +180,7 @@ impl FrameWriter {
         let length = message.encoded_len();
         let bytes = LENGTH_BYTES + length;
         if bytes <= SMALL_BYTES {
-            self.queue([whole_frame(message, length)], bytes, mode);
+            self.queue([encode_frame(message, length)], bytes, mode);
         } else {
             let mut pieces = Pieces::with_capacity(bytes);
             put_frame(&mut pieces, message, length);
@@ -376,7 +379,7 @@ mod tests {
         writer.send(&vec![1_u8; 32 << 20], WriteMode::Inline);
         assert!(!writer.has_room());
         tokio::select! {
-            ((), got) = async { tokio::join!(writer.room(), reader.next::<Vec<u8>>()) } => {
+            ((), got) = async { tokio::join!(writer.wait_for_capacity(), reader.next::<Vec<u8>>()) } => {
                 assert_eq!(got.unwrap().len(), 32 << 20);
             }
             error = writer.drain() => panic!("{error}"),

@@ -186,7 +186,7 @@ impl KvLink {
                     .filter(|it| !it.caller.has_cancelled())
                     .and_then(|it| self.send(it));
                 match next {
-                    Some(_) => writer.room().await,
+                    Some(_) => writer.wait_for_capacity().await,
                     None => next = Some(queue.recv().await?),
                 }
             }

@@ -46,12 +46,12 @@ impl InFlight {
     fn add(&mut self, id: u64, task: Task) {
         self.tasks.insert(id, task);
         if self.tasks.len() > self.sweep_at {
-            self.sweep();
+            self.reap_finished();
         }
     }
 
     /// Removes finished tasks. Doubling the threshold keeps the amortized cost per batch constant.
-    fn sweep(&mut self) {
+    fn reap_finished(&mut self) {
         self.tasks.retain(|_, task| !task.handle.is_finished());
         self.sweep_at = (2 * self.tasks.len()).max(64);
     }
@@ -59,7 +59,7 @@ impl InFlight {
     /// Whether fewer than `max` batches are in flight.
     fn has_room(&mut self, max: usize) -> bool {
         if self.tasks.len() >= max {
-            self.sweep();
+            self.reap_finished();
         }
         self.tasks.len() < max
     }
@@ -72,8 +72,8 @@ impl InFlight {
 
     /// Returns the ids of the batches to send keepalives for: those whose range has its lease here.
     /// A partitioned leaseholder may never finish a batch, and the missing keepalives reveal that.
-    fn working(&mut self, serves: impl Fn(RangeId) -> bool) -> Vec<u64> {
-        self.sweep();
+    fn keepalive_ids(&mut self, serves: impl Fn(RangeId) -> bool) -> Vec<u64> {
+        self.reap_finished();
         let mut served: HashMap<RangeId, bool> = HashMap::new();
         let mut is_served = |range| *served.entry(range).or_insert_with(|| serves(range));
         let tasks = self.tasks.iter();
@@ -109,7 +109,7 @@ fn failed(message: String, kind: Kind) -> BatchResponse {
 }
 
 /// The error response for a batch that exceeds the in-flight limit and was not evaluated.
-fn overloaded(max: usize) -> BatchResponse {
+fn overloaded_response(max: usize) -> BatchResponse {
     let message = format!("too many batches in flight from this peer; the limit is {max}");
     failed(message, Kind::Unavailable(Unavailable {}))
 }
@@ -169,9 +169,10 @@ impl PeerService {
         let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;
         // Taken before `closing` is checked, so that `close` misses no stream.
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
-        let from = self.admit(&offer);
+        let from = self.validate_offer(&offer);
         let refusal = from.as_ref().err().cloned().unwrap_or_default();
-        framing::answer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal }).await?;
+        framing::respond_to_offer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal })
+            .await?;
         drop(handshake);
         let Ok(from) = from else { return Ok(()) };
         let writer = FrameWriter::new(self.limits.kv_link_bytes);
@@ -189,7 +190,7 @@ impl PeerService {
     }
 
     /// Validates an offer. Returns the sender's node id, or the reason for refusing it.
-    fn admit(&self, offer: &StreamOffer) -> Result<NodeId, String> {
+    fn validate_offer(&self, offer: &StreamOffer) -> Result<NodeId, String> {
         let hello = offer.hello.as_ref();
         let checked = match offer.kind() {
             StreamKind::Raft => self.check_member(hello),
@@ -233,7 +234,7 @@ impl PeerService {
                     continue;
                 }
                 _ = keepalives.tick() => {
-                    let working = in_flight.working(|range| self.handler.serves(range));
+                    let working = in_flight.keepalive_ids(|range| self.handler.serves(range));
                     // If the send queue is full, the responses in it serve as keepalives.
                     if !working.is_empty() && writer.has_room() {
                         writer.send(&KvFrame { working, ..KvFrame::default() }, WriteMode::Task);
@@ -250,8 +251,8 @@ impl PeerService {
                 let task = self.evaluate(id, batch, writer, &in_flight.unanswered);
                 in_flight.add(id, task);
             } else {
-                writer.room().await;
-                let response = Some(overloaded(max));
+                writer.wait_for_capacity().await;
+                let response = Some(overloaded_response(max));
                 writer.send(&KvFrame { id, response, ..KvFrame::default() }, WriteMode::Task);
             }
         }
@@ -278,7 +279,7 @@ impl PeerService {
                 writes,
                 bytes_max,
             );
-            writer.room().await;
+            writer.wait_for_capacity().await;
             let few = Arc::strong_count(&unanswered) - 1 <= direct_max;
             writer.send(&frame, if few { WriteMode::Inline } else { WriteMode::Task });
         };

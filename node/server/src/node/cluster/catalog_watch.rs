@@ -97,7 +97,9 @@ impl CatalogWatch {
                 }
                 Err(error) => debug!(%error, "the settings cannot be read at the moment"),
             }
-            if let Err(error) = self.version.adopt(self.settings.get(CLUSTER_VERSION)) {
+            if let Err(error) =
+                self.version.persist_and_activate(self.settings.get(CLUSTER_VERSION))
+            {
                 self.lifecycle.fail(error);
                 return;
             }

@@ -154,7 +154,7 @@ impl GcQueue {
             {
                 let concurrent_turns = u32::try_from(turns.len() + 1).unwrap_or(u32::MAX);
                 turns.push(async move {
-                    let outcome = gc.take_turn(id, &mut turn, concurrent_turns).await;
+                    let outcome = gc.run_turn(id, &mut turn, concurrent_turns).await;
                     (id, turn, outcome)
                 });
             }
@@ -176,7 +176,7 @@ impl GcQueue {
     }
 
     /// Sends the commands of one turn and records their progress in `turn`.
-    async fn take_turn(
+    async fn run_turn(
         &self,
         range: RangeId,
         turn: &mut Turn,

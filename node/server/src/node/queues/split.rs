@@ -60,7 +60,7 @@ struct SplitBackoff {
 impl SplitBackoff {
     /// Whether a range with this `generation` and size may be split at `now`. Growth by a quarter
     /// resets the backoff, because the range may have a split key by then.
-    fn allows(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
+    fn may_split(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
         if self.generation != generation || bytes / 5 > self.bytes / 4 {
             *self = Self { generation, bytes, ..Self::default() };
         }
@@ -68,7 +68,7 @@ impl SplitBackoff {
     }
 
     /// Records a failure and doubles the backoff.
-    fn fail(&mut self, now: Duration, limits: &Limits) {
+    fn record_failure(&mut self, now: Duration, limits: &Limits) {
         let pause = limits.split_retry_min.saturating_mul(1 << self.failed.min(16));
         self.not_before = now + pause.min(limits.split_retry_max);
         self.failed += 1;
@@ -87,7 +87,11 @@ fn boundaries(configs: &SpanConfigs, span: Span, most: usize) -> Vec<Key> {
 }
 
 /// Returns the place at which `range` must be split, if any.
-fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<SplitTarget> {
+fn required_split(
+    range: &RangeStatus,
+    configs: &SpanConfigs,
+    limits: &Limits,
+) -> Option<SplitTarget> {
     let descriptor = &range.descriptor;
     let whole = !descriptor.is_changing();
     let of_tables = descriptor.start_key >= layout::tables_span().start;
@@ -138,13 +142,16 @@ impl SplitQueue {
                 .retain(|id, _| ranges.binary_search_by_key(id, |r| r.descriptor.range_id).is_ok());
             let mut wanted = Vec::new();
             for range in ranges {
-                let Some(target) = due(&range, &configs, limits) else {
+                let Some(target) = required_split(&range, &configs, limits) else {
                     backoffs.remove(&range.descriptor.range_id);
                     continue;
                 };
                 let backoff = backoffs.entry(range.descriptor.range_id).or_default();
-                if backoff.allows(range.descriptor.generation, range.stats.total_bytes(), elapsed())
-                {
+                if backoff.may_split(
+                    range.descriptor.generation,
+                    range.stats.total_bytes(),
+                    elapsed(),
+                ) {
                     wanted.push((range, target));
                 }
             }
@@ -172,7 +179,7 @@ impl SplitQueue {
                 Ok(()) => done += 1,
                 Err(reason) => {
                     debug!(range = %RangeId(range), reason, "split failed; will retry");
-                    backoffs.entry(range).or_default().fail(elapsed(), limits);
+                    backoffs.entry(range).or_default().record_failure(elapsed(), limits);
                 }
             }
         }
@@ -262,7 +269,7 @@ mod tests {
         let tables = layout::tables_span();
         let (start, end) = (layout::table_span(105).start, layout::table_span(105).end);
         let at = |start: &Key, end: &Key, bytes| {
-            due(&range(start.clone(), end.clone(), bytes), &configs, &Limits::default())
+            required_split(&range(start.clone(), end.clone(), bytes), &configs, &Limits::default())
         };
         let keys = |keys: &[&Key]| Some(SplitTarget::Keys(keys.iter().copied().cloned().collect()));
         assert_eq!(at(&tables.start, &tables.end, 0), keys(&[&end, &start]));
@@ -282,14 +289,17 @@ mod tests {
             crdb_proto::kv::ReplicaType::Learner.into();
         let mut written = whole.clone();
         (written.stats.val_bytes, written.stats.intent_bytes) = (10, 100);
-        assert_eq!(due(&written, &configs, &Limits::default()), Some(SplitTarget::AfterBytes(55)));
+        assert_eq!(
+            required_split(&written, &configs, &Limits::default()),
+            Some(SplitTarget::AfterBytes(55))
+        );
         for range in [
             joint,
             RangeStatus { is_leaseholder: false, ..whole.clone() },
             RangeStatus { transferring: true, ..whole.clone() },
             RangeStatus { estimated: true, ..whole },
         ] {
-            assert_eq!(due(&range, &configs, &Limits::default()), None);
+            assert_eq!(required_split(&range, &configs, &Limits::default()), None);
         }
     }
 
@@ -300,17 +310,17 @@ mod tests {
         let mut now = Duration::from_secs(100);
         let mut pauses = Vec::new();
         for _ in 0..20 {
-            assert!(backoff.allows(7, 1_000, now));
-            backoff.fail(now, &limits);
-            assert!(!backoff.allows(7, 1_200, now));
+            assert!(backoff.may_split(7, 1_000, now));
+            backoff.record_failure(now, &limits);
+            assert!(!backoff.may_split(7, 1_200, now));
             pauses.push((backoff.not_before - now).as_secs());
             now = backoff.not_before;
         }
         assert_eq!(pauses[..4], [1, 2, 4, 8]);
         assert_eq!(pauses.last(), Some(&limits.split_retry_max.as_secs()));
-        backoff.fail(now, &limits);
-        assert!(!backoff.allows(7, 1_200, now) && backoff.allows(7, 1_300, now));
-        backoff.fail(now, &limits);
-        assert!(!backoff.allows(7, 1_300, now) && backoff.allows(8, 1_300, now));
+        backoff.record_failure(now, &limits);
+        assert!(!backoff.may_split(7, 1_200, now) && backoff.may_split(7, 1_300, now));
+        backoff.record_failure(now, &limits);
+        assert!(!backoff.may_split(7, 1_300, now) && backoff.may_split(8, 1_300, now));
     }
 }

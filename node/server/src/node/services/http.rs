@@ -75,7 +75,7 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         proposals: counts.proposals,
         log_syncs: counts.log_syncs,
         sql_connections: member.connections.count(),
-        sql_connections_aged_out: member.connections.aged_out(),
+        sql_connections_aged_out: member.connections.retired_by_age(),
         sql_statements,
         sql_transactions,
         sql_memory_bytes: u64::try_from(member.sql.memory_used()).unwrap_or(u64::MAX),

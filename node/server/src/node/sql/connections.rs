@@ -146,7 +146,7 @@ impl SqlConnections {
     }
 
     /// Returns the number of sessions that were retired because of their age.
-    pub(crate) fn aged_out(&self) -> u64 {
+    pub(crate) fn retired_by_age(&self) -> u64 {
         self.aged_out.load(Ordering::Relaxed)
     }
 

@@ -44,7 +44,7 @@ impl Announcer {
     pub(super) async fn run(self) {
         let mut pending = self.entries.clone();
         loop {
-            pending = match self.round(pending).await {
+            pending = match self.announce_round(pending).await {
                 Ok(pending) => pending,
                 Err(error) => return self.lifecycle.fail(error),
             };
@@ -58,7 +58,7 @@ impl Announcer {
     }
 
     /// Calls all `entries` concurrently, and returns those that must be retried.
-    async fn round(&self, entries: Vec<Address>) -> Result<Vec<Address>, NodeError> {
+    async fn announce_round(&self, entries: Vec<Address>) -> Result<Vec<Address>, NodeError> {
         let mut calls = JoinSet::new();
         for entry in entries {
             let request = JoinRequest {

@@ -25,7 +25,7 @@ pub(super) fn after_full_stop(
         return Ok(());
     }
     peers.iter().filter(|peer| peer.cluster_id == cluster_id).try_for_each(check_binary)?;
-    version.adopt(Version::OLDEST)
+    version.persist_and_activate(Version::OLDEST)
 }
 
 /// Checks the responding node by its own row. The rows of other nodes may predate the stop.

@@ -32,7 +32,7 @@ impl SnapshotReceiver {
         let space = DiskSpace::measure(&self.dir, &self.limits).map_err(|error| {
             format!("cannot measure the free space of this node's disk: {error}")
         })?;
-        fits(bytes, space.free, space.reserve)
+        check_free_space(bytes, space.free, space.reserve)
     }
 
     /// Writes a snapshot on a blocking thread as its frames arrive.
@@ -88,7 +88,7 @@ impl SnapshotReceiver {
     }
 }
 
-fn fits(bytes: u64, free: u64, reserve: u64) -> Result<(), String> {
+fn check_free_space(bytes: u64, free: u64, reserve: u64) -> Result<(), String> {
     if free >= bytes.saturating_add(reserve) {
         return Ok(());
     }
@@ -108,9 +108,9 @@ mod tests {
 
     #[test]
     fn a_disk_is_never_filled() {
-        assert_eq!(fits(50 << 20, 100 << 20, 50 << 20), Ok(()));
-        let error = fits(51 << 20, 100 << 20, 50 << 20).unwrap_err();
+        assert_eq!(check_free_space(50 << 20, 100 << 20, 50 << 20), Ok(()));
+        let error = check_free_space(51 << 20, 100 << 20, 50 << 20).unwrap_err();
         assert!(error.contains("100 MiB are free, 50 MiB of them are reserved"), "{error}");
-        fits(u64::MAX, 100, 1).unwrap_err();
+        check_free_space(u64::MAX, 100, 1).unwrap_err();
     }
 }

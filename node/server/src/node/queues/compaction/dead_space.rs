@@ -21,7 +21,7 @@ use crdb_storage::{Family, FamilySpan};
 use crate::limits::Limits;
 
 /// Dead bytes have settled if they changed by at most 1/N since the last measurement.
-const SETTLED_PART: u64 = 16;
+const SETTLED_DIVISOR: u64 = 16;
 
 /// A measurement of one span.
 #[derive(Clone, Debug)]
@@ -64,11 +64,11 @@ impl SpanHistory {
             return is_due;
         }
         let waited = now.saturating_sub(*self.due_since.get_or_insert(now));
-        let settled = before.abs_diff(self.dead) <= self.dead / SETTLED_PART;
+        let settled = before.abs_diff(self.dead) <= self.dead / SETTLED_DIVISOR;
         self.not_before <= now && (settled || waited >= limits.compaction_delay_max)
     }
 
-    fn compacted(&mut self, now: Duration, limits: &Limits) {
+    fn record_compaction(&mut self, now: Duration, limits: &Limits) {
         let backoff = limits.compaction_retry_min.saturating_mul(1 << self.attempts.min(16));
         let not_before = now + backoff.min(limits.compaction_retry_max);
         *self = Self { attempts: self.attempts + 1, not_before, ..Self::default() };
@@ -98,7 +98,8 @@ impl DeadSpace {
             let span = &usage.span;
             let mut history = known.remove(&name(span)).unwrap_or_default();
             if history.measure(usage, now, limits) {
-                match groups.last_mut().filter(|group| group.accepts(span, history.size, limits)) {
+                match groups.last_mut().filter(|group| group.can_absorb(span, history.size, limits))
+                {
                     Some(group) => group.push(usage, &history),
                     None => groups.push(SpanGroup::new(usage, &history)),
                 }
@@ -109,7 +110,7 @@ impl DeadSpace {
             group.dead >= limits.compaction_dead_min && group.kept <= free_bytes / 2
         });
         for part in groups.iter().flat_map(|group| &group.parts) {
-            self.spans.entry(name(part)).or_default().compacted(now, limits);
+            self.spans.entry(name(part)).or_default().record_compaction(now, limits);
         }
         groups.into_iter().map(|group| group.whole).collect()
     }
@@ -133,7 +134,7 @@ impl SpanGroup {
         group
     }
 
-    fn accepts(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
+    fn can_absorb(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
         let is_adjacent = self.whole.family == span.family && self.whole.end == span.start;
         let is_small = self.dead < limits.compaction_dead_min;
         is_adjacent && (is_small || self.size + size <= limits.compaction_bytes_max)

@@ -41,7 +41,7 @@ impl GarbageAge {
     }
 
     /// Returns a lower bound on the bytes that a collection at `threshold` removes.
-    pub(crate) fn below(&self, threshold: Timestamp) -> u64 {
+    pub(crate) fn bytes_below(&self, threshold: Timestamp) -> u64 {
         if self.grown.0 <= threshold {
             return self.grown.1;
         }
@@ -51,7 +51,7 @@ impl GarbageAge {
     }
 
     /// Records that the oldest `bytes` were removed.
-    pub(crate) fn collected(&mut self, bytes: u64) {
+    pub(crate) fn record_collected(&mut self, bytes: u64) {
         for (_, left) in self.samples.iter_mut().chain([&mut self.grown]) {
             *left = left.saturating_sub(bytes);
         }
@@ -74,15 +74,15 @@ mod tests {
             garbage.record(at(1_000 + second), second * 10, ttl);
         }
         assert!(garbage.samples.len() <= 64);
-        assert_eq!(garbage.below(at(100)), 0);
-        assert_eq!(garbage.below(at(1_500)), 5_000);
-        assert_eq!(garbage.below(at(1_509)), 5_000);
+        assert_eq!(garbage.bytes_below(at(100)), 0);
+        assert_eq!(garbage.bytes_below(at(1_500)), 5_000);
+        assert_eq!(garbage.bytes_below(at(1_509)), 5_000);
         // Collect the garbage from before 1500, about half of what existed at 1990.
-        garbage.collected(5_000);
-        assert_eq!(garbage.below(at(1_500)), 0);
-        assert_eq!(garbage.below(at(1_600)), 1_000);
-        assert_eq!(garbage.below(at(1_990)), 4_900);
-        assert_eq!(garbage.below(at(9_999)), 4_950);
+        garbage.record_collected(5_000);
+        assert_eq!(garbage.bytes_below(at(1_500)), 0);
+        assert_eq!(garbage.bytes_below(at(1_600)), 1_000);
+        assert_eq!(garbage.bytes_below(at(1_990)), 4_900);
+        assert_eq!(garbage.bytes_below(at(9_999)), 4_950);
     }
 
     #[test]
@@ -92,6 +92,6 @@ mod tests {
         for second in (0..15_000).step_by(10) {
             garbage.record(at(second), if second < 20 { 0 } else { 1 << 30 }, ttl);
         }
-        assert_eq!((garbage.below(at(19)), garbage.below(at(20))), (0, 1 << 30));
+        assert_eq!((garbage.bytes_below(at(19)), garbage.bytes_below(at(20))), (0, 1 << 30));
     }
 }

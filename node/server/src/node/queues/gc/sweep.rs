@@ -67,11 +67,11 @@ impl Sweep {
         if threshold < self.threshold {
             return None;
         }
-        let collectable = self.garbage.below(threshold);
+        let collectable = self.garbage.bytes_below(threshold);
         let much = collectable >= limits.gc_garbage_min
             && collectable >= range.stats.total_bytes() / limits.gc_garbage_part;
         let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
-        self.remaining = self.remaining.take().and_then(|remaining| remaining.before(end));
+        self.remaining = self.remaining.take().and_then(|remaining| remaining.truncate_to(end));
         if self.remaining.is_none() {
             let due = self.threshold.add_nanos(crdb_keys::nanos(ttl / 10)) <= threshold;
             if self.threshold == threshold || self.clean || !(much || due) {
@@ -91,7 +91,7 @@ impl Sweep {
 
     /// Records the progress of the turn that [`Self::due`] returned last.
     pub(super) fn finish(&mut self, turn: Turn) {
-        self.garbage.collected(turn.removed_bytes);
+        self.garbage.record_collected(turn.removed_bytes);
         self.removed_bytes += turn.removed_bytes;
         self.records_left |= turn.records_left;
         self.remaining = turn.remaining;
@@ -111,7 +111,7 @@ pub(super) struct GcSpan {
 
 impl GcSpan {
     /// Truncates the span to `end`, the current end of a range that may have been split.
-    fn before(mut self, end: &bytes::Bytes) -> Option<Self> {
+    fn truncate_to(mut self, end: &bytes::Bytes) -> Option<Self> {
         self.bare.retain(|key| key < end);
         self.end = self.end.min(end.clone());
         (self.start < self.end).then_some(self)
@@ -208,7 +208,7 @@ pub(super) mod tests {
         // The garbage was first sampled at 209.
         assert!(!due(&mut sweep, 1 << 20, 208, 308));
         assert!(due(&mut sweep, 1 << 20, 209, 309));
-        sweep.garbage.collected(1 << 20);
+        sweep.garbage.record_collected(1 << 20);
         assert!(!due(&mut sweep, 0, 212, 312));
     }
 
@@ -235,8 +235,8 @@ pub(super) mod tests {
     #[test]
     fn a_sweep_ends_where_its_range_was_split() {
         let remaining = || span("b5", "d", &["b1", "b4"]);
-        assert_eq!(remaining().before(&"c".into()), Some(span("b5", "c", &["b1", "b4"])));
-        assert_eq!(remaining().before(&"b3".into()), None);
+        assert_eq!(remaining().truncate_to(&"c".into()), Some(span("b5", "c", &["b1", "b4"])));
+        assert_eq!(remaining().truncate_to(&"b3".into()), None);
     }
 
     /// Simulates an hour of writers that create `rate` bytes of garbage a second, and a collector
