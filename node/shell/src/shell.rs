@@ -66,7 +66,7 @@ impl Shell {
                 Ok(meta) => Box::pin(self.command(meta)).await,
                 Err(error) => {
                     self.session.print_message(&format!("ERROR: {error}"))?;
-                    Ok(self.after(Outcome::Failed))
+                    Ok(self.record_outcome(Outcome::Failed))
                 }
             };
         }
@@ -77,7 +77,7 @@ impl Shell {
         for statement in statements {
             if self.execute(&statement).await? == Outcome::Failed {
                 // Skip the rest of the line, which may depend on the failed statement.
-                return Ok(self.after(Outcome::Failed));
+                return Ok(self.record_outcome(Outcome::Failed));
             }
         }
         Ok(Flow::Continue)
@@ -88,13 +88,13 @@ impl Shell {
         let buffer = std::mem::take(&mut self.buffer);
         if buffer.open().is_some() {
             self.session.print_message("ERROR: the input has an unterminated quote or comment")?;
-            return Ok(self.after(Outcome::Failed));
+            return Ok(self.record_outcome(Outcome::Failed));
         }
         if !buffer.is_statement() {
             return Ok(Flow::Continue);
         }
         let outcome = self.execute(buffer.text().trim()).await?;
-        Ok(self.after(outcome))
+        Ok(self.record_outcome(outcome))
     }
 
     /// Runs the text of an `-e`.
@@ -110,12 +110,12 @@ impl Shell {
 
     /// Runs a file, which may include others.
     pub(crate) async fn file(&mut self, path: &Path) -> Result<Flow, EarlyExit> {
-        self.nested(Script::file(path)).await
+        self.run_nested(Script::file(path)).await
     }
 
     /// Runs a nested script with a fresh buffer, and restores the incomplete outer statement
     /// afterwards.
-    async fn nested(&mut self, script: Script) -> Result<Flow, EarlyExit> {
+    async fn run_nested(&mut self, script: Script) -> Result<Flow, EarlyExit> {
         if self.scripts.len() >= INCLUDE_DEPTH_MAX {
             return self.fail(&format!("includes are nested more than {INCLUDE_DEPTH_MAX} deep"));
         }
@@ -203,10 +203,10 @@ impl Shell {
     /// Prints an error of the shell itself.
     fn fail(&mut self, message: &str) -> Result<Flow, EarlyExit> {
         self.session.print_message(&format!("ERROR: {message}"))?;
-        Ok(self.after(Outcome::Failed))
+        Ok(self.record_outcome(Outcome::Failed))
     }
 
-    fn after(&mut self, outcome: Outcome) -> Flow {
+    fn record_outcome(&mut self, outcome: Outcome) -> Flow {
         let failed = outcome == Outcome::Failed;
         self.failed |= failed;
         if failed && self.session.settings.errexit { Flow::Failed } else { Flow::Continue }
@@ -217,7 +217,7 @@ impl Shell {
             MetaCommand::Quit => return Ok(Flow::Quit),
             MetaCommand::Statement(sql) => {
                 let outcome = self.execute(&sql).await?;
-                return Ok(self.after(outcome));
+                return Ok(self.record_outcome(outcome));
             }
             MetaCommand::Include { path, relative } => {
                 let path = self.resolve(&path, relative);
@@ -226,11 +226,11 @@ impl Shell {
             MetaCommand::RunOutput(command) => return self.run_output(&command).await,
             MetaCommand::Connect(arguments) => {
                 let outcome = self.connect(&arguments).await?;
-                return Ok(self.after(outcome));
+                return Ok(self.record_outcome(outcome));
             }
             MetaCommand::Copy(copy) => {
                 let outcome = self.copy(&copy).await?;
-                return Ok(self.after(outcome));
+                return Ok(self.record_outcome(outcome));
             }
             MetaCommand::Run(command) => self.run(command).await?,
             MetaCommand::Help => self.session.print(help::COMMANDS).map(Ok)?,
@@ -261,7 +261,7 @@ impl Shell {
             Ok(()) => Ok(Flow::Continue),
             Err(error) => {
                 self.session.print_message(&format!("ERROR: {error}"))?;
-                Ok(self.after(Outcome::Failed))
+                Ok(self.record_outcome(Outcome::Failed))
             }
         }
     }
@@ -340,7 +340,7 @@ impl Shell {
             {
                 Ok(()) => {
                     let text = std::io::Cursor::new(output.stdout);
-                    return self.nested(Script::stream("the command's output", text)).await;
+                    return self.run_nested(Script::stream("the command's output", text)).await;
                 }
                 Err(error) => format!("the output of the command is not valid text: {error}"),
             },
@@ -349,7 +349,7 @@ impl Shell {
             Err(error) => format!("cannot run the command: {error}"),
         };
         self.session.print_message(&format!("ERROR: {error}"))?;
-        Ok(self.after(Outcome::Failed))
+        Ok(self.record_outcome(Outcome::Failed))
     }
 }
 

@@ -168,15 +168,15 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
     match first {
         ';' => Token { kind: Kind::Semicolon, len: 1, open: None },
         '\'' => {
-            let (len, closed) = quoted(tail, 1, '\'', false);
+            let (len, closed) = quoted_length(tail, 1, '\'', false);
             content(len, (!closed).then_some(Unterminated::SingleQuote))
         }
         'e' | 'E' | 'b' | 'B' if !previous_is_word && tail.get(1..2) == Some("'") => {
-            let (len, closed) = quoted(tail, 2, '\'', true);
+            let (len, closed) = quoted_length(tail, 2, '\'', true);
             content(len, (!closed).then_some(Unterminated::SingleQuote))
         }
         '"' => {
-            let (len, closed) = quoted(tail, 1, '"', false);
+            let (len, closed) = quoted_length(tail, 1, '"', false);
             content(len, (!closed).then_some(Unterminated::DoubleQuote))
         }
         '$' if !previous_is_word => match dollar_tag(tail) {
@@ -194,7 +194,7 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
             Token { kind: Kind::Blank, len, open: None }
         }
         '/' if tail.starts_with("/*") => {
-            let (len, closed) = comment(tail);
+            let (len, closed) = comment_length(tail);
             Token { kind: Kind::Blank, len, open: (!closed).then_some(Unterminated::Comment) }
         }
         c if c.is_whitespace() => Token { kind: Kind::Blank, len: c.len_utf8(), open: None },
@@ -204,7 +204,7 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
 
 /// Returns the length of the quoted text that starts with `skip` opening bytes, and whether it is
 /// closed.
-fn quoted(tail: &str, skip: usize, quote: char, escapes: bool) -> (usize, bool) {
+fn quoted_length(tail: &str, skip: usize, quote: char, escapes: bool) -> (usize, bool) {
     let mut chars = tail.char_indices().skip(skip).peekable();
     while let Some((at, c)) = chars.next() {
         if escapes && c == '\\' {
@@ -230,7 +230,7 @@ fn dollar_tag(tail: &str) -> Option<&str> {
 }
 
 /// Returns the length of the block comment at the start of `tail`, and whether it is closed.
-fn comment(tail: &str) -> (usize, bool) {
+fn comment_length(tail: &str) -> (usize, bool) {
     let mut depth = 0_usize;
     let mut at = 0;
     while let Some(rest) = tail.get(at..) {

@@ -230,7 +230,7 @@ impl Target {
         }
         if !config.get_hosts().is_empty() {
             // Without a port in the URL, use our default and not the parser's 5432.
-            let port = config.get_ports().first().copied().filter(|_| names_port(&url));
+            let port = config.get_ports().first().copied().filter(|_| has_explicit_port(&url));
             self.port = port.unwrap_or(DEFAULT_PORT);
         }
         if let Some(user) = config.get_user() {
@@ -279,7 +279,7 @@ fn take_sslmode(url: &str) -> Result<(bool, String), TargetError> {
 }
 
 /// Whether a URL has an explicit port, in the authority or as a parameter.
-fn names_port(url: &str) -> bool {
+fn has_explicit_port(url: &str) -> bool {
     let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
     let (before_query, query) = rest.split_once('?').unwrap_or((rest, ""));
     let authority = before_query.split('/').next().unwrap_or_default();

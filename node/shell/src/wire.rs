@@ -97,7 +97,7 @@ impl std::fmt::Display for ServerMessage {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ConnectError {
     /// The TCP connection failed.
-    #[error("cannot connect to {address}: {}", reason(error))]
+    #[error("cannot connect to {address}: {}", describe_io_error(error))]
     Unreachable { address: String, error: io::Error },
     /// The login did not finish within the connect timeout.
     #[error("cannot connect to {address}: no answer within {timeout:?}")]
@@ -128,7 +128,7 @@ impl ConnectError {
 }
 
 /// Formats an I/O error without the OS error number.
-fn reason(error: &io::Error) -> String {
+fn describe_io_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
         io::ErrorKind::TimedOut => "timed out".to_owned(),
