@@ -27,7 +27,7 @@ impl World {
         if self.rng.chance(70) {
             let delay = self.rng.within(0..within);
             let answer: CallResult = Err(crdb_kv::TransportError::Lost(why.to_owned()));
-            self.after(delay, Event::Response { answer: Box::new(answer), caller });
+            self.schedule_after(delay, Event::Response { answer: Box::new(answer), caller });
         }
     }
 
@@ -39,7 +39,7 @@ impl World {
     }
 
     /// Checks a served request against the lease oracle.
-    pub(crate) fn served(&mut self, served: &ServedRequest) -> Result<(), String> {
+    pub(crate) fn check_served(&mut self, served: &ServedRequest) -> Result<(), String> {
         let ServedRequest { node, range, lease, timestamp, present, nearest } = *served;
         let Some(sequence) = lease else {
             if nearest && !present {
@@ -49,7 +49,7 @@ impl World {
             }
             return Err(format!("s{} served {range} without its lease", node + 1));
         };
-        self.oracle.served(range, sequence, node, timestamp, present)
+        self.oracle.record_served(range, sequence, node, timestamp, present)
     }
 
     /// Checks that no two stores hold the lease of one range at this moment.
@@ -60,7 +60,7 @@ impl World {
                 let Some(handle) = &node.handle else { continue };
                 let Some(lease) = handle.lease_of(range, node.mono(self.now)) else { continue };
                 if self.plan.steady {
-                    self.oracle.held(range, lease.sequence, lease.start, lease.bound)?;
+                    self.oracle.record_lease(range, lease.sequence, lease.start, lease.bound)?;
                 }
                 if let Some(other) = holder {
                     let index = node.index;

@@ -26,7 +26,7 @@ type Statuses = Vec<(usize, RangeStatus)>;
 impl World {
     /// Checks that every range has a leaseholder and all its replicas caught up, and that the
     /// ranges cover each key exactly once.
-    pub(crate) fn converged(&self) -> Result<(), String> {
+    pub(crate) fn check_converged(&self) -> Result<(), String> {
         let mut all: BTreeMap<u64, Statuses> =
             self.ranges.iter().map(|range| (range.get(), Vec::new())).collect();
         for node in &self.nodes {
@@ -142,7 +142,7 @@ impl World {
     }
 
     /// Whether a node holds the lease of the range of a key, as far as its store has published.
-    pub(crate) fn serves(&self, index: usize, key: &[u8]) -> bool {
+    pub(crate) fn node_holds_lease(&self, index: usize, key: &[u8]) -> bool {
         let handle = self.nodes.get(index).and_then(|node| node.handle.as_ref());
         handle.is_some_and(|handle| {
             handle.ranges().iter().any(|range| {
@@ -155,7 +155,7 @@ impl World {
 
     /// The disk of the leaseholder of a key.
     pub(crate) fn serving_engine(&self, key: &[u8]) -> Result<&MemoryEngine, String> {
-        let node = self.nodes.iter().find(|node| self.serves(node.index, key));
+        let node = self.nodes.iter().find(|node| self.node_holds_lease(node.index, key));
         node.map(|node| &node.engine)
             .ok_or_else(|| format!("{} has no leaseholder in the end", Pretty(key)))
     }

@@ -67,7 +67,7 @@ impl World {
         let full = done || self.histories.get(key).is_none_or(|ops| ops.len() >= room);
         let before = self.client(index).gateway;
         let Some(gateway) = self.pick_gateway(before).filter(|_| !full) else {
-            self.after(50 * MS, Event::Invoke { client: index });
+            self.schedule_after(50 * MS, Event::Invoke { client: index });
             return;
         };
         self.next_id += 1;
@@ -97,7 +97,7 @@ impl World {
         client.gateway = Some(gateway);
         client.current = Some(current);
         let timeout = self.rng.within(self.plan.op_timeout / 2..self.plan.op_timeout);
-        self.after(timeout, Event::OpTimeout { client: index, op: id });
+        self.schedule_after(timeout, Event::OpTimeout { client: index, op: id });
     }
 
     fn start_op(
@@ -267,7 +267,7 @@ impl World {
         }
         self.trace(|| format!("c{index} k{key} {:?}: {outcome:?} {record:?}", current.action));
         let think = self.rng.within(0..self.plan.think);
-        self.after(think, Event::Invoke { client: index });
+        self.schedule_after(think, Event::Invoke { client: index });
     }
 
     fn count(&mut self, outcome: &WriteOutcome, took_place: bool) {

@@ -147,7 +147,7 @@ impl Runtime {
     }
 
     /// Returns a number that is unique within the run.
-    pub(crate) fn fresh(&self) -> u64 {
+    pub(crate) fn unique_number(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed) + 1
     }
 

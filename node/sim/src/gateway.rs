@@ -121,7 +121,7 @@ impl Gateway {
     }
 
     /// Spawns the task that cleans up finished transactions and sends heartbeats for running ones.
-    pub(crate) fn work(&self) {
+    pub(crate) fn spawn_background_task(&self) {
         let (txns, runtime) = (self.txns.clone(), Arc::clone(&self.runtime));
         let sleep: Sleep = Arc::new(move |duration| Box::pin(runtime.sleep(nanos(duration))));
         let work = Box::pin(async move {

@@ -33,7 +33,7 @@ impl Action {
         }
     }
 
-    fn sees(self) -> Option<Value> {
+    fn observed_value(self) -> Option<Value> {
         match self {
             Self::Put(_) => None,
             Self::Get(value) | Self::Cas(value, _) | Self::CasFailed(value) => Some(value),
@@ -42,7 +42,7 @@ impl Action {
 
     /// Returns the value after the operation, or `None` if the operation is impossible at `value`.
     fn apply(self, value: Value) -> Option<Value> {
-        match self.sees() {
+        match self.observed_value() {
             Some(seen) if seen != value => None,
             _ => Some(self.writes().map_or(value, Some)),
         }
@@ -63,10 +63,10 @@ pub(crate) struct Op {
 
 /// Drops the ambiguous writes whose values were never read. The remaining ones certainly took
 /// effect.
-fn settle(ops: &[Op]) -> Vec<Op> {
+fn drop_unread_ambiguous(ops: &[Op]) -> Vec<Op> {
     let mut seen: BTreeSet<u64> = BTreeSet::new();
     let mut settled: Vec<Op> = ops.iter().filter(|op| !op.ambiguous).copied().collect();
-    seen.extend(settled.iter().filter_map(|op| op.action.sees().flatten()));
+    seen.extend(settled.iter().filter_map(|op| op.action.observed_value().flatten()));
     loop {
         let found: Vec<Op> = ops
             .iter()
@@ -77,14 +77,14 @@ fn settle(ops: &[Op]) -> Vec<Op> {
         if found.is_empty() {
             return settled;
         }
-        seen.extend(found.iter().filter_map(|op| op.action.sees().flatten()));
+        seen.extend(found.iter().filter_map(|op| op.action.observed_value().flatten()));
         settled.extend(found.into_iter().map(|op| Op { returned: u64::MAX, ..op }));
     }
 }
 
 /// Checks that one key's history is linearizable. The error lists the history.
 pub(crate) fn check(ops: &[Op]) -> Result<(), String> {
-    let mut ops = settle(ops);
+    let mut ops = drop_unread_ambiguous(ops);
     ops.sort_by_key(|op| (op.invoked, op.returned));
     assert!(ops.len() <= 128, "a history of one key is bounded");
     let all = if ops.len() == 128 { u128::MAX } else { (1 << ops.len()) - 1 };

@@ -64,7 +64,7 @@ impl World {
             21..23 if !self.plan.steady => self.request_transfer(other),
             23 => self.make_links_lossy(until),
             24 | 25 => self.delay_a_leader(until),
-            26 => self.lose(victim),
+            26 => self.destroy_disk(victim),
             _ => self.scripted_fault(),
         }
         self.next_fault(|_| {});
@@ -74,7 +74,7 @@ impl World {
     fn next_fault(&mut self, harm: impl FnOnce(&mut Self)) {
         harm(self);
         let gap = self.rng.within(0..self.plan.fault_gap * 2);
-        self.after(gap, Event::Fault);
+        self.schedule_after(gap, Event::Fault);
     }
 
     /// Alternates between moving most leases to one node and delaying the messages to that node.
@@ -89,7 +89,10 @@ impl World {
         for (at, key) in keys.into_iter().enumerate() {
             let to = if at == elsewhere { (first + 1) % self.nodes.len() } else { first };
             let to_node = node_id(to).get();
-            self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
+            self.send_admin_request(request::Kind::TransferLease(TransferLeaseRequest {
+                key,
+                to_node,
+            }));
         }
     }
 
@@ -108,9 +111,9 @@ impl World {
             (node.isolated, node.disk) = (false, Disk::Available);
             let up = node.is_up() || node.lost;
             let input = Box::new(crdb_raftstore::Input::Drain(false));
-            self.after(0, Event::Input { to: index, input });
+            self.schedule_after(0, Event::Input { to: index, input });
             if !up {
-                self.after(0, Event::Restart { node: index });
+                self.schedule_after(0, Event::Restart { node: index });
             }
         }
     }
@@ -119,7 +122,7 @@ impl World {
         for index in 0..self.nodes.len() {
             let apart = self.rng.within(0..3 * MS);
             let restart_after = self.rng.within(0..800 * MS);
-            self.after(apart, Event::CrashNow { node: index, restart_after });
+            self.schedule_after(apart, Event::CrashNow { node: index, restart_after });
         }
     }
 
@@ -217,12 +220,12 @@ impl World {
         let target = Some(store_id(target)).filter(|_| self.rng.chance(80));
         for index in 0..self.nodes.len() {
             let input = crdb_raftstore::Input::TransferLease { range_id, target };
-            self.after(0, Event::Input { to: index, input: Box::new(input) });
+            self.schedule_after(0, Event::Input { to: index, input: Box::new(input) });
         }
     }
 
     /// Sends an admin request through a random gateway.
-    fn administer(&mut self, kind: request::Kind) {
+    fn send_admin_request(&mut self, kind: request::Kind) {
         let Some(gateway) = self.pick_gateway(None) else { return };
         self.trace(|| format!("s{} asks for {kind:?}", gateway + 1));
         let of = self.node(gateway).gateway.as_ref().expect("the node is up");
@@ -241,27 +244,37 @@ impl World {
 
     pub(crate) fn split_range(&mut self) {
         let Some(key) = self.some_key() else { return };
-        let new_range_id = 100 + self.runtime.fresh();
+        let new_range_id = 100 + self.runtime.unique_number();
         let sticky_until = Some(Timestamp::MAX.into()).filter(|_| self.rng.chance(50));
-        self.administer(request::Kind::Split(SplitRequest { key, new_range_id, sticky_until }));
+        self.send_admin_request(request::Kind::Split(SplitRequest {
+            key,
+            new_range_id,
+            sticky_until,
+        }));
     }
 
     fn unsplit_range(&mut self) {
         let Some(key) = self.some_key() else { return };
-        self.administer(request::Kind::Unsplit(UnsplitRequest { key }));
+        self.send_admin_request(request::Kind::Unsplit(UnsplitRequest { key }));
     }
 
     /// Requests a lease transfer for the range of `key`, which is about to be written.
-    pub(crate) fn transfer_under(&mut self, key: Key) {
+    pub(crate) fn transfer_lease_before_write(&mut self, key: Key) {
         let target = self.rng.index(self.nodes.len());
         let to_node = node_id(target).get();
-        self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
+        self.send_admin_request(request::Kind::TransferLease(TransferLeaseRequest {
+            key,
+            to_node,
+        }));
     }
 
     fn request_transfer(&mut self, target: usize) {
         let Some(key) = self.some_key() else { return };
         let to_node = node_id(target).get();
-        self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
+        self.send_admin_request(request::Kind::TransferLease(TransferLeaseRequest {
+            key,
+            to_node,
+        }));
     }
 
     /// Drains a node, and then either restarts it or cancels the drain.
@@ -271,12 +284,12 @@ impl World {
             let input = Box::new(crdb_raftstore::Input::Drain(draining));
             Event::Input { to: victim, input }
         };
-        self.after(0, tell(true));
+        self.schedule_after(0, tell(true));
         if self.rng.chance(70) {
             let restart_after = self.rng.within(0..400 * MS);
-            self.after(after, Event::CrashNow { node: victim, restart_after });
+            self.schedule_after(after, Event::CrashNow { node: victim, restart_after });
         } else {
-            self.after(after, tell(false));
+            self.schedule_after(after, tell(false));
         }
     }
 
@@ -298,13 +311,13 @@ impl World {
 
     /// Destroys a node's disk permanently. This happens at most once per run, and only with more
     /// than three nodes, so that every range keeps a majority and can be repaired.
-    fn lose(&mut self, victim: usize) {
+    fn destroy_disk(&mut self, victim: usize) {
         if self.nodes.len() <= 3 || self.nodes.iter().any(|node| node.lost) {
             return;
         }
         self.crash(victim, 0);
         self.trace(|| format!("the disk of s{} is gone", victim + 1));
-        self.node(victim).lose();
+        self.node(victim).destroy_disk();
         self.replica_states.forget(victim);
     }
 
@@ -332,18 +345,18 @@ impl World {
             // B is cut off from L and campaigns; A restarts just after it supported L.
             0 => {
                 self.cut_both(leader, b, until);
-                self.after(ripe, Event::CrashNow { node: a, restart_after: MS });
-                self.after(ripe, Event::CutNow { from: leader, to: a, until });
-                self.after(ripe, Event::CutNow { from: a, to: leader, until });
+                self.schedule_after(ripe, Event::CrashNow { node: a, restart_after: MS });
+                self.schedule_after(ripe, Event::CutNow { from: leader, to: a, until });
+                self.schedule_after(ripe, Event::CutNow { from: a, to: leader, until });
             }
             // L pauses until both followers campaign. Then A supports L again while B's campaign
             // for a higher term continues.
             1 => {
                 self.cut_both(leader, b, until);
                 self.pause(leader, ripe);
-                self.network.lose(b, a, 60, self.now + ripe + 100 * MS);
+                self.network.make_lossy(b, a, 60, self.now + ripe + 100 * MS);
                 let cut = ripe + self.rng.within(50 * MS..400 * MS);
-                self.after(cut, Event::CutNow { from: leader, to: a, until });
+                self.schedule_after(cut, Event::CutNow { from: leader, to: a, until });
             }
             // Responses to L are delayed, and then L can no longer reach its followers.
             2 => {
@@ -351,7 +364,7 @@ impl World {
                 for follower in [a, b] {
                     self.network.slow(follower, leader, late, until);
                     let cut = self.rng.within(300 * MS..900 * MS);
-                    self.after(cut, Event::CutNow { from: leader, to: follower, until });
+                    self.schedule_after(cut, Event::CutNow { from: leader, to: follower, until });
                 }
             }
             // Only A supports L, and A's clock is between those of L and B. Then A crashes, L's
@@ -361,8 +374,8 @@ impl World {
                     self.node(node).offset = offset;
                 }
                 self.cut_both(leader, b, self.now + ripe + 1_300 * MS);
-                self.after(ripe, Event::CrashNow { node: a, restart_after: 2_500 * MS });
-                self.after(ripe, Event::SetOffset { node: leader, offset: 0 });
+                self.schedule_after(ripe, Event::CrashNow { node: a, restart_after: 2_500 * MS });
+                self.schedule_after(ripe, Event::SetOffset { node: leader, offset: 0 });
             }
             // A's disk stalls while B misses L's writes. Then L and A lose power, and A and B
             // continue without L. This exposes anything that A acknowledged before its sync.
@@ -370,15 +383,18 @@ impl World {
                 let power = self.rng.within(40 * MS..200 * MS);
                 self.cut_both(leader, b, self.now + power);
                 self.node(a).slow_disk_until = self.now + power;
-                self.after(power, Event::CrashNow { node: a, restart_after: MS });
-                self.after(power, Event::CrashNow { node: leader, restart_after: 2_500 * MS });
+                self.schedule_after(power, Event::CrashNow { node: a, restart_after: MS });
+                self.schedule_after(
+                    power,
+                    Event::CrashNow { node: leader, restart_after: 2_500 * MS },
+                );
             }
             // L is partitioned and keeps serving until its lease expires.
             _ => {
                 let cut = self.rng.within(0..300 * MS);
                 for follower in [a, b] {
-                    self.after(cut, Event::CutNow { from: leader, to: follower, until });
-                    self.after(cut, Event::CutNow { from: follower, to: leader, until });
+                    self.schedule_after(cut, Event::CutNow { from: leader, to: follower, until });
+                    self.schedule_after(cut, Event::CutNow { from: follower, to: leader, until });
                 }
             }
         }
@@ -410,7 +426,7 @@ impl World {
     fn make_links_lossy(&mut self, until: u64) {
         for from in 0..self.nodes.len() {
             for to in 0..self.nodes.len() {
-                self.network.lose(from, to, 15, until);
+                self.network.make_lossy(from, to, 15, until);
             }
         }
     }

@@ -34,7 +34,7 @@ impl Network {
     }
 
     /// Drops `percent` of the messages from `from` to `to` until `until`.
-    pub(crate) fn lose(&mut self, from: usize, to: usize, percent: u32, until: u64) {
+    pub(crate) fn make_lossy(&mut self, from: usize, to: usize, percent: u32, until: u64) {
         let link = self.links.entry((from, to)).or_default();
         (link.loss, link.lossy_until) = (percent, until);
     }
@@ -56,7 +56,7 @@ impl Network {
 
     /// Returns the arrival times of a message sent at `now`: none if it is lost, two if it is
     /// duplicated.
-    pub(crate) fn arrivals(
+    pub(crate) fn arrival_times(
         &self,
         rng: &mut Rng,
         plan: &Plan,

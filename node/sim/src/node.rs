@@ -154,7 +154,7 @@ impl Node {
         let heard = std::mem::take(&mut self.heard);
         let gateway =
             Gateway::new(transport, &handle, heard, (plan.call_timeout, plan.kv), (bits, bug));
-        gateway.work();
+        gateway.spawn_background_task();
         self.server = Some(RequestServer {
             runtime,
             node: self.index,
@@ -172,7 +172,7 @@ impl Node {
     }
 
     /// Destroys the disk of a node that is down.
-    pub(crate) fn lose(&mut self) {
+    pub(crate) fn destroy_disk(&mut self) {
         self.lost = true;
         self.engine = MemoryEngine::new();
         self.heard.clear();

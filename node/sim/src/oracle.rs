@@ -25,7 +25,7 @@ pub(crate) struct Oracle {
 impl Oracle {
     /// Records a request served on `node` under lease `sequence` at `timestamp`. `present` is true
     /// if the leaseholder chose the timestamp.
-    pub(crate) fn served(
+    pub(crate) fn record_served(
         &mut self,
         range: RangeId,
         sequence: u64,
@@ -68,7 +68,7 @@ impl Oracle {
     /// Records a lease that may serve the timestamps between `start` and `bound`. Valid only in
     /// runs without lease transfers, because the next lease may start below the bound of one that
     /// ended early.
-    pub(crate) fn held(
+    pub(crate) fn record_lease(
         &mut self,
         range: RangeId,
         sequence: u64,
@@ -128,24 +128,24 @@ mod tests {
     fn overlapping_timestamps_of_two_leases_are_found() {
         let at = |wall| Timestamp::new(wall, 0);
         let mut oracle = Oracle::default();
-        oracle.served(RangeId(1), 1, 0, at(10), true).unwrap();
-        oracle.served(RangeId(1), 2, 1, at(20), true).unwrap();
+        oracle.record_served(RangeId(1), 1, 0, at(10), true).unwrap();
+        oracle.record_served(RangeId(1), 2, 1, at(20), true).unwrap();
         // A read in the past may be served by a later lease.
-        oracle.served(RangeId(1), 2, 1, at(5), false).unwrap();
-        oracle.served(RangeId(2), 1, 0, at(30), true).unwrap();
-        oracle.served(RangeId(1), 1, 0, at(20), false).unwrap_err();
-        oracle.served(RangeId(2), 1, 1, at(31), true).unwrap_err();
+        oracle.record_served(RangeId(1), 2, 1, at(5), false).unwrap();
+        oracle.record_served(RangeId(2), 1, 0, at(30), true).unwrap();
+        oracle.record_served(RangeId(1), 1, 0, at(20), false).unwrap_err();
+        oracle.record_served(RangeId(2), 1, 1, at(31), true).unwrap_err();
     }
 
     #[test]
     fn overlapping_intervals_of_two_leases_are_found() {
         let at = |wall| Timestamp::new(wall, 0);
         let mut oracle = Oracle::default();
-        oracle.held(RangeId(1), 1, at(10), at(20)).unwrap();
-        oracle.held(RangeId(1), 1, at(10), at(30)).unwrap();
-        oracle.held(RangeId(1), 2, at(30), at(40)).unwrap();
-        oracle.held(RangeId(2), 2, at(5), at(15)).unwrap();
-        oracle.held(RangeId(1), 1, at(10), at(32)).unwrap_err();
-        oracle.held(RangeId(2), 3, at(10), at(20)).unwrap_err();
+        oracle.record_lease(RangeId(1), 1, at(10), at(20)).unwrap();
+        oracle.record_lease(RangeId(1), 1, at(10), at(30)).unwrap();
+        oracle.record_lease(RangeId(1), 2, at(30), at(40)).unwrap();
+        oracle.record_lease(RangeId(2), 2, at(5), at(15)).unwrap();
+        oracle.record_lease(RangeId(1), 1, at(10), at(32)).unwrap_err();
+        oracle.record_lease(RangeId(2), 3, at(10), at(20)).unwrap_err();
     }
 }

@@ -51,7 +51,7 @@ impl World {
         let (distance, time) = (self.plan.distance, self.plan.snapshot_time / MS);
         self.trace(|| format!("{scenario:?} at {distance:?}, snapshots take {time} ms: {steps:?}"));
         self.outage = Some(Outage { scenario, steps: steps.into() });
-        self.after(0, Event::Load);
+        self.schedule_after(0, Event::Load);
     }
 
     fn roles(&mut self) -> Roles {
@@ -143,7 +143,7 @@ impl World {
                         self.network.repair(other, node);
                     }
                 }
-                self.after(0, Event::Restart { node });
+                self.schedule_after(0, Event::Restart { node });
             }
             OutageStep::Decommission(node) => {
                 self.node(node).decommissioning = true;
@@ -155,13 +155,13 @@ impl World {
             OutageStep::DemandLease(node) => self.liveness.lease_wanted_at = Some(node),
         }
         self.restart_liveness();
-        self.after(pause, Event::Fault);
+        self.schedule_after(pause, Event::Fault);
     }
 
     /// Asks the current leader of the busy range to transfer its lease to `target`.
     pub(crate) fn move_busy_lease(&mut self, target: usize) {
         for node in (0..self.nodes.len()).filter(|node| *node != target) {
-            self.give(
+            self.queue_input(
                 node,
                 Input::TransferLease { range_id: BUSY_RANGE, target: Some(store_id(target)) },
             );
@@ -173,7 +173,7 @@ impl World {
         if !self.is_in_outage() {
             return;
         }
-        self.after(LOAD_INTERVAL, Event::Load);
+        self.schedule_after(LOAD_INTERVAL, Event::Load);
         let Some(node) = self.nodes.iter().find(|node| node.is_reachable()) else { return };
         let Some(gateway) = &node.gateway else { return };
         // The key sorts before all client keys, so it stays in the busy range when that splits.

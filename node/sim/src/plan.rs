@@ -193,7 +193,7 @@ impl Plan {
             storage: crdb_storage::Limits::default(),
             kv: crdb_kv::Limits::default(),
         };
-        let mixed = if rng.chance(70) { mixed.bounded(rng) } else { mixed };
+        let mixed = if rng.chance(70) { mixed.draw_limits(rng) } else { mixed };
         let mixed = if rng.chance(20) { mixed.with_many_keys(rng) } else { mixed };
         let plan = match rng.index(100) {
             85.. => mixed.far_and_slow(rng),
@@ -237,7 +237,7 @@ impl Plan {
             dead_after: rng.within(3_000 * MS..10_000 * MS),
             offset: self.offset.min(250 * MS),
             limits,
-            ..self.busy()
+            ..self.high_contention()
         }
     }
 
@@ -249,7 +249,7 @@ impl Plan {
 
     /// Draws the storage and gateway limits at random, often so small that a run with short values
     /// reaches them.
-    fn bounded(self, rng: &mut Rng) -> Self {
+    fn draw_limits(self, rng: &mut Rng) -> Self {
         let mut below = |number: u64| rng.within(0..number);
         let storage = crdb_storage::Limits::draw(&mut below);
         Self { storage, kv: crdb_kv::Limits::draw(&mut below), ..self }
@@ -262,7 +262,7 @@ impl Plan {
     }
 
     /// Runs many transactions on few keys, with few other disturbances.
-    fn busy(self) -> Self {
+    fn high_contention(self) -> Self {
         Self {
             clients: 1,
             txn_clients: 4,
@@ -286,15 +286,15 @@ impl Plan {
         let fault_gap = rng.within(100 * MS..300 * MS);
         let offset = self.offset.min(250 * MS);
         let plan = Self { profile: FaultProfile::Handovers, offset, fault_gap, ..self };
-        let plan = plan.busy();
+        let plan = plan.high_contention();
         Self { mix: WorkloadMix { across: true, rollback: 1, steps: 3, ..mix }, ..plan }
     }
 
     fn with_delayed_messages(self, rng: &mut Rng) -> Self {
         let fault_gap = rng.within(500 * MS..1_200 * MS);
         let offset = 500 * MS;
-        let plan =
-            Self { profile: FaultProfile::DelayedMessages, offset, fault_gap, ..self }.busy();
+        let plan = Self { profile: FaultProfile::DelayedMessages, offset, fault_gap, ..self }
+            .high_contention();
         // Short writes, and many reads that take no locks.
         let mix = WorkloadMix {
             read_only: 60,
@@ -310,7 +310,7 @@ impl Plan {
     }
 
     fn with_cancellations(self) -> Self {
-        let plan = Self { profile: FaultProfile::Cancellations, ..self }.busy();
+        let plan = Self { profile: FaultProfile::Cancellations, ..self }.high_contention();
         // Writes that are flushed before the commit and wait for locks.
         let mix = WorkloadMix {
             read_committed: 0,

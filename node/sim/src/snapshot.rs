@@ -24,11 +24,11 @@ impl World {
         let transfer = Transfer { from, to, processes, id, stage, slow_until: 0 };
         let longest = if self.rng.chance(20) { 500 * MS } else { 5 * MS };
         let delay = self.rng.within(0..longest);
-        self.after(delay, Event::Snapshot(Box::new(transfer)));
+        self.schedule_after(delay, Event::Snapshot(Box::new(transfer)));
     }
 
     /// Advances a snapshot transfer by one frame.
-    pub(crate) fn carry_snapshot(&mut self, mut transfer: Box<Transfer>) {
+    pub(crate) fn advance_snapshot_transfer(&mut self, mut transfer: Box<Transfer>) {
         let (from, to) = (transfer.from, transfer.to);
         if !self.node(from).is_up() || self.node(from).process != transfer.processes.0 {
             return;
@@ -39,20 +39,20 @@ impl World {
             Ok(None) => {
                 let slow = self.is_slow(&transfer);
                 let delay = if slow { 100 * MS } else { self.rng.within(MS / 10..3 * MS) };
-                self.after(delay, Event::Snapshot(transfer));
+                self.schedule_after(delay, Event::Snapshot(transfer));
             }
             Ok(Some(received)) => {
                 self.deliver(from, to, received);
                 // If the confirmation is lost, the sender reports a failure.
                 if !self.send(to, from, 0, Event::Input { to: from, input: taken }) {
-                    self.after(300 * MS, Event::Input { to: from, input: lost });
+                    self.schedule_after(300 * MS, Event::Input { to: from, input: lost });
                 }
             }
             Err(why) => {
                 self.trace(|| format!("s{}: {:?} is lost: {why}", from + 1, transfer.id.range_id));
                 // A node pauses for a second before it reports a failure.
                 let pause = if self.plan.snapshot_time > 0 { 1_000 * MS } else { 100 * MS };
-                self.after(pause, Event::Input { to: from, input: lost });
+                self.schedule_after(pause, Event::Input { to: from, input: lost });
             }
         }
     }
@@ -112,10 +112,10 @@ impl World {
         let process = self.node(node).process;
         let longest = if self.rng.chance(40) { 800 * MS } else { 10 * MS };
         let delay = self.rng.within(0..longest);
-        self.after(delay, Event::Work { node, process, work });
+        self.schedule_after(delay, Event::Work { node, process, work });
     }
 
-    pub(crate) fn work(
+    pub(crate) fn advance_snapshot_work(
         &mut self,
         index: usize,
         process: u64,
@@ -127,7 +127,7 @@ impl World {
         }
         match work.advance() {
             ControlFlow::Continue(()) => self.queue_work(index, work),
-            ControlFlow::Break(Some(done)) => self.give(index, done),
+            ControlFlow::Break(Some(done)) => self.queue_input(index, done),
             ControlFlow::Break(None) => {}
         }
     }

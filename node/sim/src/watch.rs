@@ -20,7 +20,7 @@ impl World {
     pub(crate) fn watch(&mut self) -> Result<(), String> {
         let stores = self.stores();
         for index in 0..self.nodes.len() {
-            self.give(index, Input::Stores(stores.clone()));
+            self.queue_input(index, Input::Stores(stores.clone()));
         }
         self.reconfigure();
         self.gossip();
@@ -33,19 +33,19 @@ impl World {
         let elapsed = self.now - self.phase_started;
         match self.phase {
             // Faults begin only once the ranges have the replicas to survive them.
-            Phase::Forming if self.converged().is_ok() => {
+            Phase::Forming if self.check_converged().is_ok() => {
                 self.enter(Phase::Faulty);
                 for index in 0..self.nodes.len() {
                     self.node(index).offset = self.rng_offset();
                 }
                 for client in 0..self.clients.len() {
-                    self.after(0, Event::Invoke { client });
+                    self.schedule_after(0, Event::Invoke { client });
                 }
                 for client in 0..self.txn_clients.len() {
-                    self.after(0, Event::InvokeTxn { client });
+                    self.schedule_after(0, Event::InvokeTxn { client });
                 }
                 self.begin_outage();
-                self.after(self.plan.fault_gap, Event::Fault);
+                self.schedule_after(self.plan.fault_gap, Event::Fault);
             }
             Phase::Faulty
                 if outage_is_over || (self.is_in_chaos() && elapsed > self.plan.faulty) =>
@@ -78,7 +78,7 @@ impl World {
             }
             _ => {}
         }
-        self.after(150 * MS, Event::Watch);
+        self.schedule_after(150 * MS, Event::Watch);
         Ok(())
     }
 
@@ -135,7 +135,7 @@ impl World {
         let quiet = self.now > self.active_at + QUIET_PERIOD;
         let idle = self.clients.iter().all(Client::is_idle)
             && self.txn_clients.iter().all(TxnClientState::is_idle);
-        quiet && idle && self.converged().is_ok() && self.check_intents().is_ok()
+        quiet && idle && self.check_converged().is_ok() && self.check_intents().is_ok()
     }
 
     /// Whether every client was served twice since the faults ended.
@@ -155,7 +155,7 @@ impl World {
     }
 
     fn why_not_converged(&self) -> String {
-        let checks = [self.converged(), self.check_intents(), self.swept.clone()];
+        let checks = [self.check_converged(), self.check_intents(), self.swept.clone()];
         let why = checks.into_iter().find_map(Result::err);
         why.unwrap_or_else(|| "the clients get no answers".into())
     }

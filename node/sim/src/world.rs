@@ -222,7 +222,7 @@ impl World {
             }
             self.start(node)?;
         }
-        self.after(0, Event::Watch);
+        self.schedule_after(0, Event::Watch);
         Ok(())
     }
 
@@ -239,7 +239,7 @@ impl World {
         self.nodes.get_mut(index).expect("nodes are numbered from zero")
     }
 
-    pub(crate) fn after(&mut self, delay: u64, event: Event) {
+    pub(crate) fn schedule_after(&mut self, delay: u64, event: Event) {
         let tie = self.rng.bits();
         self.sequence += 1;
         let scheduled = Scheduled { at: self.now + delay, tie, sequence: self.sequence, event };
@@ -268,9 +268,9 @@ impl World {
                 let input = Input::Raft { from: store_id(from), batch: *batch };
                 self.deliver(from, to, input);
             }
-            Event::Snapshot(transfer) => self.carry_snapshot(transfer),
-            Event::Work { node, process, work } => self.work(node, process, work),
-            Event::Input { to, input } => self.give(to, *input),
+            Event::Snapshot(transfer) => self.advance_snapshot_transfer(transfer),
+            Event::Work { node, process, work } => self.advance_snapshot_work(node, process, work),
+            Event::Input { to, input } => self.queue_input(to, *input),
             Event::Invoke { client } => self.invoke(client),
             Event::OpTimeout { client, op } => self.time_out(client, op),
             Event::InvokeTxn { client } => self.invoke_txn(client),
@@ -303,7 +303,7 @@ impl World {
         future: BoxFuture<'static, ()>,
     ) -> u64 {
         let task = self.tasks.add(&self.runtime, node, caller, future);
-        self.after(0, Event::Poll { task });
+        self.schedule_after(0, Event::Poll { task });
         task
     }
 
@@ -313,7 +313,7 @@ impl World {
         let node = self.node(index);
         if node.paused_until > now {
             let delay = node.paused_until - now;
-            self.after(delay, Event::Poll { task });
+            self.schedule_after(delay, Event::Poll { task });
             return;
         }
         node.set_time(now);
@@ -325,7 +325,7 @@ impl World {
         for request in self.runtime.take_requests() {
             match request {
                 TaskRequest::Timer { at, slot } => {
-                    self.after(at.saturating_sub(self.now), Event::Timer { slot });
+                    self.schedule_after(at.saturating_sub(self.now), Event::Timer { slot });
                 }
                 TaskRequest::Call { from, to, batch, reply } => {
                     let caller = Caller { node: from, reply };
@@ -338,17 +338,17 @@ impl World {
                     let answer = Event::Response { answer, caller: caller.clone() };
                     self.send_call(from, to, answer, caller);
                 }
-                TaskRequest::Input { node, input } => self.give(node, *input),
+                TaskRequest::Input { node, input } => self.queue_input(node, *input),
                 TaskRequest::Spawn { node, future } => drop(self.spawn(node, None, future)),
                 TaskRequest::Trace(line) => self.trace(|| line),
-                TaskRequest::Served(served) => self.served(&served)?,
+                TaskRequest::Served(served) => self.check_served(&served)?,
                 TaskRequest::Report(report) => self.handle_report(*report)?,
             }
         }
         for task in self.runtime.take_woken() {
             if self.tasks.is_due(task) {
                 let delay = self.rng.within(0..MS / 20);
-                self.after(delay, Event::Poll { task });
+                self.schedule_after(delay, Event::Poll { task });
             }
         }
         Ok(())
@@ -357,7 +357,9 @@ impl World {
     fn handle_report(&mut self, report: TaskReport) -> Result<(), String> {
         match report {
             TaskReport::OpDone { client, op, result } => self.op_done(client, op, *result)?,
-            TaskReport::Committing { client, op, gateway } => self.committing(client, op, gateway),
+            TaskReport::Committing { client, op, gateway } => {
+                self.maybe_interrupt_commit(client, op, gateway)
+            }
             TaskReport::CommitDelayed { key } => self.commit_delayed(key),
             TaskReport::TxnDone { client, op, committed, violation } => {
                 self.txn_done(client, op, committed, violation)?;
@@ -378,7 +380,7 @@ impl World {
     /// Sends a call or its response. It arrives at most once; a lost message breaks the connection.
     fn send_call(&mut self, from: usize, to: usize, event: Event, caller: Caller) {
         if from == to {
-            self.after(0, event);
+            self.schedule_after(0, event);
         } else if !self.send(from, to, 0, event) {
             self.break_call(caller, 1_000 * MS, "connection timed out");
         }
@@ -394,7 +396,7 @@ impl World {
         let process = node.process;
         self.trace(|| format!("s{} starts as process {process}", index + 1));
         let stores = self.stores();
-        self.give(index, Input::Stores(stores));
+        self.queue_input(index, Input::Stores(stores));
         Ok(())
     }
 
@@ -414,11 +416,11 @@ impl World {
         self.disconnect_txns(index);
         self.node(index).crash(now, keep);
         self.stats.crashes += 1;
-        self.after(restart_after, Event::Restart { node: index });
+        self.schedule_after(restart_after, Event::Restart { node: index });
     }
 
     /// Queues an input for a store and schedules its next step.
-    pub(crate) fn give(&mut self, index: usize, input: Input) {
+    pub(crate) fn queue_input(&mut self, index: usize, input: Input) {
         let delay = self.rng.within(0..MS / 20);
         let now = self.now;
         let node = self.node(index);
@@ -428,13 +430,13 @@ impl World {
         node.inputs.push(input);
         if !node.busy && node.wake_at > now + delay {
             node.wake_at = now + delay;
-            self.after(delay, Event::Step { node: index });
+            self.schedule_after(delay, Event::Step { node: index });
         }
     }
 
     pub(crate) fn deliver(&mut self, from: usize, to: usize, input: Input) {
         if self.node(to).is_up() {
-            self.give(to, input);
+            self.queue_input(to, input);
         } else if self.rng.chance(50) {
             let lost = Input::Unreachable(store_id(to));
             self.send(to, from, 0, Event::Input { to: from, input: Box::new(lost) });
@@ -445,13 +447,13 @@ impl World {
     pub(crate) fn send(&mut self, from: usize, to: usize, extra: u64, event: Event) -> bool {
         let healthy = self.phase != Phase::Faulty;
         let arrivals =
-            self.network.arrivals(&mut self.rng, &self.plan, healthy, (from, to), self.now);
+            self.network.arrival_times(&mut self.rng, &self.plan, healthy, (from, to), self.now);
         let Some((first, more)) = arrivals.split_first() else { return false };
         if let (Event::Batch { batch, .. }, Some(second)) = (&event, more.first()) {
             let batch = batch.clone();
-            self.after(second - self.now + extra, Event::Batch { from, to, batch });
+            self.schedule_after(second - self.now + extra, Event::Batch { from, to, batch });
         }
-        self.after(first - self.now + extra, event);
+        self.schedule_after(first - self.now + extra, event);
         true
     }
 
@@ -468,7 +470,7 @@ impl World {
         if node.paused_until > now {
             let delay = node.paused_until - now;
             node.wake_at = node.paused_until;
-            self.after(delay, Event::Step { node: index });
+            self.schedule_after(delay, Event::Step { node: index });
             return Ok(());
         }
         let mono = node.set_time(now);
@@ -479,7 +481,7 @@ impl World {
         node.wake_at = u64::MAX;
         let process = node.process;
         self.dispatch_outputs(index, outputs)?;
-        self.after(disk, Event::Finish { node: index, process });
+        self.schedule_after(disk, Event::Finish { node: index, process });
         Ok(())
     }
 
@@ -491,7 +493,7 @@ impl World {
         }
         if node.paused_until > now {
             let delay = node.paused_until - now;
-            self.after(delay, Event::Finish { node: index, process });
+            self.schedule_after(delay, Event::Finish { node: index, process });
             return Ok(());
         }
         let mono = node.set_time(now);
@@ -503,7 +505,7 @@ impl World {
         let pause = if node.inputs.is_empty() { pause } else { 0 };
         let delay = pause + self.rng.within(0..MS / 20);
         self.node(index).wake_at = now + delay;
-        self.after(delay, Event::Step { node: index });
+        self.schedule_after(delay, Event::Step { node: index });
         self.dispatch_outputs(index, outputs)?;
         self.check_leases()
     }
@@ -551,7 +553,7 @@ impl World {
                 Ok(Some(counted)) => {
                     let takes = self.rng.within(MS..500 * MS);
                     let input = Box::new(counted);
-                    return self.after(takes, Event::Input { to: node, input });
+                    return self.schedule_after(takes, Event::Input { to: node, input });
                 }
                 // A store whose engine cannot be read stops by itself.
                 Err(_) => return,

@@ -26,7 +26,7 @@ impl World {
         let faulty = self.phase == Phase::Faulty;
         for index in 0..self.nodes.len() {
             if !faulty || self.rng.chance(70) {
-                self.give(index, Input::SpanConfigs(Arc::clone(&configs)));
+                self.queue_input(index, Input::SpanConfigs(Arc::clone(&configs)));
             }
         }
         if faulty && self.rng.chance(15) {

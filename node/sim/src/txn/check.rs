@@ -66,7 +66,7 @@ pub(crate) fn check(log: &Log, state: &State, bounded: bool) -> Result<(), Strin
     let writers = writers(log, state)?;
     let mut commits = Vec::with_capacity(log.attempts.len());
     for (id, attempt) in log.attempts.iter().enumerate() {
-        let commit = effect(attempt, state, &writers)
+        let commit = effective_timestamp(attempt, state, &writers)
             .map_err(|why| format!("{}: {why}", describe(id, attempt)))?;
         commits.push(commit);
     }
@@ -126,7 +126,7 @@ fn writers(log: &Log, state: &State) -> Result<Writers, String> {
 
 /// Returns the timestamp at which an attempt took effect, if it did, and checks that its writes
 /// agree.
-fn effect(
+fn effective_timestamp(
     attempt: &Attempt,
     state: &State,
     writers: &Writers,

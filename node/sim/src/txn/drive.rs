@@ -34,7 +34,7 @@ impl World {
         let before = self.txn_client(index).gateway;
         let done = self.txn_client(index).done_since_heal >= 2;
         let Some(gateway) = self.pick_gateway(before).filter(|_| !done) else {
-            self.after(50 * MS, Event::InvokeTxn { client: index });
+            self.schedule_after(50 * MS, Event::InvokeTxn { client: index });
             return;
         };
         let job = self.txn_job(index, gateway);
@@ -44,7 +44,7 @@ impl World {
         client.gateway = Some(gateway);
         client.current = Some(RunningTxn { op, task, gateway });
         let timeout = self.rng.within(self.plan.txn_timeout / 4..self.plan.txn_timeout);
-        self.after(timeout, Event::CancelTxn { client: index, op });
+        self.schedule_after(timeout, Event::CancelTxn { client: index, op });
     }
 
     pub(crate) fn txn_job(&mut self, client: usize, gateway: usize) -> Job {
@@ -59,7 +59,7 @@ impl World {
             clock,
             client,
             gateway,
-            op: self.runtime.fresh(),
+            op: self.runtime.unique_number(),
         }
     }
 
@@ -87,20 +87,20 @@ impl World {
     fn next_txn(&mut self, index: usize) {
         self.active_at = self.now;
         let think = self.rng.within(0..self.plan.think);
-        self.after(think, Event::InvokeTxn { client: index });
+        self.schedule_after(think, Event::InvokeTxn { client: index });
     }
 
     /// Sometimes cancels a transaction, or crashes its gateway, just as it commits.
-    pub(crate) fn committing(&mut self, index: usize, op: u64, gateway: usize) {
+    pub(crate) fn maybe_interrupt_commit(&mut self, index: usize, op: u64, gateway: usize) {
         if !self.is_in_chaos() {
             return;
         }
         let soon = self.rng.within(0..12 * MS);
         match self.rng.index(100) {
-            0..4 => self.after(soon, Event::CancelTxn { client: index, op }),
+            0..4 => self.schedule_after(soon, Event::CancelTxn { client: index, op }),
             4 => {
                 let restart_after = self.rng.within(0..800 * MS);
-                self.after(soon, Event::CrashNow { node: gateway, restart_after });
+                self.schedule_after(soon, Event::CrashNow { node: gateway, restart_after });
             }
             _ => {}
         }
@@ -110,7 +110,7 @@ impl World {
     /// commit.
     pub(crate) fn commit_delayed(&mut self, key: Key) {
         if self.is_in_chaos() && !self.plan.steady && self.rng.chance(60) {
-            self.transfer_under(key);
+            self.transfer_lease_before_write(key);
         }
     }
 
@@ -194,7 +194,7 @@ impl World {
         for node in &self.nodes {
             for (key, value) in locks(node)? {
                 if let LockKey::Record { anchor, .. } = key
-                    && self.serves(node.index, &anchor)
+                    && self.node_holds_lease(node.index, &anchor)
                 {
                     let record = TxnRecord::decode(value).map_err(|error| error.to_string())?;
                     if matches!(record.status(), TxnStatus::Committed | TxnStatus::Staging) {
@@ -227,7 +227,9 @@ impl World {
                 match key {
                     LockKey::Intent(key) => intents.push((node.index, key, value)),
                     LockKey::Record { anchor, txn_id } => {
-                        ends.extend(end_in(value)?.map(|end| (node.index, anchor, txn_id, end)));
+                        ends.extend(
+                            decode_outcome(value)?.map(|end| (node.index, anchor, txn_id, end)),
+                        );
                     }
                 }
             }
@@ -240,7 +242,7 @@ impl World {
             let known = *self.txn_ends.entry(txn_id.clone()).or_insert(end);
             if known.is_some() && end.is_none() {
                 late.insert(txn_id);
-            } else if known != end && (known.is_some() || self.serves(node, &anchor)) {
+            } else if known != end && (known.is_some() || self.node_holds_lease(node, &anchor)) {
                 let (store, id) = (node + 1, Escaped(&txn_id));
                 return Err(format!(
                     "s{store} says that transaction {id} ended as {end:?}, before it was {known:?}"
@@ -253,7 +255,7 @@ impl World {
         for (store, key, value) in intents {
             let intent = Intent::decode(value).map_err(|error| error.to_string())?;
             let id = intent.txn.unwrap_or_default().id;
-            if late.contains(&id) && self.serves(store, &key) {
+            if late.contains(&id) && self.node_holds_lease(store, &key) {
                 let (id, key) = (Escaped(&id), Pretty(&key));
                 return Err(format!(
                     "transaction {id} is committed, has an intent at {key}, and is called aborted"
@@ -266,7 +268,7 @@ impl World {
 
 /// Decodes the outcome in a record: `None` if the transaction has not ended, otherwise its commit
 /// timestamp, which is `None` for an abort.
-fn end_in(record: Bytes) -> Result<Option<Option<Timestamp>>, String> {
+fn decode_outcome(record: Bytes) -> Result<Option<Option<Timestamp>>, String> {
     let record = TxnRecord::decode(record).map_err(|error| error.to_string())?;
     Ok(match record.status() {
         TxnStatus::Pending | TxnStatus::Staging => None,

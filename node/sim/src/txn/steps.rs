@@ -172,7 +172,7 @@ impl Job {
     }
 
     pub(super) async fn put(&self, active: &mut ActiveTxn, key: KeyId) -> Result<(), TxnFailure> {
-        let value = self.fresh(active.attempt);
+        let value = self.unique_value(active.attempt);
         self.write(active, key, value, None).await
     }
 
@@ -200,7 +200,7 @@ impl Job {
     }
 
     async fn insert(&self, active: &mut ActiveTxn, key: KeyId) -> Result<(), TxnFailure> {
-        let value = self.fresh(active.attempt);
+        let value = self.unique_value(active.attempt);
         let own = active.own.get(&key).copied().flatten();
         let text = self.value(value, None);
         let mut outcome = active.txn.insert(self.keys.key(key), text.clone());

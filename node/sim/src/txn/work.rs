@@ -29,7 +29,7 @@ use crate::time::MS;
 /// The initial balance of every account.
 pub(crate) const OPENING_BALANCE: i64 = 100;
 /// The maximum number of attempts at a transaction that gets retryable errors.
-const TRIES: usize = 3;
+const ATTEMPTS_MAX: usize = 3;
 
 /// The keys of the transaction workload: groups of adjacent keys, and bank accounts.
 #[derive(Debug)]
@@ -124,10 +124,10 @@ impl Job {
         let mut committed = false;
         let mut outcome = Ok(());
         if self.draw(|rng, mix| rng.chance(mix.single)) {
-            outcome = self.single().await;
+            outcome = self.send_non_txn_batch().await;
             committed = outcome.is_ok();
         } else {
-            for _ in 0..TRIES {
+            for _ in 0..ATTEMPTS_MAX {
                 match self.transaction().await {
                     Ok(()) => committed = true,
                     Err(TxnFailure::Txn(TxnError::Retry { .. })) => continue,
@@ -204,7 +204,7 @@ impl Job {
     }
 
     /// Sends a non-transactional batch of writes to keys of one group.
-    async fn single(&self) -> Result<(), String> {
+    async fn send_non_txn_batch(&self) -> Result<(), String> {
         let (group, count) = self.draw(|rng, _| (rng.bits(), 1 + rng.index(2)));
         let (start, end) = self.group(group);
         let keys = self.keys.within(&start, &end);
@@ -213,7 +213,7 @@ impl Job {
         let mut requests = Vec::new();
         for _ in 0..count {
             let Some(key) = self.draw(|rng, _| rng.pick(&keys)) else { return Ok(()) };
-            let value = self.fresh(attempt);
+            let value = self.unique_value(attempt);
             self.log.lock().with(attempt, |attempt| attempt.writes.insert(key, Some(value)));
             let put = PutRequest { key: self.keys.key(key), value: self.value(value, None) };
             requests.push(Request { kind: Some(request::Kind::Put(put)) });
@@ -236,8 +236,8 @@ impl Job {
     }
 
     /// Returns a unique value to write, and logs it for `attempt`.
-    pub(super) fn fresh(&self, attempt: usize) -> u64 {
-        let value = self.runtime.fresh();
+    pub(super) fn unique_value(&self, attempt: usize) -> u64 {
+        let value = self.runtime.unique_number();
         self.log.lock().with(attempt, |attempt| attempt.tried.insert(value));
         value
     }
@@ -438,7 +438,7 @@ impl Job {
         account: KeyId,
         left: i64,
     ) -> Result<(), TxnFailure> {
-        let id = self.fresh(active.attempt);
+        let id = self.unique_value(active.attempt);
         self.log.lock().balances.insert(id, left);
         self.write(active, account, id, Some(left)).await
     }
