@@ -191,7 +191,7 @@ impl Reply {
     pub(crate) fn value(&mut self, index: usize) -> Result<Option<Bytes>> {
         match self.take(index) {
             Some(kv::response::Kind::Get(get)) => Ok(get.value),
-            _ => Err(other_kind()),
+            _ => Err(wrong_response_error()),
         }
     }
 
@@ -201,7 +201,7 @@ impl Reply {
             Some(kv::response::Kind::Scan(scan)) => {
                 Ok(Page { rows: scan.rows, rest: scan.resume.into() })
             }
-            _ => Err(other_kind()),
+            _ => Err(wrong_response_error()),
         }
     }
 
@@ -209,7 +209,7 @@ impl Reply {
     pub(crate) fn count(&mut self, index: usize) -> Result<(u64, ResumeSpan)> {
         match self.take(index) {
             Some(kv::response::Kind::Scan(scan)) => Ok((scan.count, scan.resume.into())),
-            _ => Err(other_kind()),
+            _ => Err(wrong_response_error()),
         }
     }
 
@@ -217,7 +217,7 @@ impl Reply {
     pub(crate) fn deleted(&mut self, index: usize) -> Result<ResumeSpan> {
         match self.take(index) {
             Some(kv::response::Kind::DeleteRange(deleted)) => Ok(deleted.resume.into()),
-            _ => Err(other_kind()),
+            _ => Err(wrong_response_error()),
         }
     }
 }
@@ -228,7 +228,7 @@ impl From<Option<kv::Span>> for ResumeSpan {
     }
 }
 
-fn other_kind() -> SqlError {
+fn wrong_response_error() -> SqlError {
     SqlError::internal("a range returned the wrong type of response")
 }
 

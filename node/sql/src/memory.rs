@@ -72,7 +72,7 @@ impl SessionMemory {
         taken
     }
 
-    fn give_back(&self, bytes: usize) {
+    fn release_bytes(&self, bytes: usize) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
         self.node.used.fetch_sub(bytes, Ordering::AcqRel);
     }
@@ -107,7 +107,7 @@ impl Account {
 
     /// Resizes the reservation to cover `held` bytes. Fails if that exceeds the statement's limit
     /// or the node's free memory.
-    pub(crate) fn cover(&mut self, held: usize) -> Result<()> {
+    pub(crate) fn resize_to(&mut self, held: usize) -> Result<()> {
         if held > self.share {
             return Err(out_of_memory(self.share));
         }
@@ -123,7 +123,7 @@ impl Account {
         } else if self.taken - held > 2 * self.step {
             let over = self.taken - held.next_multiple_of(self.step);
             self.taken -= over;
-            self.session.give_back(over);
+            self.session.release_bytes(over);
         }
         Ok(())
     }
@@ -131,12 +131,12 @@ impl Account {
 
 impl Drop for Account {
     fn drop(&mut self) {
-        self.session.give_back(self.taken);
+        self.session.release_bytes(self.taken);
     }
 }
 
 /// Returns the memory limit for one statement on a node with `node_bytes` of SQL memory.
-pub(crate) fn share(node_bytes: usize, limits: &Limits) -> usize {
+pub(crate) fn statement_limit(node_bytes: usize, limits: &Limits) -> usize {
     let part = node_bytes / limits.memory_divisor;
     // A limit below the default was set on purpose, so it is not raised.
     let lowered = limits.memory_bytes < Limits::default().memory_bytes;
@@ -194,12 +194,12 @@ mod tests {
         let node = NodeMemory::new(1000);
         let session = SessionMemory::new(&node);
         let mut first = account(&session, 900);
-        first.cover(150).unwrap();
+        first.resize_to(150).unwrap();
         assert_eq!((node.used(), session.used()), (200, (200, 200)));
-        first.cover(700).unwrap();
-        first.cover(10).unwrap();
+        first.resize_to(700).unwrap();
+        first.resize_to(10).unwrap();
         assert_eq!((node.used(), session.used()), (100, (100, 700)));
-        let error = first.cover(901).unwrap_err();
+        let error = first.resize_to(901).unwrap_err();
         assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
         assert!(error.message.ends_with("its memory limit of 900 bytes"), "{error:?}");
         drop(first);
@@ -211,15 +211,15 @@ mod tests {
         let node = NodeMemory::new(1050);
         let (one, other) = (SessionMemory::new(&node), SessionMemory::new(&node));
         let (mut first, mut second) = (account(&one, 900), account(&other, 900));
-        first.cover(800).unwrap();
-        second.cover(201).unwrap();
-        second.cover(250).unwrap();
+        first.resize_to(800).unwrap();
+        second.resize_to(201).unwrap();
+        second.resize_to(250).unwrap();
         assert_eq!(node.used(), 1050);
-        let error = second.cover(251).unwrap_err();
+        let error = second.resize_to(251).unwrap_err();
         assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
         assert!(error.message.ends_with("SQL memory of 1050 bytes"), "{error:?}");
         drop(first);
-        second.cover(900).unwrap();
+        second.resize_to(900).unwrap();
         drop(second);
         assert_eq!((node.used(), one.used().0, other.used().0), (0, 0, 0));
     }
@@ -227,10 +227,10 @@ mod tests {
     #[test]
     fn the_statement_limit_scales_with_the_node_above_the_default() {
         let limits = Limits::default();
-        assert_eq!(share(4 << 30, &limits), 1 << 30);
-        assert_eq!(share(100 << 20, &limits), 64 << 20);
-        assert_eq!(share(10 << 20, &limits), 10 << 20);
+        assert_eq!(statement_limit(4 << 30, &limits), 1 << 30);
+        assert_eq!(statement_limit(100 << 20, &limits), 64 << 20);
+        assert_eq!(statement_limit(10 << 20, &limits), 10 << 20);
         let limits = Limits { memory_bytes: 1 << 20, ..limits };
-        assert_eq!(share(4 << 30, &limits), 1 << 20);
+        assert_eq!(statement_limit(4 << 30, &limits), 1 << 20);
     }
 }

@@ -16,7 +16,7 @@ use crate::catalog::Catalog;
 use crate::expr::{NodeEnv, RandomState};
 use crate::kv::Kv;
 use crate::limits::Limits;
-use crate::memory::{NodeMemory, share};
+use crate::memory::{NodeMemory, statement_limit};
 use crate::plan::cache::PlanCache;
 use crate::timer::Timer;
 
@@ -68,7 +68,7 @@ impl SqlNode {
         let clock = config.txns.clock().clone();
         let kv = Kv::new(config.txns.clone());
         let memory = NodeMemory::new(config.memory_bytes);
-        let memory_bytes = share(config.memory_bytes, &config.limits);
+        let memory_bytes = statement_limit(config.memory_bytes, &config.limits);
         Arc::new(Self {
             node_id: config.node_id,
             env: Arc::new(NodeEnv {

@@ -145,7 +145,7 @@ pub(crate) enum StatementText {
 }
 
 impl StatementText {
-    fn full(&self) -> &str {
+    fn full_text(&self) -> &str {
         match self {
             Self::Parsed(parsed) => &parsed.text,
             Self::Generated(text) => text,
@@ -154,12 +154,12 @@ impl StatementText {
     }
 
     fn is_long(&self, most: usize) -> bool {
-        self.full().len() > most
+        self.full_text().len() > most
     }
 
     /// Returns the text, truncated to `most` bytes including a trailing ellipsis.
-    fn shown(&self, most: usize) -> String {
-        let text = self.full();
+    fn truncated(&self, most: usize) -> String {
+        let text = self.full_text();
         if text.len() <= most {
             return text.to_owned();
         }
@@ -422,7 +422,7 @@ impl SessionGuard {
     }
 
     /// Counts an automatic retry of the transaction or its statement.
-    pub(crate) fn retried(&self, reason: &str) {
+    pub(crate) fn record_retry(&self, reason: &str) {
         if let Some(txn) = &mut self.entry.state.lock().txn {
             txn.auto_retries += 1;
             reason.clone_into(&mut txn.reason);
@@ -430,7 +430,7 @@ impl SessionGuard {
     }
 
     /// Counts a retry of the transaction by the client.
-    pub(crate) fn restarted(&self) {
+    pub(crate) fn record_client_retry(&self) {
         if let Some(txn) = &mut self.entry.state.lock().txn {
             txn.restarts += 1;
         }
@@ -462,7 +462,7 @@ impl Drop for StatementGuard {
         }
         // Truncate the text, or an idle session would keep a bulk INSERT in memory.
         let (last, long) = if running.text.is_long(self.1) {
-            (StatementText::Generated(running.text.shown(self.1).into()), Some(running.text))
+            (StatementText::Generated(running.text.truncated(self.1).into()), Some(running.text))
         } else {
             (running.text, None)
         };
@@ -479,7 +479,7 @@ impl Entry {
         let state = self.state.lock();
         let statement = state.statement.as_ref().map(|running| SqlStatement {
             id: id_bytes(running.id),
-            text: running.text.shown(statement_text_bytes),
+            text: running.text.truncated(statement_text_bytes),
             started_micros: running.started_micros,
             preparing: running.preparing,
         });
@@ -504,7 +504,7 @@ impl Entry {
             last_statement: state
                 .last
                 .as_ref()
-                .map(|text| text.shown(statement_text_bytes))
+                .map(|text| text.truncated(statement_text_bytes))
                 .unwrap_or_default(),
             txns_executed: state.txns_executed,
             statement,

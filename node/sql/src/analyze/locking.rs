@@ -6,7 +6,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use crate::plan::{LockWait, Plan, RowLock};
 
-fn spelling(strength: LockStrength) -> &'static str {
+fn clause_sql(strength: LockStrength) -> &'static str {
     match strength {
         LockStrength::Update => "FOR UPDATE",
         LockStrength::NoKeyUpdate => "FOR NO KEY UPDATE",
@@ -15,8 +15,8 @@ fn spelling(strength: LockStrength) -> &'static str {
     }
 }
 
-fn refused(clause: &ast::Locking, what: &str) -> SqlError {
-    let message = format!("{} is not allowed with {what}", spelling(clause.strength));
+fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
+    let message = format!("{} is not allowed with {what}", clause_sql(clause.strength));
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_position(clause.pos.0)
 }
 
@@ -34,7 +34,7 @@ pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
         };
         if clause.of.is_empty() {
             if let Some(what) = mark(plan, None, lock).merged {
-                return Err(refused(clause, what));
+                return Err(not_allowed_error(clause, what));
             }
             continue;
         }
@@ -42,14 +42,14 @@ pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
             let found = mark(plan, Some(&name.last().value), lock);
             match found.merged {
                 _ if found.scan => {}
-                Some(what) => return Err(refused(clause, what)),
+                Some(what) => return Err(not_allowed_error(clause, what)),
                 None => {
                     return Err(SqlError::new(
                         SqlState::UNDEFINED_TABLE,
                         format!(
                             "relation \"{}\" in {} clause not found in FROM clause",
                             name.last().value,
-                            spelling(clause.strength)
+                            clause_sql(clause.strength)
                         ),
                     )
                     .with_position(name.pos().0));
@@ -65,18 +65,18 @@ fn check(query: &ast::Query, clause: &ast::Locking) -> Result<()> {
     match &query.body {
         ast::QueryBody::Select(select) => {
             if !matches!(select.distinct, ast::Distinct::All) {
-                return Err(refused(clause, "DISTINCT clause"));
+                return Err(not_allowed_error(clause, "DISTINCT clause"));
             }
             if !select.group_by.is_empty() {
-                return Err(refused(clause, "GROUP BY clause"));
+                return Err(not_allowed_error(clause, "GROUP BY clause"));
             }
             if select.having.is_some() {
-                return Err(refused(clause, "HAVING clause"));
+                return Err(not_allowed_error(clause, "HAVING clause"));
             }
             Ok(())
         }
-        ast::QueryBody::SetOp { .. } => Err(refused(clause, "UNION/INTERSECT/EXCEPT")),
-        ast::QueryBody::Values(_) => Err(refused(clause, "VALUES")),
+        ast::QueryBody::SetOp { .. } => Err(not_allowed_error(clause, "UNION/INTERSECT/EXCEPT")),
+        ast::QueryBody::Values(_) => Err(not_allowed_error(clause, "VALUES")),
         ast::QueryBody::Query(_) => Ok(()),
     }
 }

@@ -45,7 +45,7 @@ pub(crate) fn partitioned(
     }
     let mut builder =
         Builder { info, catalog, old: &table.primary.partitioning, table: new, spans: 0 };
-    builder.level(by, Parent { id: None, columns: 0, spans: 1, key_bytes: 0 })?;
+    builder.add_partition_level(by, Parent { id: None, columns: 0, spans: 1, key_bytes: 0 })?;
     let mut new = builder.table;
     if new.is_implicitly_partitioned() {
         new.primary.partitioning.prefixes = listed_prefixes(&new)?;
@@ -116,7 +116,7 @@ struct Builder<'a> {
 
 impl Builder<'_> {
     /// Adds the partitions of one PARTITION BY, with their subpartitions.
-    fn level(&mut self, by: &ast::PartitionBy, parent: Parent) -> Result<()> {
+    fn add_partition_level(&mut self, by: &ast::PartitionBy, parent: Parent) -> Result<()> {
         let columns = self.columns(by, parent.columns)?;
         for declared in &by.partitions {
             let inner = self.partition(declared, &columns, parent).map_err(|mut error| {
@@ -124,7 +124,7 @@ impl Builder<'_> {
                 error.with_position(declared.name.pos.0)
             })?;
             if let Some(by) = &declared.partition_by {
-                self.level(by, inner)?;
+                self.add_partition_level(by, inner)?;
             }
         }
         check_disjoint(self.table.primary.partitioning.children(parent.id))

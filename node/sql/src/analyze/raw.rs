@@ -162,7 +162,7 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
         Raw::Array { elem, items } => Expr::Array { elem, items: lower_all(items)? },
         Raw::Subscript(array, index) => Expr::Subscript(one(array)?, one(index)?),
         // Failing here makes the error independent of whether a row reaches the expression.
-        Raw::Unplanned(part, _) => return Err(misplaced(&part)),
+        Raw::Unplanned(part, _) => return Err(misplaced_error(&part)),
     })
 }
 
@@ -170,7 +170,7 @@ pub(super) fn lower_all(list: Vec<Raw>) -> Result<Vec<Expr>> {
     crdb_value::stack::maybe_grow(|| list.into_iter().map(lower).collect())
 }
 
-fn misplaced(part: &Unplanned) -> SqlError {
+fn misplaced_error(part: &Unplanned) -> SqlError {
     match part {
         Unplanned::Set(_) => srf_not_allowed("this clause"),
         Unplanned::Aggregate(_) => {

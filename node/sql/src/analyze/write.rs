@@ -364,7 +364,7 @@ impl Analyzer<'_> {
         Ok((table, Plan::Join(Box::new(join)), scope))
     }
 
-    fn restrict(
+    fn apply_where(
         &mut self,
         plan: Plan,
         scope: &mut Scope,
@@ -375,7 +375,7 @@ impl Analyzer<'_> {
         self.filter_plan(plan, scope.columns.len(), condition)
     }
 
-    fn ordered(
+    fn apply_order_and_limit(
         &mut self,
         mut plan: Plan,
         scope: &mut Scope,
@@ -404,13 +404,14 @@ impl Analyzer<'_> {
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {
         let scoped = self.with(update.with.as_ref())?;
         let (table, plan, mut scope) = self.changed_rows(&update.table, &update.from)?;
-        let plan = self.restrict(plan, &mut scope, update.filter.as_ref())?;
+        let plan = self.apply_where(plan, &mut scope, update.filter.as_ref())?;
         let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
-        let plan = self.ordered(plan, &mut scope, &update.order_by, update.limit.as_ref())?;
+        let plan =
+            self.apply_order_and_limit(plan, &mut scope, &update.order_by, update.limit.as_ref())?;
         let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
         let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
-        use_all(&mut plan, &scope);
+        mark_all_columns_used(&mut plan, &scope);
         if scoped {
             self.ctes.pop();
         }
@@ -423,10 +424,11 @@ impl Analyzer<'_> {
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Output> {
         let scoped = self.with(delete.with.as_ref())?;
         let (table, plan, mut scope) = self.changed_rows(&delete.table, &delete.using)?;
-        let plan = self.restrict(plan, &mut scope, delete.filter.as_ref())?;
-        let mut plan = self.ordered(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
+        let plan = self.apply_where(plan, &mut scope, delete.filter.as_ref())?;
+        let mut plan =
+            self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
         let (returning, columns) = self.write_returning(&mut scope, &delete.returning)?;
-        use_all(&mut plan, &scope);
+        mark_all_columns_used(&mut plan, &scope);
         if scoped {
             self.ctes.pop();
         }
@@ -472,13 +474,13 @@ fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
 }
 
 /// Marks all columns as used, because statements that write need whole rows.
-fn use_all(plan: &mut Plan, scope: &Scope) {
+fn mark_all_columns_used(plan: &mut Plan, scope: &Scope) {
     match plan {
         Plan::Limit { input, .. }
         | Plan::Sort { input, .. }
         | Plan::Project { input, .. }
         | Plan::Filter { input, .. }
-        | Plan::Apply { input, .. } => use_all(input, scope),
+        | Plan::Apply { input, .. } => mark_all_columns_used(input, scope),
         other => use_columns(other, &vec![true; scope.columns.len()]),
     }
 }

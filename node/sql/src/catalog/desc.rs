@@ -164,7 +164,7 @@ pub struct VersionRecord {
 }
 
 /// The number of marks that a [`VersionRecord`] keeps.
-const RECENT: usize = 64;
+const RECENT_MARKS: usize = 64;
 
 impl VersionRecord {
     /// Returns the record that follows this one after the change identified by `mark`.
@@ -172,7 +172,7 @@ impl VersionRecord {
     pub fn successor(&self, mark: u64, next_id: u64) -> Self {
         let mut recent = self.recent.clone();
         recent.push(mark);
-        let excess = recent.len().saturating_sub(RECENT);
+        let excess = recent.len().saturating_sub(RECENT_MARKS);
         recent.drain(..excess);
         Self { version: self.version + 1, next_id, recent }
     }
@@ -296,14 +296,14 @@ pub(super) fn encode(message: &impl Message) -> Bytes {
     bytes.into()
 }
 
-pub(super) fn damaged(what: &str, why: impl std::fmt::Display) -> SqlError {
+pub(super) fn corrupt_error(what: &str, why: impl std::fmt::Display) -> SqlError {
     SqlError::new(SqlState::DATA_CORRUPTED, format!("stored {what} is damaged: {why}"))
 }
 
 pub(super) fn decode<M: Message + Default>(bytes: &[u8], what: &str) -> Result<M> {
     match bytes.split_first() {
-        None => Err(damaged(what, "it is empty")),
-        Some((&FORMAT, rest)) => M::decode(rest).map_err(|error| damaged(what, error)),
+        None => Err(corrupt_error(what, "it is empty")),
+        Some((&FORMAT, rest)) => M::decode(rest).map_err(|error| corrupt_error(what, error)),
         Some((format, _)) => Err(SqlError::new(
             SqlState::OBJECT_NOT_IN_STATE,
             format!("stored {what} has format {format}, this version reads format {FORMAT}"),
@@ -325,7 +325,7 @@ fn state_of(number: u32) -> Result<DescState> {
         0 => DescState::Public,
         1 => DescState::Offline,
         2 => DescState::Dropping,
-        other => return Err(damaged("descriptor", format!("unknown state {other}"))),
+        other => return Err(corrupt_error("descriptor", format!("unknown state {other}"))),
     })
 }
 
@@ -355,7 +355,7 @@ impl Descriptor {
                 let mut columns = Vec::with_capacity(table.columns.len());
                 for column in table.columns {
                     let ty = SqlType::from_oid(column.type_oid).ok_or_else(|| {
-                        damaged("descriptor", format!("unknown type {}", column.type_oid))
+                        corrupt_error("descriptor", format!("unknown type {}", column.type_oid))
                     })?;
                     columns.push(ColumnDesc {
                         id: column.id,
@@ -368,10 +368,10 @@ impl Descriptor {
                 }
                 let mut key = Vec::with_capacity(table.key.len());
                 for part in table.key {
-                    let column = columns
-                        .iter()
-                        .position(|c| c.id == part.column_id)
-                        .ok_or_else(|| damaged("descriptor", "a key column does not exist"))?;
+                    let column =
+                        columns.iter().position(|c| c.id == part.column_id).ok_or_else(|| {
+                            corrupt_error("descriptor", "a key column does not exist")
+                        })?;
                     key.push(KeyColumn { column, descending: part.descending });
                 }
                 Ok(Self::Table(Arc::new(TableDesc {
@@ -392,7 +392,7 @@ impl Descriptor {
                     modified_nanos: wire.modified_nanos,
                 })))
             }
-            _ => Err(damaged("descriptor", "it is of no known kind")),
+            _ => Err(corrupt_error("descriptor", "it is of no known kind")),
         }
     }
 }

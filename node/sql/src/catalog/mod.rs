@@ -76,7 +76,7 @@ impl State {
     /// Extends the lease of the current snapshot to the current liveness record, so that its
     /// statements can continue. Returns false if `data`, the catalog read under that record,
     /// differs from the snapshot, or if an older snapshot that shares the lease is still in use.
-    fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
+    fn extend_snapshot_lease(&mut self, data: &Arc<CatalogData>) -> bool {
         let Some(current) = &self.current else { return false };
         let lease = &current.lease;
         let mut older = self.older.iter().filter_map(|(_, snapshot)| snapshot.upgrade());
@@ -90,14 +90,14 @@ impl State {
 
     /// Makes `data`, read under the current lease, the catalog for new statements. Returns whether
     /// the version increased.
-    fn adopt(&mut self, data: Arc<CatalogData>) -> bool {
+    fn install_catalog(&mut self, data: Arc<CatalogData>) -> bool {
         let version = data.version();
         let before = self.current.as_ref().map_or(0, |s| s.version());
         let newer_lease = self.current.as_ref().is_none_or(|s| !Arc::ptr_eq(&s.lease, &self.lease));
         if version < before || (version == before && !newer_lease) {
             return false;
         }
-        if newer_lease && self.carry_over(&data) {
+        if newer_lease && self.extend_snapshot_lease(&data) {
             return false;
         }
         let snapshot = Snapshot { data, lease: Arc::clone(&self.lease) };
@@ -151,13 +151,13 @@ impl Catalog {
     /// Pins the snapshot for a statement, which must hold it until its last batch has returned. If
     /// the liveness record has expired, waits for its renewal.
     pub async fn pin(&self) -> Result<Arc<Snapshot>> {
-        if let Some(snapshot) = self.usable() {
+        if let Some(snapshot) = self.leased_snapshot() {
             return Ok(snapshot);
         }
         let mut left = self.limits.liveness_wait;
         loop {
             self.adopt_latest().await?;
-            if let Some(snapshot) = self.usable() {
+            if let Some(snapshot) = self.leased_snapshot() {
                 return Ok(snapshot);
             }
             while !self.is_alive() {
@@ -180,7 +180,7 @@ impl Catalog {
     }
 
     /// Returns the current snapshot if it was read under the current liveness record.
-    fn usable(&self) -> Option<Arc<Snapshot>> {
+    fn leased_snapshot(&self) -> Option<Arc<Snapshot>> {
         let state = self.state.lock();
         let current = state.current.as_ref()?;
         let valid = Arc::ptr_eq(&current.lease, &state.lease)
@@ -208,7 +208,7 @@ impl Catalog {
             // A lease that began during the read does not cover it, so read again. Returning would
             // often leave the node without a catalog, because its first heartbeat begins a lease.
             if Arc::ptr_eq(&lease, &state.lease) {
-                return Ok(state.adopt(data));
+                return Ok(state.install_catalog(data));
             }
         }
     }

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crdb_value::Result;
 
-use super::desc::{damaged, decode, encode};
+use super::desc::{corrupt_error, decode, encode};
 use super::{Descriptor, TableDesc};
 
 /// A record of keys of one table that are retained until their rows are garbage collected.
@@ -72,7 +72,7 @@ impl Retained {
         let WireRetained { id, table, database_name, whole_table, writable_until } =
             decode(bytes, WHAT)?;
         let Descriptor::Table(table) = Descriptor::decode(&table)? else {
-            return Err(damaged(WHAT, "it names no table"));
+            return Err(corrupt_error(WHAT, "it names no table"));
         };
         Ok(Self { id, table, database_name, whole_table, writable_until })
     }

@@ -52,7 +52,7 @@ impl CatalogData {
     }
 
     /// Finds a database by name, in any state.
-    pub(crate) fn database_any(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
+    pub(crate) fn database_in_any_state(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
         self.databases.get(name)
     }
 
@@ -131,8 +131,9 @@ impl CatalogData {
             }
         }
         let zone = |row: KeyValue| -> Result<(u64, ZoneConfig)> {
-            let id = layout::parse_zone_config_key(&row.key).ok_or_else(|| damaged_zone("its key"));
-            let config = ZoneConfig::decode(&row.value).map_err(damaged_zone);
+            let id = layout::parse_zone_config_key(&row.key)
+                .ok_or_else(|| corrupt_zone_error("its key"));
+            let config = ZoneConfig::decode(&row.value).map_err(corrupt_zone_error);
             Ok((id?, config?))
         };
         data.zones = reply.page(3)?.all_rows()?.into_iter().map(zone).collect::<Result<_>>()?;
@@ -172,7 +173,7 @@ impl CatalogData {
     }
 }
 
-fn damaged_zone(why: impl std::fmt::Display) -> SqlError {
+fn corrupt_zone_error(why: impl std::fmt::Display) -> SqlError {
     SqlError::new(
         SqlState::DATA_CORRUPTED,
         format!("a stored zone configuration is damaged: {why}"),

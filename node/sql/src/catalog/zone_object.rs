@@ -157,7 +157,7 @@ impl ZoneObject {
     }
 
     /// Returns the nearest object with a configuration, starting from this one and going outwards.
-    pub(crate) fn governing(&self, catalog: &CatalogData) -> Self {
+    pub(crate) fn nearest_configured(&self, catalog: &CatalogData) -> Self {
         if catalog.zones.is_configured(self.path().id()) {
             return self.clone();
         }
@@ -173,7 +173,7 @@ impl ZoneObject {
                 None => Self::Index(Arc::clone(table)),
             },
         };
-        outer.governing(catalog)
+        outer.nearest_configured(catalog)
     }
 
     pub(crate) fn name(&self, catalog: &CatalogData) -> ZoneName {
@@ -194,7 +194,7 @@ impl ZoneObject {
     }
 
     /// Returns the object's fully qualified name in SQL, such as `TABLE d.public.t`.
-    pub(crate) fn shown(&self, catalog: &CatalogData) -> String {
+    pub(crate) fn qualified_name(&self, catalog: &CatalogData) -> String {
         let qualified = |database: &str, table: &str| {
             format!("{}.{PUBLIC}.{}", quote_ident(database), quote_ident(table))
         };
@@ -277,7 +277,9 @@ impl CatalogData {
         let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));
         let mut spans: Vec<_> = NamedZone::ALL.into_iter().filter_map(named).collect();
         let owners = self.key_owners().into_iter();
-        spans.extend(owners.map(|(span, owner)| (span, owner.object.governing(self).path())));
+        spans.extend(
+            owners.map(|(span, owner)| (span, owner.object.nearest_configured(self).path())),
+        );
         spans.retain(|(_, path)| path.id() != NamedZone::Default.id());
         spans.sort_by(|(a, _), (b, _)| a.cmp(b));
         spans

@@ -82,7 +82,7 @@ impl<'p> AggregateOp<'p> {
             if let Some((_, group, held)) = &mut self.current {
                 let grown = add_row(&ctx.eval(), self.aggs, group, &row)?;
                 *held += grown;
-                ctx.hold(grown)?;
+                ctx.reserve_memory(grown)?;
             }
             self.recycle(ctx, row);
         }
@@ -141,7 +141,7 @@ impl<'p> AggregateOp<'p> {
                 if let Some((_, group)) = groups.get_mut(at) {
                     grown += add_row(&ctx.eval(), self.aggs, group, &row)?;
                 }
-                ctx.hold(grown)?;
+                ctx.reserve_memory(grown)?;
                 self.recycle(ctx, row);
             }
         }

@@ -39,7 +39,7 @@ impl OutputBatch {
 }
 
 /// Keeps the rows that satisfy a predicate.
-pub(super) async fn keep(
+pub(super) async fn retain_matching(
     ctx: &mut ExecCtx<'_>,
     rows: &mut Vec<Row>,
     predicate: &Expr,

@@ -82,12 +82,12 @@ impl<'a> ExecCtx<'a> {
     }
 
     /// Reserves memory, or fails if that exceeds the statement's or the node's limit.
-    pub(super) fn hold(&mut self, bytes: usize) -> Result<()> {
+    pub(super) fn reserve_memory(&mut self, bytes: usize) -> Result<()> {
         self.memory = self.memory.saturating_add(bytes);
-        self.account.cover(self.memory.saturating_add(self.shared_bytes))
+        self.account.resize_to(self.memory.saturating_add(self.shared_bytes))
     }
 
-    /// Releases memory that was reserved with [`Self::hold`].
+    /// Releases memory that was reserved with [`Self::reserve_memory`].
     pub(super) fn release(&mut self, bytes: usize) {
         self.memory = self.memory.saturating_sub(bytes);
     }
@@ -98,11 +98,11 @@ impl<'a> ExecCtx<'a> {
     }
 
     pub(super) fn hold_row(&mut self, row: &[Datum]) -> Result<()> {
-        self.hold(row_memory(row))
+        self.reserve_memory(row_memory(row))
     }
 
     /// Caches the rows of a scan, and clears the cache first if it would grow too large.
-    pub(super) fn keep_scan(
+    pub(super) fn cache_scan(
         &mut self,
         key: (usize, Vec<Span>),
         bytes: usize,
@@ -161,7 +161,7 @@ impl LookupSizer {
     }
 
     /// Records the size of a row that was found.
-    pub(super) fn found(&mut self, bytes: usize) {
+    pub(super) fn record_row_size(&mut self, bytes: usize) {
         self.asked = true;
         self.largest = self.largest.max(bytes);
     }

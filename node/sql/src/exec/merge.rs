@@ -158,7 +158,7 @@ impl<'p> MergeOp<'p> {
             ctx.yield_budget.spend().await?;
             if let Some(row) = self.right.rows.next() {
                 let bytes = row_memory(&row);
-                ctx.hold(bytes)?;
+                ctx.reserve_memory(bytes)?;
                 self.held += bytes;
                 self.group.push(row);
                 self.matched.push(false);

@@ -8,7 +8,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::aggregate::AggregateOp;
-use super::batch::{OutputBatch, keep, project, row_count};
+use super::batch::{OutputBatch, project, retain_matching, row_count};
 use super::context::row_memory;
 use super::count::CountOp;
 use super::join::JoinOp;
@@ -187,7 +187,7 @@ impl<'p> Op<'p> {
     }
 
     /// Replaces the operator with its materialized result, and returns an empty batch.
-    fn become_rows(&mut self, rows: Vec<Row>) -> Option<Vec<Row>> {
+    fn replace_with_rows(&mut self, rows: Vec<Row>) -> Option<Vec<Row>> {
         *self = Self::Rows(rows.into_iter());
         Some(Vec::new())
     }
@@ -201,18 +201,18 @@ impl<'p> Op<'p> {
             }
             Self::Virtual(table) => {
                 let rows = (ctx.info.tables.rows)(ctx.info, table).await?;
-                Ok(self.become_rows(rows))
+                Ok(self.replace_with_rows(rows))
             }
             Self::Show(plan) => {
                 let params =
                     crate::context::Params { types: &plan.param_types, values: ctx.params };
                 let rows = (ctx.info.tables.show_rows)(ctx.info, &plan.show, params).await?;
-                Ok(self.become_rows(rows))
+                Ok(self.replace_with_rows(rows))
             }
             Self::Scan(scan) => scan.next(ctx).await,
             Self::Filter { input, predicate } => {
                 let Some(mut rows) = input.next(ctx).await? else { return Ok(None) };
-                keep(ctx, &mut rows, predicate).await?;
+                retain_matching(ctx, &mut rows, predicate).await?;
                 Ok(Some(rows))
             }
             Self::Project { input, exprs, pending } => {
@@ -237,12 +237,12 @@ impl<'p> Op<'p> {
             Self::Aggregate(aggregate) if aggregate.streams => aggregate.next(ctx).await,
             Self::Aggregate(aggregate) => {
                 let rows = aggregate.run(ctx).await?;
-                Ok(self.become_rows(rows))
+                Ok(self.replace_with_rows(rows))
             }
             Self::Count(count) => count.next(ctx).await,
             Self::Sort { input, keys, most } => {
                 let rows = ordered(ctx, input, keys, *most).await?;
-                Ok(self.become_rows(rows))
+                Ok(self.replace_with_rows(rows))
             }
             Self::Limit(limit) => limit.next(ctx).await,
             Self::Distinct { input, on, seen } => {
@@ -259,14 +259,14 @@ impl<'p> Op<'p> {
             Self::Recursive(recursive) => recursive.next(ctx).await,
             Self::WorkTable(number) => {
                 let rows = ctx.work_tables.get(number).cloned();
-                Ok(self.become_rows(rows.ok_or_else(|| {
+                Ok(self.replace_with_rows(rows.ok_or_else(|| {
                     SqlError::internal("a work table was read outside its recursive query")
                 })?))
             }
             Self::Combine(setop) => setop.next(ctx).await,
             Self::Shared { number, plan } => {
                 let rows = ctx.shared(*number, plan).await?;
-                Ok(self.become_rows(rows.to_vec()))
+                Ok(self.replace_with_rows(rows.to_vec()))
             }
             Self::Apply { input, items, pending } => apply::next(ctx, input, items, pending).await,
         }
@@ -323,7 +323,7 @@ async fn distinct(
                 let bytes = row_memory(&key);
                 let is_new = seen.insert(key);
                 if is_new {
-                    ctx.hold(bytes)?;
+                    ctx.reserve_memory(bytes)?;
                 }
                 is_new
             }

@@ -16,7 +16,7 @@ use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
 use super::ExecCtx;
-use super::batch::{keep, row_count};
+use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, row_memory};
 use super::txn::{LookupResult, strength};
 use crate::encoding::RowDecoder;
@@ -141,7 +141,7 @@ impl<'p> ScanOp<'p> {
             State::Start | State::Done => return Ok(None),
         };
         if let Some(filter) = &self.scan.filter {
-            keep(ctx, &mut rows, filter).await?;
+            retain_matching(ctx, &mut rows, filter).await?;
         }
         Ok(Some(rows))
     }
@@ -161,7 +161,7 @@ impl<'p> ScanOp<'p> {
                 // A filter can cost as much as decoding, so it is charged separately.
                 ctx.yield_budget.spend().await?;
             }
-            if self.passes(ctx, &row)? {
+            if self.passes_filter(ctx, &row)? {
                 rows.push(row);
             } else {
                 self.recycle(ctx, row);
@@ -191,7 +191,7 @@ impl<'p> ScanOp<'p> {
     }
 
     /// Whether rows are locked by key only after they pass the filter.
-    fn locks_late(&self) -> bool {
+    fn locks_after_filter(&self) -> bool {
         self.scan.lock.is_some() && self.scan.filter.is_some()
     }
 
@@ -203,7 +203,7 @@ impl<'p> ScanOp<'p> {
         // A single span is the common case, and too small to account for.
         if spans.len() > 1 {
             let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
-            ctx.hold(bytes)?;
+            ctx.reserve_memory(bytes)?;
         }
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
         spans.reverse();
@@ -229,7 +229,7 @@ impl<'p> ScanOp<'p> {
             all.extend(rows);
         }
         let rows = Arc::new(all);
-        ctx.keep_scan(key, bytes, &rows);
+        ctx.cache_scan(key, bytes, &rows);
         self.state = State::Cached(rows, 0);
         Ok(())
     }
@@ -247,10 +247,10 @@ impl<'p> ScanOp<'p> {
         let rows = if spans.last().is_some_and(Span::is_point) {
             let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
             if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
-                keep(ctx, &mut rows, filter).await?;
+                retain_matching(ctx, &mut rows, filter).await?;
             }
             rows
-        } else if self.locks_late() {
+        } else if self.locks_after_filter() {
             self.read_then_lock(ctx, spans, *left).await?
         } else {
             self.read_span(ctx, spans, *left).await?
@@ -309,7 +309,7 @@ impl<'p> ScanOp<'p> {
         let mut reply = match result {
             LookupResult::Found(reply) => reply,
             LookupResult::OverBudget(largest) => {
-                self.lookups.found(largest);
+                self.lookups.record_row_size(largest);
                 return Ok(None);
             }
         };
@@ -318,7 +318,7 @@ impl<'p> ScanOp<'p> {
             ctx.yield_budget.spend().await?;
             // The row does not exist, or SKIP LOCKED skipped it.
             let Some(value) = reply.value(i)? else { continue };
-            self.lookups.found(value.len());
+            self.lookups.record_row_size(value.len());
             rows.push(self.decoder.decode(key, &value)?);
         }
         Ok(Some(rows))
@@ -371,9 +371,9 @@ impl<'p> ScanOp<'p> {
         let mut passing = Vec::new();
         for pair in pairs {
             ctx.yield_budget.spend().await?;
-            self.lookups.found(pair.value.len());
+            self.lookups.record_row_size(pair.value.len());
             let row = self.decoder.decode(&pair.key, &pair.value)?;
-            if self.passes(ctx, &row)? {
+            if self.passes_filter(ctx, &row)? {
                 passing.push(pair.key);
             }
         }
@@ -385,7 +385,7 @@ impl<'p> ScanOp<'p> {
             let Some(found) = self.look_up(ctx, chunk).await? else { continue };
             passing = behind;
             for row in found {
-                if self.passes(ctx, &row)? {
+                if self.passes_filter(ctx, &row)? {
                     rows.push(row);
                 }
             }
@@ -393,7 +393,7 @@ impl<'p> ScanOp<'p> {
         Ok(rows)
     }
 
-    fn passes(&self, ctx: &ExecCtx<'_>, row: &Row) -> Result<bool> {
+    fn passes_filter(&self, ctx: &ExecCtx<'_>, row: &Row) -> Result<bool> {
         match &self.scan.filter {
             Some(filter) => filter.eval_bool(&ctx.eval(), row),
             None => Ok(true),

@@ -50,7 +50,7 @@ impl<'p> SetOperation<'p> {
                 }
                 _ => self.kind == SetKind::Except,
             };
-            if keep && (self.all || first_time(ctx, &mut self.seen, &row)?) {
+            if keep && (self.all || insert_if_new(ctx, &mut self.seen, &row)?) {
                 out.push(row);
             }
         }
@@ -73,7 +73,7 @@ impl<'p> SetOperation<'p> {
         let mut out = Vec::with_capacity(rows.len());
         for row in rows {
             ctx.yield_budget.spend().await?;
-            if first_time(ctx, &mut self.seen, &row)? {
+            if insert_if_new(ctx, &mut self.seen, &row)? {
                 out.push(row);
             }
         }
@@ -81,7 +81,7 @@ impl<'p> SetOperation<'p> {
     }
 }
 
-fn first_time(ctx: &mut ExecCtx<'_>, seen: &mut RowMap<usize>, row: &Row) -> Result<bool> {
+fn insert_if_new(ctx: &mut ExecCtx<'_>, seen: &mut RowMap<usize>, row: &Row) -> Result<bool> {
     if seen.contains_key(row) {
         return Ok(false);
     }

@@ -80,15 +80,15 @@ async fn top(
                 continue;
             }
             let bytes = memory(&row);
-            ctx.hold(bytes)?;
+            ctx.reserve_memory(bytes)?;
             best.held += bytes;
             best.rows.push(row);
             if best.rows.len() >= 2 * most {
-                best.cut(ctx, keys, most);
+                best.sort_and_truncate(ctx, keys, most);
             }
         }
     }
-    best.cut(ctx, keys, most);
+    best.sort_and_truncate(ctx, keys, most);
     Ok(best.rows.into_iter().map(|(_, row)| row).collect())
 }
 
@@ -104,7 +104,7 @@ struct TopK {
 
 impl TopK {
     /// Sorts the rows and keeps the first `most`.
-    fn cut(&mut self, ctx: &mut ExecCtx<'_>, keys: &[SortKey], most: usize) {
+    fn sort_and_truncate(&mut self, ctx: &mut ExecCtx<'_>, keys: &[SortKey], most: usize) {
         self.rows.sort_by(|a, b| compare(keys, a, b));
         self.cut |= self.rows.len() >= most;
         self.rows.truncate(most);

@@ -95,7 +95,7 @@ async fn project_set(
     for (kind, args) in calls {
         let args = args.iter().map(|e| e.eval(&ctx.eval(), row)).collect::<Result<Vec<Datum>>>()?;
         let values = call(ctx, *kind, &args).await?;
-        ctx.hold(values.len().saturating_mul(size_of::<Datum>()))?;
+        ctx.reserve_memory(values.len().saturating_mul(size_of::<Datum>()))?;
         columns.push(values);
     }
     let height = columns.iter().map(Vec::len).max().unwrap_or(0);
@@ -117,7 +117,7 @@ fn zero_step() -> SqlError {
 
 /// Reserves memory for `count` values before they are built.
 fn reserve(ctx: &mut ExecCtx<'_>, count: usize) -> Result<()> {
-    ctx.hold(count.saturating_mul(size_of::<Datum>()))
+    ctx.reserve_memory(count.saturating_mul(size_of::<Datum>()))
 }
 
 async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Vec<Datum>> {

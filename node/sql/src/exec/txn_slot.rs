@@ -40,7 +40,7 @@ impl BorrowedTxn {
         self.txn.as_mut().ok_or_else(|| SqlError::internal("a cursor ran without a transaction"))
     }
 
-    fn give_back(&mut self) {
+    fn return_txn(&mut self) {
         if let Some(txn) = self.txn.take() {
             *self.slot.txn.lock() = Some(txn);
         }
@@ -48,7 +48,7 @@ impl BorrowedTxn {
 
     /// Publishes a batch and pauses until the caller asks for the next one.
     pub(super) async fn yield_batch(&mut self, batch: RowBatch) {
-        self.give_back();
+        self.return_txn();
         *self.slot.batch.lock() = Some(batch);
         let mut stopped = false;
         // No waker is needed: the next call of `Cursor::next` polls again.
@@ -62,6 +62,6 @@ impl BorrowedTxn {
 
 impl Drop for BorrowedTxn {
     fn drop(&mut self) {
-        self.give_back();
+        self.return_txn();
     }
 }

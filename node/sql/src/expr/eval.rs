@@ -70,10 +70,10 @@ pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option
         match l.cmp(r) {
             Ordering::Equal => {}
             // One differing column decides `=` and `<>`, regardless of NULLs.
-            order => return Some(op.holds(order)),
+            order => return Some(op.is_satisfied_by(order)),
         }
     }
-    if unknown { None } else { Some(op.holds(Ordering::Equal)) }
+    if unknown { None } else { Some(op.is_satisfied_by(Ordering::Equal)) }
 }
 
 impl Expr {
@@ -130,7 +130,7 @@ impl Expr {
                 if l.is_null() || r.is_null() {
                     return Ok(Datum::Null);
                 }
-                Datum::Bool(op.holds(l.as_ref().cmp(r.as_ref())))
+                Datum::Bool(op.is_satisfied_by(l.as_ref().cmp(r.as_ref())))
             }
             Self::Binary(op, left, right) => {
                 let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);

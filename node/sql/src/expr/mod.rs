@@ -36,7 +36,7 @@ pub(crate) enum CmpOp {
 
 impl CmpOp {
     /// Whether operands that compare as `order` satisfy the operator.
-    pub(crate) fn holds(self, order: std::cmp::Ordering) -> bool {
+    pub(crate) fn is_satisfied_by(self, order: std::cmp::Ordering) -> bool {
         match self {
             Self::Eq => order.is_eq(),
             Self::NotEq => order.is_ne(),

@@ -121,7 +121,7 @@ const VARIABLES: &[Variable] = &[
 
 /// PostgreSQL variables that clients commonly set, such as planner and memory settings. They are
 /// validated as in PostgreSQL but have no effect.
-const WITHOUT_EFFECT: &[Variable] = &[
+const IGNORED_VARIABLES: &[Variable] = &[
     var("array_nulls", "on", VarKind::OneOf(&["on"])),
     var("backslash_quote", "safe_encoding", VarKind::OneOf(&["safe_encoding", "on", "off"])),
     var("check_function_bodies", "on", ON_OFF),
@@ -165,7 +165,7 @@ const WITHOUT_EFFECT: &[Variable] = &[
 ];
 
 fn variables() -> impl Iterator<Item = &'static Variable> {
-    VARIABLES.iter().chain(WITHOUT_EFFECT)
+    VARIABLES.iter().chain(IGNORED_VARIABLES)
 }
 
 /// The variables of a session.

@@ -43,11 +43,11 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
 }
 
 /// Whether `name`, which is not built in, is a known unimplemented function.
-pub(super) fn has(name: &str) -> bool {
+pub(super) fn is_unimplemented(name: &str) -> bool {
     PREFIXES.iter().any(|prefix| name.starts_with(prefix)) || names().any(|it| it == name)
 }
 
-pub(super) fn refusal(name: &str) -> SqlError {
+pub(super) fn unimplemented_error(name: &str) -> SqlError {
     let error = SqlError::unsupported(format!("{name}()"));
     if name.contains("_advisory_") {
         return error.with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.");

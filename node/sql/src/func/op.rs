@@ -63,7 +63,7 @@ macro_rules! int_ops {
     };
 }
 
-fn pick(ty: S, ops: [OperatorFn; 3]) -> OperatorFn {
+fn by_int_width(ty: S, ops: [OperatorFn; 3]) -> OperatorFn {
     let [two, four, eight] = ops;
     match ty {
         S::Int2 => two,
@@ -103,9 +103,9 @@ fn common_number(l: S, r: S) -> S {
 
 fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
     let f: OperatorFn = match (name, ty) {
-        ("+", t) if t.is_int() => pick(ty, int_ops!(i64::checked_add)),
-        ("-", t) if t.is_int() => pick(ty, int_ops!(i64::checked_sub)),
-        ("*", t) if t.is_int() => pick(ty, int_ops!(i64::checked_mul)),
+        ("+", t) if t.is_int() => by_int_width(ty, int_ops!(i64::checked_add)),
+        ("-", t) if t.is_int() => by_int_width(ty, int_ops!(i64::checked_sub)),
+        ("*", t) if t.is_int() => by_int_width(ty, int_ops!(i64::checked_mul)),
         ("/" | "//", t) if t.is_int() => match ty {
             S::Int2 => |_, l, r| {
                 zero_checked(l, r)?;
@@ -358,16 +358,16 @@ fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         _ => return None,
     };
     let f: OperatorFn = match name {
-        "@>" => |_, l, r| array_test(l, r, |a, b| b.iter().all(|x| holds(a, x))),
-        "<@" => |_, l, r| array_test(l, r, |a, b| a.iter().all(|x| holds(b, x))),
-        "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| holds(b, x))),
+        "@>" => |_, l, r| array_test(l, r, |a, b| b.iter().all(|x| array_contains(a, x))),
+        "<@" => |_, l, r| array_test(l, r, |a, b| a.iter().all(|x| array_contains(b, x))),
+        "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| array_contains(b, x))),
         _ => return None,
     };
     Some(BinaryFn { name, left: ty, right: ty, result: S::Bool, f })
 }
 
 /// Whether an array contains `item`. NULL equals nothing, so it is never contained.
-fn holds(items: &[Datum], item: &Datum) -> bool {
+fn array_contains(items: &[Datum], item: &Datum) -> bool {
     !item.is_null() && items.contains(item)
 }
 

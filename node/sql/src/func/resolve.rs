@@ -22,7 +22,7 @@ struct Score {
     strings: usize,
 }
 
-fn implicit(from: SqlType, to: SqlType) -> bool {
+fn casts_implicitly(from: SqlType, to: SqlType) -> bool {
     from == to || cast_context(from, to) == Some(CastContext::Implicit)
 }
 
@@ -39,8 +39,8 @@ fn element_type(entry: &Builtin, given: &[SqlType]) -> Option<SqlType> {
         };
         found = Some(match found {
             None => elem,
-            Some(old) if implicit(elem, old) => old,
-            Some(old) if implicit(old, elem) => elem,
+            Some(old) if casts_implicitly(elem, old) => old,
+            Some(old) if casts_implicitly(old, elem) => elem,
             Some(_) => return None,
         });
     }
@@ -51,7 +51,7 @@ fn arg_at(entry: &Builtin, i: usize) -> Option<Arg> {
     entry.args.get(i).or(if entry.variadic { entry.args.last() } else { None }).copied()
 }
 
-fn fits(entry: &'static Builtin, given: &[SqlType]) -> Option<(Score, Resolved)> {
+fn match_overload(entry: &'static Builtin, given: &[SqlType]) -> Option<(Score, Resolved)> {
     let required = if entry.variadic { entry.args.len() - 1 } else { entry.args.len() };
     if given.len() < required || (!entry.variadic && given.len() > required) {
         return None;
@@ -71,7 +71,7 @@ fn fits(entry: &'static Builtin, given: &[SqlType]) -> Option<(Score, Resolved)>
             score.strings += usize::from(wanted.category() == Category::String);
         } else if wanted == *ty {
             score.exact += 1;
-        } else if !implicit(*ty, wanted) {
+        } else if !casts_implicitly(*ty, wanted) {
             return None;
         }
         score.preferred += usize::from(wanted.is_preferred() && wanted != *ty);
@@ -90,7 +90,7 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
     let mut best: Option<(Score, Resolved)> = None;
     let mut tie = false;
     for entry in candidates(name) {
-        let Some((score, resolved)) = fits(entry, given) else { continue };
+        let Some((score, resolved)) = match_overload(entry, given) else { continue };
         match &best {
             Some((old, _)) if *old > score => {}
             Some((old, _)) if *old == score => tie = true,
@@ -111,7 +111,9 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
              casts.",
         )),
         Some((_, resolved)) => Ok(resolved),
-        None if candidates(name).is_empty() && missing::has(name) => Err(missing::refusal(name)),
+        None if candidates(name).is_empty() && missing::is_unimplemented(name) => {
+            Err(missing::unimplemented_error(name))
+        }
         None => Err(SqlError::new(
             SqlState::UNDEFINED_FUNCTION,
             format!("function {name}({}) does not exist", shown.join(", ")),

@@ -153,7 +153,7 @@ fn seconds(micros: impl Into<BigInt>, scale: i64) -> Decimal {
 }
 
 /// Converts an astronomical year to a calendar year, which skips year 0.
-fn shown_year(year: i64) -> i64 {
+fn calendar_year(year: i64) -> i64 {
     if year <= 0 { year - 1 } else { year }
 }
 
@@ -188,10 +188,10 @@ fn part(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<
         "isodow" => whole((c.weekday() + 6).rem_euclid(7) + 1),
         "doy" => whole(c.day_of_year()),
         "week" => whole(c.iso_week().1),
-        "isoyear" => whole(shown_year(c.iso_week().0)),
+        "isoyear" => whole(calendar_year(c.iso_week().0)),
         "month" | "months" => whole(c.month.into()),
         "quarter" => whole(i64::from((c.month - 1) / 3 + 1)),
-        "year" | "years" => whole(shown_year(c.year)),
+        "year" | "years" => whole(calendar_year(c.year)),
         "decade" => whole(c.year.div_euclid(10)),
         "century" => whole(period_number(c.year, 100)),
         "millennium" => whole(period_number(c.year, 1000)),

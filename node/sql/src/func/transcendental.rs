@@ -24,21 +24,23 @@ const MAX_EXACT_DIGITS: f64 = 131_072.0;
 
 /// Returns the natural logarithm.
 pub(super) fn ln(x: &Decimal) -> Result<Decimal> {
-    let Some(positive) = positive(x)? else { return Ok(x.clone()) };
+    let Some(positive) = check_positive(x)? else { return Ok(x.clone()) };
     let scale = result_scale(ln_weight(positive), &[x]);
     Ok(Decimal::Finite(ln_at(positive, scale)).round(scale))
 }
 
 /// Returns the logarithm of `x` to `base`.
 pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
-    let (Some(b), Some(a)) = (positive(base)?, positive(x)?) else { return ln(x)?.div(&ln(base)?) };
+    let (Some(b), Some(a)) = (check_positive(base)?, check_positive(x)?) else {
+        return ln(x)?.div(&ln(base)?);
+    };
     // A base near 1 has a tiny logarithm, and the division magnifies every error by it.
     let lost = ln_weight(b).min(0.0).abs();
     if lost > int_to_float(MAX_RESULT_SCALE) {
         return Err(numeric_overflow());
     }
     let scale = result_scale(ln_weight(a) - ln_weight(b), &[base, x]);
-    let [a, b] = [a, b].map(|it| Decimal::Finite(ln_at(it, scale + 2 * whole(lost))));
+    let [a, b] = [a, b].map(|it| Decimal::Finite(ln_at(it, scale + 2 * truncate_to_i64(lost))));
     Ok(a.div(&b)?.round(scale))
 }
 
@@ -65,7 +67,7 @@ pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
     let result = match exact_power(&size, exponent, scale) {
         Some(exact) => Decimal::Finite(exact).round(scale),
         None => exponential(weight, scale, |digits| {
-            ln_at(&size, digits + whole(log10(exponent)).max(0)) * exponent
+            ln_at(&size, digits + truncate_to_i64(log10(exponent)).max(0)) * exponent
         })?,
     };
     let odd = base.is_negative() && to_fixed(exponent, 0).bit(0);
@@ -89,7 +91,7 @@ fn exact_power(base: &BigDecimal, exponent: &BigDecimal, scale: i64) -> Option<B
 }
 
 /// Checks that the argument of a logarithm is positive. Returns `None` for NaN and infinity.
-fn positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
+fn check_positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
     if *x != Decimal::NaN {
         math::check_logarithm(x.cmp(&Decimal::zero()))?;
     }
@@ -98,12 +100,12 @@ fn positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
 
 /// Returns the scale for a result of about 10^`weight`.
 fn result_scale(weight: f64, arguments: &[&Decimal]) -> i64 {
-    let needed = SIGNIFICANT_DIGITS.saturating_sub(whole(weight));
+    let needed = SIGNIFICANT_DIGITS.saturating_sub(truncate_to_i64(weight));
     arguments.iter().map(|it| it.scale()).fold(needed, i64::max).clamp(0, MAX_RESULT_SCALE)
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "an estimate, which may saturate")]
-fn whole(estimate: f64) -> i64 {
+fn truncate_to_i64(estimate: f64) -> i64 {
     estimate as i64
 }
 
@@ -144,7 +146,7 @@ fn to_fixed(x: &BigDecimal, scale: i64) -> BigInt {
 /// Computes ln x with guard digits beyond `scale`, by ln(m 10^k) = ln m + k ln 10.
 fn ln_at(x: &BigDecimal, scale: i64) -> BigDecimal {
     let scale = scale + GUARD_DIGITS;
-    let (one, k) = (pow10(scale), whole(log10(x)));
+    let (one, k) = (pow10(scale), truncate_to_i64(log10(x)));
     let mut sum = ln_fixed(to_fixed(x, scale - k), &one);
     if k != 0 {
         sum += ln_fixed(&one * 10u32, &one) * k;
@@ -186,7 +188,7 @@ fn exponential(
     if weight <= -MAX_WEIGHT {
         return Ok(Decimal::zero().round(scale));
     }
-    let places = scale + whole(weight).max(0) + GUARD_DIGITS;
+    let places = scale + truncate_to_i64(weight).max(0) + GUARD_DIGITS;
     let (one, x) = (pow10(places), to_fixed(&argument(places), places) >> HALVINGS);
     let (mut sum, mut term, mut n) = (BigInt::zero(), one.clone(), 0u32);
     while !term.is_zero() {

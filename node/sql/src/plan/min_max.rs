@@ -22,7 +22,7 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
         }
         Plan::Aggregate { input, groups, aggs } if groups.is_empty() => {
             let Plan::Scan(scan) = input.as_ref() else { return };
-            let ends: Option<Vec<ScanEnd>> = aggs.iter().map(|agg| end(scan, agg)).collect();
+            let ends: Option<Vec<ScanEnd>> = aggs.iter().map(|agg| scan_end(scan, agg)).collect();
             if let Some(ends) = ends
                 && let Some(short) = from_ends(scan, aggs, &ends)
             {
@@ -34,7 +34,7 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
 }
 
 /// Returns the end of the scan that holds the aggregate's result, or `None` if any row might.
-fn end(scan: &Scan, agg: &AggCall) -> Option<ScanEnd> {
+fn scan_end(scan: &Scan, agg: &AggCall) -> Option<ScanEnd> {
     let [Expr::Column(column)] = agg.args.as_slice() else { return None };
     // A nullable column may have NULL at that end, which aggregates ignore.
     let nullable = scan.table.columns.get(*column).is_none_or(|column| column.nullable);

@@ -39,7 +39,7 @@ pub(crate) struct MergeKey {
 
 impl RowOrder {
     /// Whether rows that are equal in `columns` are adjacent.
-    fn groups(&self, columns: &[usize]) -> bool {
+    fn is_grouped_by(&self, columns: &[usize]) -> bool {
         let mut wanted: Vec<usize> =
             columns.iter().copied().filter(|column| !self.fixed.contains(column)).collect();
         wanted.sort_unstable();
@@ -71,7 +71,7 @@ impl RowOrder {
     }
 
     /// Returns the order after a projection to `exprs`.
-    fn through(&self, exprs: &[Expr]) -> Self {
+    fn after_projection(&self, exprs: &[Expr]) -> Self {
         let place =
             |column: usize| exprs.iter().position(|e| matches!(e, Expr::Column(c) if *c == column));
         let columns: Vec<SortColumn> = self
@@ -121,7 +121,7 @@ impl Plan {
             | Self::Limit { input, .. }
             | Self::Apply { input, .. }
             | Self::Ordinality(input) => input.order(),
-            Self::Project { input, exprs } => input.order().through(exprs),
+            Self::Project { input, exprs } => input.order().after_projection(exprs),
             Self::Sort { keys, .. } => {
                 let sorted = |key: &SortKey| match key.expr {
                     Expr::Column(column) if key.nulls_first != key.descending => {
@@ -135,7 +135,7 @@ impl Plan {
             Self::Distinct { input, on } => input.grouped_order(on.as_deref()).unwrap_or_default(),
             Self::Aggregate { input, groups, .. } => {
                 let order = input.grouped_order(Some(groups));
-                order.map(|order| order.through(groups)).unwrap_or_default()
+                order.map(|order| order.after_projection(groups)).unwrap_or_default()
             }
             // These joins return each left row's matches in the order of the left side.
             Self::Join(join) if matches!(join.kind, JoinKind::Inner | JoinKind::Left) => {
@@ -158,7 +158,7 @@ impl Plan {
             (None, Self::Project { exprs, .. }) => (0..exprs.len()).collect(),
             (None, _) => return None,
         };
-        Some(self.order()).filter(|order| order.groups(&columns))
+        Some(self.order()).filter(|order| order.is_grouped_by(&columns))
     }
 }
 

@@ -24,9 +24,10 @@ pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
         Plan::Join(join) => push_into_join(*join, conditions),
         Plan::LateralJoin(mut join) => {
             let width = join.left_width;
-            let (left, above): (Vec<Expr>, Vec<Expr>) = conditions
-                .into_iter()
-                .partition(|condition| !volatile(condition) && !sides(condition, width).1);
+            let (left, above): (Vec<Expr>, Vec<Expr>) =
+                conditions.into_iter().partition(|condition| {
+                    !volatile(condition) && !referenced_sides(condition, width).1
+                });
             join.left = push_filter(join.left, left);
             Plan::LateralJoin(join).filter(Expr::all_of(above))
         }
@@ -35,7 +36,7 @@ pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
 }
 
 /// Returns whether a condition reads the left and the right side of a join.
-fn sides(condition: &Expr, left_width: usize) -> (bool, bool) {
+fn referenced_sides(condition: &Expr, left_width: usize) -> (bool, bool) {
     let mut columns = Vec::new();
     condition.columns(&mut columns);
     (columns.iter().any(|c| *c < left_width), columns.iter().any(|c| *c >= left_width))
@@ -51,7 +52,7 @@ fn push_into_join(mut join: Join, conditions: Vec<Expr>) -> Plan {
     let (mut left, mut right, mut above) = (Vec::new(), Vec::new(), Vec::new());
     let mut inner = Vec::new();
     for mut condition in conditions {
-        let (l, r) = sides(&condition, join.left_width);
+        let (l, r) = referenced_sides(&condition, join.left_width);
         match (l, r, join.kind) {
             _ if volatile(&condition) => above.push(condition),
             (_, false, JoinKind::Inner | JoinKind::Left) => left.push(condition),
@@ -80,7 +81,8 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
     }
     for condition in parts {
         if let Expr::Compare(CmpOp::Eq, a, b) = &condition {
-            let (sa, sb) = (sides(a, join.left_width), sides(b, join.left_width));
+            let (sa, sb) =
+                (referenced_sides(a, join.left_width), referenced_sides(b, join.left_width));
             let pair = match (sa, sb) {
                 ((true, false), (false, true)) => Some((a, b)),
                 ((false, true), (true, false)) => Some((b, a)),
@@ -95,7 +97,7 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
         }
         // A condition on one side can be pushed down unless the join keeps that side's unmatched
         // rows.
-        let (l, r) = sides(&condition, join.left_width);
+        let (l, r) = referenced_sides(&condition, join.left_width);
         match (l, r, join.kind) {
             _ if volatile(&condition) => rest.push(condition),
             (false, true, JoinKind::Inner | JoinKind::Left) => {

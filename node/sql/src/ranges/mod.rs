@@ -4,7 +4,7 @@
 //! change ranges are in `session::{ranges, relocate}`.
 //!
 //! ```text
-//! read meta entries (hints) -> RangeStatus at each start key -> RangeStatus for any gap that is left
+//! read meta entries (hints) -> RangeStatus at each start key -> RangeStatus for any remaining gap
 //! ```
 //!
 //! Invariants:
@@ -99,7 +99,7 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
             None => status_or_meta(node, &at, &hints, with_stats).await?,
         };
         if *info.end() <= at {
-            return Err(damaged("a range ends before it starts"));
+            return Err(corrupt_error("a range ends before it starts"));
         }
         at = info.end().clone();
         out.push(info);
@@ -128,7 +128,7 @@ fn from_meta(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
     let covers = |hint: &&RangeDescriptor| hint.start_key <= *key && *key < hint.end_key;
     match hints.iter().find(covers) {
         Some(hint) => Ok(RangeInfo { descriptor: hint.clone(), status: None }),
-        None => Err(damaged("no meta entry covers a key")),
+        None => Err(corrupt_error("no meta entry covers a key")),
     }
 }
 
@@ -183,8 +183,9 @@ async fn read_meta(node: &SqlNode, span: &Span) -> Result<Vec<RangeDescriptor>> 
         batch.scan(&rest, node.limits.meta_rows, 0, false);
         let page = sql(node.kv.send(batch, None, None).await)?.page(0)?;
         for row in page.into_rows(&mut left) {
-            let hint = RangeDescriptor::decode(&*row.value)
-                .map_err(|error| damaged(&format!("a meta entry does not decode: {error}")))?;
+            let hint = RangeDescriptor::decode(&*row.value).map_err(|error| {
+                corrupt_error(&format!("a meta entry does not decode: {error}"))
+            })?;
             if hint.start_key >= span.end {
                 return Ok(hints);
             }
@@ -194,7 +195,7 @@ async fn read_meta(node: &SqlNode, span: &Span) -> Result<Vec<RangeDescriptor>> 
     Ok(hints)
 }
 
-fn damaged(why: &str) -> SqlError {
+fn corrupt_error(why: &str) -> SqlError {
     SqlError::new(SqlState::DATA_CORRUPTED, why.to_owned())
 }
 
@@ -204,8 +205,9 @@ pub(crate) async fn localities(node: &SqlNode) -> Result<BTreeMap<u32, String>> 
     batch.scan(&layout::node_descriptor_span(), 0, 0, false);
     let mut found = BTreeMap::new();
     for row in sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
-        let node = kv::NodeDescriptor::decode(&*row.value)
-            .map_err(|error| damaged(&format!("a node descriptor does not decode: {error}")))?;
+        let node = kv::NodeDescriptor::decode(&*row.value).map_err(|error| {
+            corrupt_error(&format!("a node descriptor does not decode: {error}"))
+        })?;
         let tiers: Vec<String> =
             node.locality.iter().map(|tier| format!("{}={}", tier.key, tier.value)).collect();
         found.insert(node.node_id, tiers.join(","));

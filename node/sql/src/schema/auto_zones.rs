@@ -66,7 +66,10 @@ impl Placement {
                 old.partition().is_some_and(|it| table.primary.partitioning.get(it.id).is_none());
             if gone && snapshot.zones.is_stored(old.path().id()) {
                 change.drop_zone(snapshot, old.path().id());
-                notices.push(format!("removed the zone configuration of {}", old.shown(snapshot)));
+                notices.push(format!(
+                    "removed the zone configuration of {}",
+                    old.qualified_name(snapshot)
+                ));
             }
         }
         let new = Arc::new(table.clone());
@@ -84,7 +87,7 @@ impl Placement {
         partition: &mut Partition,
         change: &mut Change,
     ) -> Vec<String> {
-        let (path, target) = (object.path(), object.shown(snapshot));
+        let (path, target) = (object.path(), object.qualified_name(snapshot));
         let stored = snapshot.zones.own(path.id());
         let before = partition.auto_constraints.take();
         if stored.is_some() && stored != before.as_deref().and_then(config_of) {
@@ -105,7 +108,8 @@ impl Placement {
             let statement = format!("ALTER {target} CONFIGURE ZONE USING constraints = {literal}");
             if self.automatic && unplaced {
                 notices.push(format!("sql.partition.auto_zones applied: {statement}"));
-                notices.extend(self.topology.shortage(&target, &config.over(&inherited)));
+                notices
+                    .extend(self.topology.node_shortage_warning(&target, &config.over(&inherited)));
                 change.put_zone(path.id(), &config);
                 change.record_zone(snapshot, object, Some(&config), ACTOR, self.began);
                 partition.auto_constraints = wanted;
@@ -139,7 +143,7 @@ fn constraints(partition: &Partition, regions: &BTreeSet<&str>) -> Option<String
     let mut named: BTreeSet<&str> = BTreeSet::new();
     for tuple in &partition.tuples {
         let value = tuple.texts.first()?;
-        let mut matching = regions.iter().filter(|region| names(value, region)).peekable();
+        let mut matching = regions.iter().filter(|region| is_region_name(value, region)).peekable();
         matching.peek()?;
         named.extend(matching);
     }
@@ -151,7 +155,7 @@ fn constraints(partition: &Partition, regions: &BTreeSet<&str>) -> Option<String
 }
 
 /// Whether an SQL literal is the name of a region, with or without the region's number.
-fn names(literal: &str, region: &str) -> bool {
+fn is_region_name(literal: &str, region: &str) -> bool {
     let numbered = region.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok());
     literal == quote_literal(region) || numbered.is_some_and(|(it, _)| literal == quote_literal(it))
 }

@@ -104,7 +104,7 @@ fn wait_timeout(version: u64, nodes: &[NodeId]) -> SqlError {
 }
 
 /// Returns the error for a schema change that timed out waiting for another one.
-fn busy_object() -> SqlError {
+fn concurrent_change_error() -> SqlError {
     SqlError::new(
         SqlState::LOCK_NOT_AVAILABLE,
         "another schema change of the same object is under way",
@@ -130,8 +130,8 @@ impl Catalog {
                 Decision::Done(value) => return Ok((value, snapshot.version())),
                 Decision::Wait => {
                     drop(snapshot);
-                    if self.since(started) > self.limits.schema_change_wait {
-                        return Err(busy_object());
+                    if self.elapsed_since(started) > self.limits.schema_change_wait {
+                        return Err(concurrent_change_error());
                     }
                     self.pause(started).await;
                     continue;
@@ -219,14 +219,14 @@ impl Catalog {
             .with_hint("Change fewer tables at once, or shorten their defaults."))
     }
 
-    pub(super) fn since(&self, started: u64) -> Duration {
+    pub(super) fn elapsed_since(&self, started: u64) -> Duration {
         Duration::from_nanos(self.clock.wall_nanos().saturating_sub(started))
     }
 
     /// Sleeps between polls of a wait that began at `started`. The interval grows with the wait, so
     /// that a long wait causes little load.
     pub(super) async fn pause(&self, started: u64) {
-        let pause = self.limits.schema_change_poll_interval.max(self.since(started) / 16);
+        let pause = self.limits.schema_change_poll_interval.max(self.elapsed_since(started) / 16);
         self.timer.sleep(pause).await;
     }
 
@@ -260,7 +260,7 @@ impl Catalog {
             if behind.is_empty() {
                 return Ok(());
             }
-            if self.since(started) > self.limits.schema_change_wait {
+            if self.elapsed_since(started) > self.limits.schema_change_wait {
                 return Err(wait_timeout(version, &behind));
             }
         }

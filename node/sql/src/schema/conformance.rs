@@ -134,7 +134,8 @@ impl SqlNode {
         let ranges = ranges
             .map(|it| ObservedRange { descriptor: it.descriptor, status: it.status })
             .collect();
-        let holdings = join_all(peers.status().into_iter().map(|node| holdings(peers, node))).await;
+        let holdings =
+            join_all(peers.status().into_iter().map(|node| fetch_node_replicas(peers, node))).await;
         Ok(Observation { ranges, stores: peers.stores(), holdings: holdings.into_iter().collect() })
     }
 
@@ -224,7 +225,7 @@ fn advance(
     }
 }
 
-async fn holdings(peers: &dyn SqlPeers, node: NodeStatus) -> (NodeId, NodeReplicas) {
+async fn fetch_node_replicas(peers: &dyn SqlPeers, node: NodeStatus) -> (NodeId, NodeReplicas) {
     let id = NodeId(node.descriptor.as_ref().map_or(0, |descriptor| descriptor.node_id));
     let holdings = match (node.liveness(), node.membership()) {
         (Liveness::Live, _) => {

@@ -14,7 +14,7 @@ impl SqlNode {
         let (created, version) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
-                if let Some(found) = snapshot.database_any(name) {
+                if let Some(found) = snapshot.database_in_any_state(name) {
                     return match (found.state, if_not_exists) {
                         (DescState::Public, true) => Ok(Decision::Done(false)),
                         (DescState::Public, false) => Err(SqlError::new(

@@ -93,14 +93,14 @@ impl SqlNode {
                 if same_rows(table, &new)
                     && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
-                    let (change, notices) = switch(snapshot, table, &new, zoning, now);
+                    let (change, notices) = swap_change(snapshot, table, &new, zoning, now);
                     return Ok(Decision::Publish(change, FirstStep::Done(notices)));
                 }
                 let mut change = Change::new(snapshot);
                 let mut offline = mark_table(table, DescState::Offline, snapshot, now);
                 offline.rewriting = Some(offline.take_index_id());
                 if zoning.retains && !same_rows(table, &new) {
-                    let mut target = rewritten(&offline, new_key)?;
+                    let mut target = rekeyed_table(&offline, new_key)?;
                     let zones = zoning.zones_for(snapshot, &mut target)?;
                     change.retain_partitions(
                         snapshot,
@@ -123,7 +123,7 @@ impl SqlNode {
             let hint =
                 "The table is unchanged; repeat the statement when long transactions have ended.";
             self.wait_for_adoption(version).await.map_err(|error| error.with_hint(hint))?;
-            let new = rewritten(&old, new_key)?;
+            let new = rekeyed_table(&old, new_key)?;
             if same_rows(&old, &new) {
                 self.check_removed_values(&old, &new, cancel).await?;
             } else {
@@ -156,7 +156,7 @@ impl SqlNode {
             if let Some(pair) = pairs.first() {
                 let wanted = vec![true; old.columns.len()];
                 let row = RowDecoder::new(old, &wanted).decode(&pair.key, &pair.value)?;
-                return Err(unlisted(new, &row));
+                return Err(no_partition_error(new, &row));
             }
             self.renew_rewrite(old, &mut renewed).await?;
         }
@@ -174,7 +174,7 @@ impl SqlNode {
             cancel.check()?;
             let mut rows = Vec::with_capacity(pairs.len());
             for pair in pairs {
-                rows.push(moved(old, new, decoder.decode(&pair.key, &pair.value)?)?);
+                rows.push(convert_row(old, new, decoder.decode(&pair.key, &pair.value)?)?);
             }
             self.renew_rewrite(old, &mut renewed).await?;
             let deadline = Timestamp::new(renewed, 0)
@@ -210,7 +210,7 @@ impl SqlNode {
             let value = checked_row_value(&self.limits, new, &key, row, &format)?;
             pairs.push((key, value));
         }
-        let mut parts = cut_by_bytes(&pairs, self.limits.rekey_bytes);
+        let mut parts = chunk_by_bytes(&pairs, self.limits.rekey_bytes);
         parts.reverse();
         while let Some(part) = parts.pop() {
             let mut batch = Batch::new();
@@ -258,7 +258,8 @@ impl SqlNode {
         (*renewed, _) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
-                let table = under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
+                let table =
+                    require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
                 let mut change = Change::new(snapshot);
                 change.put_table(&mark_table(table, DescState::Offline, snapshot, now));
                 Ok(Decision::Publish(change, now))
@@ -277,8 +278,8 @@ impl SqlNode {
         let (notices, _) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
-                under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
-                let (change, notices) = switch(snapshot, old, new, zoning, now);
+                require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
+                let (change, notices) = swap_change(snapshot, old, new, zoning, now);
                 Ok(Decision::Publish(change, notices))
             })
             .await?;
@@ -295,7 +296,7 @@ impl SqlNode {
     ) -> Result<()> {
         self.catalog()
             .change(self.env.random_u64(), |snapshot, now| {
-                let found = under_rewriting(snapshot.table_by_id(table), rewriting);
+                let found = require_rewrite_in_progress(snapshot.table_by_id(table), rewriting);
                 let Some(found) = found.ok().filter(|found| chosen(found)) else {
                     return Ok(Decision::Done(()));
                 };
@@ -327,7 +328,7 @@ fn same_rows(old: &TableDesc, new: &TableDesc) -> bool {
 }
 
 /// Returns the change that replaces `old` with `new`, and its notices.
-fn switch(
+fn swap_change(
     snapshot: &Snapshot,
     old: &TableDesc,
     new: &TableDesc,
@@ -344,7 +345,7 @@ fn switch(
         change.release(snapshot, &[target.id]);
     }
     if zoning.retains
-        && let Some(left) = left_behind(old, &new)
+        && let Some(left) = retained_table(old, &new)
     {
         change.retain_partitions(snapshot, (&left, &snapshot.zones), &mut new, 0);
     }
@@ -366,7 +367,7 @@ fn switch(
 }
 
 /// Returns `old` reduced to the keys that cannot hold a row of `new`, or `None` if there are none.
-fn left_behind(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
+fn retained_table(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
     let mut left = old.clone();
     if new.primary.id != old.primary.id {
         return Some(left);
@@ -388,7 +389,7 @@ pub(super) fn implicit_notice(table: &TableDesc) -> Option<String> {
 }
 
 /// Splits `pairs` into chunks of at most `most` bytes. A larger pair gets its own chunk.
-fn cut_by_bytes(mut pairs: &[(Key, Bytes)], most: u64) -> Vec<&[(Key, Bytes)]> {
+fn chunk_by_bytes(mut pairs: &[(Key, Bytes)], most: u64) -> Vec<&[(Key, Bytes)]> {
     let mut parts = Vec::new();
     while !pairs.is_empty() {
         let mut bytes = 0;
@@ -404,7 +405,7 @@ fn cut_by_bytes(mut pairs: &[(Key, Bytes)], most: u64) -> Vec<&[(Key, Bytes)]> {
 }
 
 /// Returns the table if it is still being rewritten to the index `rewriting`, and fails otherwise.
-fn under_rewriting(
+fn require_rewrite_in_progress(
     table: Option<&Arc<TableDesc>>,
     rewriting: Option<u64>,
 ) -> Result<&Arc<TableDesc>> {
@@ -423,7 +424,7 @@ fn rewrite_aborted() -> SqlError {
 }
 
 /// The table with its new key, under the index that the rows are copied to.
-fn rewritten(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
+fn rekeyed_table(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
     let mut new = new_key(old)?;
     if !same_rows(old, &new) {
         new.primary.id = old.rewriting.unwrap_or(new.primary.id);
@@ -433,7 +434,7 @@ fn rewritten(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
 }
 
 /// Converts a row of the old table into one of the new table, and checks it against the new key.
-fn moved(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
+fn convert_row(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
     let mut kept = Vec::with_capacity(new.columns.len());
     for (column, value) in old.columns.iter().zip(row) {
         if new.columns.iter().any(|stays| stays.id == column.id) {
@@ -452,10 +453,10 @@ fn moved(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
             ));
         }
     }
-    if new.accepts(&kept) { Ok(kept) } else { Err(unlisted(new, &kept)) }
+    if new.accepts(&kept) { Ok(kept) } else { Err(no_partition_error(new, &kept)) }
 }
 
-fn unlisted(new: &TableDesc, row: &[Datum]) -> SqlError {
+fn no_partition_error(new: &TableDesc, row: &[Datum]) -> SqlError {
     let values = shown_implicit_key(new, row, &FormatSettings::default());
     SqlError::unsupported("rows outside of every partition of an implicitly partitioned table")
         .with_detail(format!("Table \"{}\" has rows with {values}.", new.name))
@@ -481,7 +482,7 @@ mod tests {
             .map(|bytes| (Key::from(vec![0; 1]), Bytes::from(vec![0; bytes])))
             .into();
         let lengths = |most| -> Vec<usize> {
-            cut_by_bytes(&pairs, most).into_iter().map(<[_]>::len).collect()
+            chunk_by_bytes(&pairs, most).into_iter().map(<[_]>::len).collect()
         };
         assert_eq!(lengths(0), [1, 1, 1, 1, 1]);
         assert_eq!(lengths(4), [2, 1, 1, 1]);

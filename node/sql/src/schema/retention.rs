@@ -149,7 +149,7 @@ impl CatalogData {
             dropped.map(|it| (it.id, vec![layout::table_span(it.table.id)])).collect();
         for (span, owner) in self.key_owners() {
             if let Some(record) = owner.retained.filter(|record| !record.whole_table)
-                && owner.object.governing(self).partition().is_some()
+                && owner.object.nearest_configured(self).partition().is_some()
             {
                 spans.entry(record.id).or_default().push(span);
             }
@@ -226,8 +226,8 @@ impl SqlNode {
             let Some(span) = left.first() else { return Ok(()) };
             if left.len() < before {
                 progressed = self.clock.wall_nanos();
-            } else if self.catalog().since(progressed) > self.limits.placement_wait {
-                return Err(not_placed(target, span));
+            } else if self.catalog().elapsed_since(progressed) > self.limits.placement_wait {
+                return Err(not_placed_error(target, span));
             }
             cancel.check()?;
             self.renew_rewrite(old, renewed).await?;
@@ -256,7 +256,7 @@ fn is_placed(
     })
 }
 
-fn not_placed(target: &Retained, span: &Span) -> SqlError {
+fn not_placed_error(target: &Retained, span: &Span) -> SqlError {
     let spans = target.table.partition_spans();
     let partition = spans.iter().find(|(it, _)| it.contains_key(&span.start)).and_then(|it| it.1);
     let (partition, table) = (partition.map_or("", |it| &it.name), &target.table.name);

@@ -55,7 +55,11 @@ impl Topology {
     }
 
     /// Returns a warning if too few nodes satisfy the constraints of `target` to hold its replicas.
-    pub(crate) fn shortage(&self, target: &str, config: &ZoneConfig) -> Option<String> {
+    pub(crate) fn node_shortage_warning(
+        &self,
+        target: &str,
+        config: &ZoneConfig,
+    ) -> Option<String> {
         let sets = config.constraints.iter().flatten();
         sets.filter(|set| !set.constraints.is_empty()).find_map(|set| {
             let needed = set.replicas.or(config.num_replicas?.try_into().ok())?;

@@ -80,7 +80,7 @@ impl Change {
         at: u64,
     ) {
         let (version, zone, name) =
-            (catalog.version() + 1, object.path().id(), object.shown(catalog));
+            (catalog.version() + 1, object.path().id(), object.qualified_name(catalog));
         let statement = match config {
             Some(config) => config.to_sql(&name).replace("\n\t", " "),
             None => format!("ALTER {name} CONFIGURE ZONE DISCARD"),
@@ -94,7 +94,7 @@ impl Change {
 impl CatalogData {
     /// Returns the id of the zone that governs the object `name`.
     pub(crate) fn governing_zone(&self, name: &ZoneName) -> Result<u64> {
-        Ok(name.find(self)?.governing(self).path().id())
+        Ok(name.find(self)?.nearest_configured(self).path().id())
     }
 
     /// Lists every zone with its own configuration. A zone that governs only retained keys has no
@@ -109,10 +109,11 @@ impl CatalogData {
         let mut zones = Vec::new();
         for object in ZoneObject::configured(self) {
             let spans = spans.remove(&object.path().id()).unwrap_or_default();
-            zones.push((Some(object.name(self)), zone(&object, object.shown(self), spans)));
+            zones
+                .push((Some(object.name(self)), zone(&object, object.qualified_name(self), spans)));
         }
         for (_, owner) in self.key_owners() {
-            let object = owner.object.governing(self);
+            let object = owner.object.nearest_configured(self);
             let state = match owner.retained.filter(|_| object.partition().is_some()) {
                 // The target ranges of a copy start out empty and misplaced, which is no violation.
                 Some(record) if record.writable_until == Retained::COPYING => continue,
@@ -122,7 +123,7 @@ impl CatalogData {
             if let Some(spans) = spans.remove(&object.path().id()) {
                 zones.push((
                     None,
-                    zone(&object, format!("{} ({state})", object.shown(self)), spans),
+                    zone(&object, format!("{} ({state})", object.qualified_name(self)), spans),
                 ));
             }
         }

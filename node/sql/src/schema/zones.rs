@@ -45,7 +45,7 @@ impl SqlNode {
         let report = |name: ZoneName| {
             let object = name.find(&catalog)?;
             let own = catalog.zones.own(object.path().id());
-            let whole = catalog.zones.effective(&object.governing(&catalog).path());
+            let whole = catalog.zones.effective(&object.nearest_configured(&catalog).path());
             let stored = catalog.zones.is_stored(object.path().id());
             Ok(ZoneReport { name, own, stored, whole })
         };
@@ -90,7 +90,7 @@ impl SqlNode {
                 let zones = &snapshot.zones;
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
                 let changed = zones.change(&path, change, &rules).map_err(zone_error)?;
-                let config = match author.mark(&object.shown(snapshot), stored, changed)? {
+                let config = match author.mark(&object.qualified_name(snapshot), stored, changed)? {
                     ChangeOutcome::Nothing(known) => return Ok(Decision::Done(known)),
                     ChangeOutcome::Store(config) => Some(config),
                     ChangeOutcome::Remove => None,

@@ -89,10 +89,10 @@ impl Session {
                         )
                         .with_position(e.pos().0));
                 }
-                let bound = self.moment(bound, now, true).await?;
+                let bound = self.evaluate_timestamp(bound, now, true).await?;
                 (follower.max(bound), true)
             }
-            _ => (self.moment(e, now, false).await?, false),
+            _ => (self.evaluate_timestamp(e, now, false).await?, false),
         };
         if timestamp > now {
             return Err(invalid("cannot specify timestamp in the future"));
@@ -104,7 +104,12 @@ impl Session {
 
     /// Evaluates a timestamp, or an interval relative to `now`. With `ago`, a positive interval
     /// points into the past.
-    async fn moment(&mut self, e: &Expr, now: Timestamp, ago: bool) -> Result<Timestamp> {
+    async fn evaluate_timestamp(
+        &mut self,
+        e: &Expr,
+        now: Timestamp,
+        ago: bool,
+    ) -> Result<Timestamp> {
         let value = match e {
             Expr::Literal(Literal::Number(digits), _) => return hlc(digits),
             Expr::Literal(Literal::String(text), _) => Datum::text(text.as_str()),
@@ -115,7 +120,7 @@ impl Session {
         };
         match value {
             Datum::Text(text) => self.text(&text, now, ago),
-            Datum::Interval(interval) => back(now, interval, ago),
+            Datum::Interval(interval) => offset_from_now(now, interval, ago),
             Datum::Timestamp(micros) | Datum::TimestampTz(micros) => micros_at(micros),
             Datum::Int(nanos) => u64::try_from(nanos)
                 .map(|nanos| Timestamp::new(nanos, 0))
@@ -138,7 +143,7 @@ impl Session {
             return hlc(text);
         }
         match Interval::parse(text) {
-            Ok(interval) => back(now, interval, ago),
+            Ok(interval) => offset_from_now(now, interval, ago),
             Err(_) => Err(invalid(format!(
                 "value \"{text}\" is neither timestamp, decimal, nor interval"
             ))),
@@ -161,7 +166,7 @@ fn micros_at(micros: i64) -> Result<Timestamp> {
 
 /// Applies an interval to `now`, and fails if the result is in the future. A month counts as 30
 /// days.
-fn back(now: Timestamp, interval: Interval, ago: bool) -> Result<Timestamp> {
+fn offset_from_now(now: Timestamp, interval: Interval, ago: bool) -> Result<Timestamp> {
     let micros = interval.comparable();
     let micros = if ago { micros } else { -micros };
     if micros < 0 {

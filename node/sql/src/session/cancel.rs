@@ -75,7 +75,7 @@ impl Session {
                 vec![constant(&self.info, &snapshot, id, TypeSpec::plain(S::Text), params)?]
             }
             CancelIds::Query(query) => {
-                let (columns, rows) = self.rows_of(query, params, cancel).await?;
+                let (columns, rows) = self.run_nested_query(query, params, cancel).await?;
                 match &*columns {
                     [one] if one.ty == S::Text => {}
                     _ => {

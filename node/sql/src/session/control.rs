@@ -6,7 +6,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::retry::RetryState;
 use super::txn::{
-    LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT, no_transaction, retryable,
+    LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT, is_retryable, no_transaction,
 };
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::exec;
@@ -30,7 +30,7 @@ fn only_in_transaction(what: &str) -> SqlError {
 
 /// Whether a statement is a transaction control statement.
 pub(super) fn is_control(statement: &Statement) -> bool {
-    ends(statement)
+    ends_transaction(statement)
         || matches!(
             statement,
             Statement::Begin { .. }
@@ -42,7 +42,7 @@ pub(super) fn is_control(statement: &Statement) -> bool {
 }
 
 /// Whether a statement ends a transaction or rolls it back to a savepoint.
-fn ends(statement: &Statement) -> bool {
+fn ends_transaction(statement: &Statement) -> bool {
     matches!(
         statement,
         Statement::Commit { .. } | Statement::Rollback { .. } | Statement::RollbackToSavepoint(_)
@@ -54,7 +54,7 @@ impl Session {
     /// that state.
     pub(super) fn check_usable(&self, statement: &Statement) -> Result<()> {
         let Some(open) = &self.txn else { return Ok(()) };
-        if ends(statement) {
+        if ends_transaction(statement) {
             return Ok(());
         }
         // Clients use SHOW TRANSACTION STATUS to detect these states.
@@ -84,7 +84,7 @@ impl Session {
 
     /// Opens a multi-statement transaction.
     pub(super) fn open(&mut self, modes: Modes, explicit: bool) {
-        let modes = self.allowed(modes);
+        let modes = self.effective_isolation(modes);
         let vars = self.info.env.vars.clone();
         self.info.env.begin_transaction();
         let result_bytes = self.results_buffer();
@@ -223,7 +223,7 @@ impl Session {
         let mut retries = RetryState::default();
         loop {
             match self.try_commit(cancel).await {
-                Err(error) if retryable(&error) => {
+                Err(error) if is_retryable(&error) => {
                     // A conflict at commit affects the whole transaction, at any isolation level.
                     self.prepare_retry(&mut retries, &error, true, cancel).await?;
                 }
@@ -238,7 +238,7 @@ impl Session {
         if open.released {
             return Ok(());
         }
-        let Some(kv) = open.begun() else { return Ok(()) };
+        let Some(kv) = open.txn_if_begun() else { return Ok(()) };
         kv.set_lock_timeout(lock_timeout);
         exec::commit(kv, &self.write_flag, cancel).await?.map_err(txn_error)
     }
@@ -320,8 +320,8 @@ impl Session {
         let at = open.find(name)?;
         let vars = if open.savepoints.get(at).is_some_and(|s| s.id.is_none()) {
             open.restart().await;
-            self.registration.restarted();
-            open.start_over()
+            self.registration.record_client_retry();
+            open.restart_from_savepoint()
         } else {
             if !open.failed {
                 self.buffer_results(cancel).await?;

@@ -206,7 +206,7 @@ impl Session {
         let prepared = match &copy.prepared {
             Some((same, prepared)) if *same == rows => Arc::clone(prepared),
             _ => {
-                let parsed = insert_of(&copy.insert, rows, copy.width())?;
+                let parsed = build_insert(&copy.insert, rows, copy.width())?;
                 let prepared = Arc::new(self.prepare(&Arc::new(parsed), &[]).await?);
                 copy.prepared = Some((rows, Arc::clone(&prepared)));
                 prepared
@@ -262,7 +262,7 @@ impl Session {
 }
 
 /// Builds an INSERT of `rows` rows whose values are all parameters.
-fn insert_of(head: &str, rows: usize, width: usize) -> Result<Parsed> {
+fn build_insert(head: &str, rows: usize, width: usize) -> Result<Parsed> {
     let mut text = String::with_capacity(head.len() + rows * width * 8);
     text.push_str(head);
     for row in 0..rows {

@@ -35,7 +35,7 @@ fn priority(name: &str) -> TxnPriority {
     }
 }
 
-fn too_late(what: &str) -> SqlError {
+fn set_after_query_error(what: &str) -> SqlError {
     SqlError::new(
         SqlState::ACTIVE_TRANSACTION,
         format!("{what} must be set before any query of the transaction"),
@@ -57,8 +57,10 @@ impl Modes {
 impl Session {
     /// Publishes the current transaction state to the `transaction_*` variables and the registry.
     pub(super) fn publish_txn_state(&mut self) {
-        let modes =
-            self.txn.as_ref().map_or_else(|| self.allowed(self.defaults), |open| open.modes);
+        let modes = self
+            .txn
+            .as_ref()
+            .map_or_else(|| self.effective_isolation(self.defaults), |open| open.modes);
         let status = match &self.txn {
             Some(open) if open.released => "CommitWait",
             _ => match self.status() {
@@ -94,27 +96,27 @@ impl Session {
                 BeginMode::Isolation(level) => {
                     let wanted = isolation(level_name(*level));
                     if used && wanted != modes.isolation {
-                        return Err(too_late("the isolation level"));
+                        return Err(set_after_query_error("the isolation level"));
                     }
                     modes.isolation = wanted;
                 }
                 BeginMode::Priority(level) => {
                     let wanted = priority(level);
                     if used && wanted != modes.priority {
-                        return Err(too_late("the priority"));
+                        return Err(set_after_query_error("the priority"));
                     }
                     modes.priority = wanted;
                 }
                 BeginMode::ReadOnly(wanted) => {
                     if used && modes.read_only && !wanted {
-                        return Err(too_late("read-write mode"));
+                        return Err(set_after_query_error("read-write mode"));
                     }
                     modes.read_only = *wanted;
                 }
                 BeginMode::AsOf(e) => {
                     let as_of = self.as_of(e).await?;
                     if used {
-                        return Err(too_late("AS OF SYSTEM TIME"));
+                        return Err(set_after_query_error("AS OF SYSTEM TIME"));
                     }
                     modes.as_of = Some(as_of);
                 }
@@ -128,11 +130,11 @@ impl Session {
             }
             modes.read_only = true;
         }
-        Ok(self.allowed(modes))
+        Ok(self.effective_isolation(modes))
     }
 
     /// Upgrades READ COMMITTED to SERIALIZABLE if a cluster setting disables it.
-    pub(super) fn allowed(&self, mut modes: Modes) -> Modes {
+    pub(super) fn effective_isolation(&self, mut modes: Modes) -> Modes {
         if modes.isolation == Isolation::ReadCommitted
             && !self.info.node.settings.get(READ_COMMITTED_ENABLED)
         {
@@ -181,11 +183,11 @@ impl Session {
                     _ => return Err(invalid(name, value)),
                 };
                 if used && isolation(name) != open.modes.isolation {
-                    return Err(too_late("the isolation level"));
+                    return Err(set_after_query_error("the isolation level"));
                 }
                 open.modes.isolation = isolation(name);
                 let modes = open.modes;
-                let modes = self.allowed(modes);
+                let modes = self.effective_isolation(modes);
                 self.open_transaction()?.modes = modes;
             }
             "transaction_priority" => {
@@ -193,14 +195,14 @@ impl Session {
                     return Err(invalid(name, value));
                 }
                 if used && priority(&wanted) != open.modes.priority {
-                    return Err(too_late("the priority"));
+                    return Err(set_after_query_error("the priority"));
                 }
                 open.modes.priority = priority(&wanted);
             }
             "transaction_read_only" => {
                 let on = crdb_value::parse_bool(&wanted).ok_or_else(|| invalid(name, value))?;
                 if open.modes.read_only && !on && (used || open.modes.as_of.is_some()) {
-                    return Err(too_late("read-write mode"));
+                    return Err(set_after_query_error("read-write mode"));
                 }
                 open.modes.read_only = on;
             }

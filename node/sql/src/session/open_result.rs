@@ -52,7 +52,7 @@ impl OpenResult {
     pub(super) async fn next(&mut self, kv: &mut Option<Txn>) -> Result<Option<RowBatch>> {
         let next = self.take(kv).await?;
         self.out_bytes = next.as_ref().map_or(0, |batch| batch.bytes);
-        self.memory.cover(self.held_bytes + self.out_bytes)?;
+        self.memory.resize_to(self.held_bytes + self.out_bytes)?;
         Ok(next)
     }
 
@@ -69,16 +69,16 @@ impl OpenResult {
     }
 
     /// Reads and buffers all remaining rows. An error is saved for the caller that fetches them.
-    pub(super) async fn hold(&mut self, kv: &mut Option<Txn>) {
+    pub(super) async fn buffer_remaining(&mut self, kv: &mut Option<Txn>) {
         let Some(mut cursor) = self.cursor.take() else { return };
         let failed = loop {
             match cursor.next(kv).await {
                 Ok(None) => return,
                 Ok(Some(batch)) => {
                     self.held_bytes += batch.bytes;
-                    if let Err(error) = self.memory.cover(self.held_bytes + self.out_bytes) {
+                    if let Err(error) = self.memory.resize_to(self.held_bytes + self.out_bytes) {
                         (self.held, self.held_bytes) = (VecDeque::new(), 0);
-                        drop(self.memory.cover(self.out_bytes));
+                        drop(self.memory.resize_to(self.out_bytes));
                         break error.with_detail(
                             "The remaining rows of an open result are buffered when its transaction writes.",
                         );

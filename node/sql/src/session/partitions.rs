@@ -25,6 +25,6 @@ impl Session {
         };
         let altered = info.node.alter_primary_index(&name, &new_key, Some(&placement), cancel);
         let tag = if alter.of.index.is_some() { "ALTER INDEX" } else { "ALTER TABLE" };
-        super::utility::altered(tag, &name, alter.if_exists, altered.await)
+        super::utility::alter_result(tag, &name, alter.if_exists, altered.await)
     }
 }

@@ -123,7 +123,7 @@ impl Session {
     pub fn cached(&self, text: &str, param_oids: &[u32]) -> Option<Arc<Prepared>> {
         let node = &self.info.node;
         let found = node.plans.get(text, param_oids, &self.plan_settings)?;
-        self.holds(&found.plan()).then_some(found)
+        self.is_plan_valid(&found.plan()).then_some(found)
     }
 
     /// Returns the cached statement for a text that differs from an earlier one only in the numbers
@@ -163,7 +163,7 @@ impl Session {
     }
 
     /// Whether a plan is valid for the catalog version that a statement would use now.
-    fn holds(&self, plan: &CachedPlan) -> bool {
+    fn is_plan_valid(&self, plan: &CachedPlan) -> bool {
         let catalog = self.info.node.catalog();
         let version = match self.txn_as_of().or_else(|| self.follower_read()) {
             _ if plan.version == ANY_VERSION => return true,
@@ -183,7 +183,7 @@ impl Session {
         matches!(plan.statement, StatementPlan::Utility)
             || has_as_of_clause
             || self.status() == TransactionStatus::Failed
-            || self.holds(&plan)
+            || self.is_plan_valid(&plan)
     }
 
     /// Plans a statement again after a catalog change. Fails if its result columns have changed.

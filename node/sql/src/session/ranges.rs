@@ -79,7 +79,7 @@ impl Session {
     }
 
     /// Runs a query that is nested in a utility statement, in its own transaction.
-    pub(super) async fn rows_of(
+    pub(super) async fn run_nested_query(
         &mut self,
         query: &ast::Query,
         params: Params<'_>,
@@ -111,7 +111,7 @@ impl Session {
         params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<Vec<Key>> {
-        let (columns, rows) = self.rows_of(query, params, cancel).await?;
+        let (columns, rows) = self.run_nested_query(query, params, cancel).await?;
         if columns.len() > object.table.primary.key.len() {
             return Err(SqlError::syntax(format!("too many columns in {what} data")));
         }
@@ -216,7 +216,7 @@ impl Session {
             match node.kv.send(batch, None, None).await {
                 // UNSPLIT ALL ignores a range boundary that has disappeared since it was listed.
                 Err(SendError::Invalid { .. }) if unsplit.rows.is_none() => continue,
-                Err(SendError::Invalid { .. }) => return Err(no_range_starts(&key)),
+                Err(SendError::Invalid { .. }) => return Err(not_a_boundary_error(&key)),
                 answer => drop(sql(answer)?),
             }
             rows.push(vec![bytes(&key), Datum::text(pretty(&key))]);
@@ -272,7 +272,7 @@ fn first(responses: Vec<kv::Response>) -> Option<response::Kind> {
 }
 
 /// Returns the error for an UNSPLIT key that is not a range boundary.
-fn no_range_starts(key: &[u8]) -> SqlError {
+fn not_a_boundary_error(key: &[u8]) -> SqlError {
     let message = format!("UNSPLIT AT: {} is not the start of a range", pretty(key));
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
         .with_hint("SHOW RANGES FROM TABLE ... WITH KEYS lists where ranges start.")

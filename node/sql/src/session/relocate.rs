@@ -40,7 +40,7 @@ impl Session {
         let wanted: Vec<i64> = match &relocate.ranges {
             ast::RangeIds::One(one) => vec![self.number(one, "the range", params).await?],
             ast::RangeIds::Query(query) => {
-                let (_, rows) = self.rows_of(query, params, cancel).await?;
+                let (_, rows) = self.run_nested_query(query, params, cancel).await?;
                 let number = |row: Row| match row.into_iter().next() {
                     Some(Datum::Int(number)) => Ok(number),
                     _ => Err(SqlError::syntax("RELOCATE takes range IDs")),

@@ -26,7 +26,7 @@ use futures::future::BoxFuture;
 
 use super::open_result::{OpenResult, SharedResult};
 use super::timeout::StatementClock;
-use super::txn::retryable;
+use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::StatementText;
 use crate::kv::retry_error;
@@ -79,7 +79,7 @@ impl RemainingRows {
     #[must_use]
     pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
         match &self.clock {
-            Some(clock) => clock.over(),
+            Some(clock) => clock.expired(),
             None => Box::pin(std::future::pending()),
         }
     }
@@ -117,7 +117,7 @@ impl Session {
                 self.start_clock(self.list_statement(rest.text.clone(), false), self.time_limit())
             }
         };
-        let limit = clock.left().map(|limit| self.start(limit));
+        let limit = clock.time_remaining().map(|limit| self.start(limit));
         let kv = &mut self.open_transaction()?.kv;
         let next = Box::pin(async {
             cancel.check()?;
@@ -145,7 +145,7 @@ impl Session {
 
     /// Turns a retryable error into 40001, because the client has already received rows.
     fn after_first_rows(&mut self, error: SqlError) -> SqlError {
-        if !retryable(&error) {
+        if !is_retryable(&error) {
             return error;
         }
         if let Some(open) = &mut self.txn {
@@ -160,7 +160,7 @@ impl Session {
         let Some(open) = &mut self.txn else { return Ok(()) };
         for shared in open.results.0.iter().filter_map(Weak::upgrade) {
             let Some(mut left) = shared.lock().take() else { continue };
-            left.hold(&mut open.kv).await;
+            left.buffer_remaining(&mut open.kv).await;
             *shared.lock() = Some(left);
             cancel.check()?;
         }

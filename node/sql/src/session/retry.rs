@@ -6,7 +6,7 @@ use std::time::Duration;
 use crdb_proto::kv::Isolation;
 use crdb_value::{Result, Retry, SqlError};
 
-use super::txn::{LogStep, retryable};
+use super::txn::{LogStep, is_retryable};
 use super::{CancelFlag, Execution, Session};
 use crate::kv::retry_error;
 use crate::plan::StatementPlan;
@@ -21,14 +21,14 @@ pub(super) struct RetryState {
 impl RetryState {
     /// Records a failed attempt. Fails with the error for the client once the retries are
     /// exhausted.
-    pub(super) fn failed(&mut self, session: &Session, error: &SqlError) -> Result<()> {
+    pub(super) fn record_failure(&mut self, session: &Session, error: &SqlError) -> Result<()> {
         self.count += 1;
         // The first conflict is the most useful one to report.
         if self.cause.is_empty() {
             self.cause.clone_from(&error.message);
         }
         session.info.node.count_auto_retry();
-        session.registration.retried(&error.message);
+        session.registration.record_retry(&error.message);
         if self.count > session.info.node.limits.retries { Err(self.error()) } else { Ok(()) }
     }
 
@@ -73,8 +73,8 @@ impl Session {
     ) -> Result<()> {
         let mut error = error.clone();
         loop {
-            if let Err(end) = retries.failed(self, &error) {
-                return Err(self.doom(retries, end));
+            if let Err(end) = retries.record_failure(self, &error) {
+                return Err(self.mark_unrecoverable(retries, end));
             }
             cancel.check()?;
             retries.back_off(self).await;
@@ -90,16 +90,16 @@ impl Session {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
                     let end = retries.error();
-                    return Err(self.doom(retries, end));
+                    return Err(self.mark_unrecoverable(retries, end));
                 }
-                Err(again) if retryable(&again) => error = again,
+                Err(again) if is_retryable(&again) => error = again,
                 Err(other) => return Err(other),
             }
         }
     }
 
     /// Marks the open transaction as beyond recovery by ordinary savepoints.
-    fn doom(&mut self, retries: &RetryState, error: SqlError) -> SqlError {
+    fn mark_unrecoverable(&mut self, retries: &RetryState, error: SqlError) -> SqlError {
         if let Some(open) = &mut self.txn {
             open.doomed = Some(retries.cause.clone());
         }
@@ -127,7 +127,7 @@ impl Session {
                         Ok(Execution::Complete(result))
                             if result.rows == *rows && result.tag == *tag => {}
                         Ok(_) => return Ok(false),
-                        Err(error) if retryable(&error) || cancel.check().is_err() => {
+                        Err(error) if is_retryable(&error) || cancel.check().is_err() => {
                             return Err(error);
                         }
                         Err(_) => return Ok(false),

@@ -10,7 +10,7 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
 use super::open_result::OpenResult;
 use super::prepare::text_of;
 use super::retry::RetryState;
-use super::txn::{LogStep, no_transaction, retryable};
+use super::txn::{LogStep, is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Execution, Session};
 use crate::activity::WriteFlag;
 use crate::catalog::Snapshot;
@@ -57,7 +57,7 @@ impl Session {
     ) -> Result<Execution> {
         let mut retries = RetryState::default();
         self.set_transaction_time(None);
-        let mut modes = self.allowed(self.defaults);
+        let mut modes = self.effective_isolation(self.defaults);
         modes.as_of = as_of;
         modes.read_only |= as_of.is_some();
         self.info.env.txn.read_timestamp = as_of.map(|as_of| as_of.timestamp);
@@ -91,7 +91,7 @@ impl Session {
                     // The client is about to see rows, so no automatic retry is possible from here
                     // on.
                     self.open(modes, false);
-                    self.open_transaction()?.adopt(kv_slot, &snapshot);
+                    self.open_transaction()?.adopt_autocommit_txn(kv_slot, &snapshot);
                     let rest = self.register_result(left, text_of(prepared))?;
                     return Ok(Execution::Partial(result, rest));
                 }
@@ -101,10 +101,10 @@ impl Session {
                 kv.rollback().await;
             }
             drop(snapshot);
-            if !retryable(&error) {
+            if !is_retryable(&error) {
                 return Err(error);
             }
-            retries.failed(self, &error)?;
+            retries.record_failure(self, &error)?;
             retries.back_off(self).await;
         }
     }
@@ -128,7 +128,7 @@ impl Session {
                     }
                     return Ok(answer);
                 }
-                Err(error) if retryable(&error) => error,
+                Err(error) if is_retryable(&error) => error,
                 Err(error) => return Err(error),
             };
             self.prepare_retry(&mut retries, &error, false, cancel).await?;
@@ -177,7 +177,7 @@ impl Session {
         };
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         let ran = run.plan(&plan, &mut open.kv).await;
-        let kv = open.begun().ok_or_else(no_transaction)?;
+        let kv = open.txn_if_begun().ok_or_else(no_transaction)?;
         match (ran, mark) {
             (Ok(ran), mark) => {
                 mark.into_iter().for_each(|mark| kv.release(mark));
@@ -338,7 +338,7 @@ impl PlanRun<'_> {
         };
         let mut ctx = self.ctx(kv_slot)?;
         if let Some(rows) = ctx.run_fast_path(query).await? {
-            self.end_locks(&mut ctx, query).await?;
+            self.release_locks(&mut ctx, query).await?;
             return Ok(PlanResult::Complete(selected(rows, ctx.into_memory())));
         }
         drop(ctx);
@@ -347,19 +347,19 @@ impl PlanRun<'_> {
         let mut cursor = Cursor::new(self.query_context(plan));
         while let Some(mut batch) = cursor.next(kv_slot).await? {
             bytes += batch.bytes;
-            memory.cover(bytes)?;
+            memory.resize_to(bytes)?;
             rows.append(&mut batch.rows);
             if bytes > self.buffer {
                 let first = selected(rows, HeldMemory::of(memory));
                 return Ok(PlanResult::Partial(first, OpenResult::new(cursor, account())));
             }
         }
-        self.end_locks(&mut self.ctx(kv_slot)?, query).await?;
+        self.release_locks(&mut self.ctx(kv_slot)?, query).await?;
         Ok(PlanResult::Complete(selected(rows, HeldMemory::of(memory))))
     }
 
     /// Releases the locks of an autocommit query.
-    async fn end_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
+    async fn release_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
         if self.autocommit && query.locks { commit_statement(ctx, None, &[]).await } else { Ok(()) }
     }
 

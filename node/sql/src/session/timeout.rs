@@ -114,7 +114,7 @@ impl fmt::Debug for StatementClock {
 
 impl StatementClock {
     /// Returns the time until the deadline and its error message, if there is a deadline.
-    pub(super) fn left(&self) -> Option<(Duration, &'static str)> {
+    pub(super) fn time_remaining(&self) -> Option<(Duration, &'static str)> {
         let now = i64::try_from(self.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX);
         self.until.map(|(until, message)| {
             let left = u64::try_from(until.saturating_sub(now)).unwrap_or(0);
@@ -123,8 +123,10 @@ impl StatementClock {
     }
 
     /// Returns a future that completes with the timeout error at the deadline.
-    pub(super) fn over(&self) -> BoxFuture<'static, SqlError> {
-        let Some((left, message)) = self.left() else { return Box::pin(std::future::pending()) };
+    pub(super) fn expired(&self) -> BoxFuture<'static, SqlError> {
+        let Some((left, message)) = self.time_remaining() else {
+            return Box::pin(std::future::pending());
+        };
         let over = self.node.timer.sleep(left);
         Box::pin(async move {
             over.await;

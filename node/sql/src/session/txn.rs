@@ -239,7 +239,11 @@ impl OpenTxn {
     }
 
     /// Takes over the KV transaction of an autocommit query whose result is streamed.
-    pub(super) fn adopt(&mut self, kv: Option<crdb_kv::Txn>, snapshot: &Arc<Snapshot>) {
+    pub(super) fn adopt_autocommit_txn(
+        &mut self,
+        kv: Option<crdb_kv::Txn>,
+        snapshot: &Arc<Snapshot>,
+    ) {
         self.kv = kv;
         self.used = true;
         self.pin(snapshot);
@@ -255,7 +259,7 @@ impl OpenTxn {
     }
 
     /// Like [`Self::txn`], but returns `None` if the KV transaction has not begun.
-    pub(super) fn begun(&mut self) -> Option<&mut crdb_kv::Txn> {
+    pub(super) fn txn_if_begun(&mut self) -> Option<&mut crdb_kv::Txn> {
         let kv = self.kv.as_mut()?;
         self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
         Some(kv)
@@ -281,7 +285,7 @@ impl OpenTxn {
 
     /// Resets the transaction to its restart savepoint, and returns the session variables to
     /// restore.
-    pub(super) fn start_over(&mut self) -> Vars {
+    pub(super) fn restart_from_savepoint(&mut self) -> Vars {
         self.log = Some(ReplayLog::default());
         self.doomed = None;
         self.used = false;
@@ -357,7 +361,7 @@ impl OpenTxn {
     pub(super) fn release(&mut self, name: &str) -> Result<(), SqlError> {
         let at = self.find(name)?;
         let released = self.savepoints.split_off(at);
-        if let Some(kv) = self.begun() {
+        if let Some(kv) = self.txn_if_begun() {
             released.iter().filter_map(|s| s.id).for_each(|id| kv.release(id));
         }
         Ok(())
@@ -371,7 +375,7 @@ impl OpenTxn {
         let id = savepoint.and_then(|s| s.id);
         let vars = savepoint.map(|s| s.vars.clone()).unwrap_or_default();
         if let Some(id) = id {
-            let kv = self.begun().ok_or_else(no_transaction)?;
+            let kv = self.txn_if_begun().ok_or_else(no_transaction)?;
             kv.rollback_to(id).await.map_err(crate::kv::txn_error)?;
             kv.unlock_since(id).await;
         }
@@ -387,6 +391,6 @@ pub(super) fn no_transaction() -> SqlError {
 
 /// Whether an error is a conflict, an abort or an expired catalog lease, all of which a retry may
 /// fix.
-pub(super) fn retryable(error: &SqlError) -> bool {
+pub(super) fn is_retryable(error: &SqlError) -> bool {
     matches!(error.retry, Some(Retry::Conflict | Retry::Aborted | Retry::Expired))
 }

@@ -24,7 +24,7 @@ fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
 }
 
 /// Builds the result of an ALTER. With IF EXISTS, a missing table becomes a notice.
-pub(super) fn altered(
+pub(super) fn alter_result(
     tag: &str,
     name: &TableName,
     if_exists: bool,
@@ -143,7 +143,7 @@ impl Session {
         };
         let new_key = |table: &crate::catalog::TableDesc| with_primary_key(table, add);
         let outcome = self.info.node.alter_primary_index(&name, &new_key, None, cancel).await;
-        altered("ALTER TABLE", &name, add.if_exists, outcome)
+        alter_result("ALTER TABLE", &name, add.if_exists, outcome)
     }
 
     async fn drop_object(&mut self, statement: &Statement) -> Result<ExecResult> {

@@ -33,7 +33,7 @@ struct StoredVersion {
 
 impl StoredVersion {
     /// Returns the reason why the version cannot be raised to `wanted`, if there is one.
-    fn refuse(&self, wanted: Version) -> Option<String> {
+    fn upgrade_blocker(&self, wanted: Version) -> Option<String> {
         if wanted < self.active {
             return Some(format!("the cluster is at version {} and never goes back", self.active));
         }
@@ -73,7 +73,7 @@ pub(super) async fn set(node: &SqlNode, value: Option<&ast::Expr>) -> Result<Exe
         )));
     }
     let stored = node.stored_version().await?;
-    if let Some(why) = stored.refuse(wanted) {
+    if let Some(why) = stored.upgrade_blocker(wanted) {
         return Err(refused(why).with_hint(
             "Start every node with the newer binary, or decommission those that are gone.",
         ));
@@ -152,8 +152,9 @@ mod tests {
             active: version(active),
             newest: (1..).map(NodeId).zip(newest.iter().map(|step| version(*step))).collect(),
         };
-        let refused =
-            |active, newest: &[u32], wanted| stored(active, newest).refuse(version(wanted));
+        let refused = |active, newest: &[u32], wanted| {
+            stored(active, newest).upgrade_blocker(version(wanted))
+        };
         assert_eq!(refused(1, &[3, 2, 3], 2), None);
         assert_eq!(refused(2, &[3, 2, 3], 2), None);
         let behind = refused(1, &[3, 2, 0], 3).unwrap();

@@ -91,8 +91,8 @@ impl Session {
             node.configure_zone(&object, &change, ZoneAuthor::User(&self.info.env.user)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {
-            let whole = catalog.zones.effective(&object.governing(&catalog).path());
-            topology.shortage(&object.shown(&catalog), &whole)
+            let whole = catalog.zones.effective(&object.nearest_configured(&catalog).path());
+            topology.node_shortage_warning(&object.qualified_name(&catalog), &whole)
         });
         let notices = shortage.into_iter().map(Notice::new).collect();
         Ok(ExecResult { tag, notices, ..ExecResult::default() })

@@ -75,7 +75,7 @@ pub(crate) const TRANSACTIONS: Columns = &[
 ];
 
 /// Returns the names of the table's columns that SHOW displays.
-fn shown(what: Activity) -> &'static [&'static str] {
+fn show_columns(what: Activity) -> &'static [&'static str] {
     match what {
         Activity::Sessions => &[
             "node_id",
@@ -117,8 +117,8 @@ fn table(what: Activity) -> Columns {
 }
 
 /// Returns the positions in the table of the columns that SHOW displays.
-fn places(what: Activity) -> impl Iterator<Item = usize> {
-    shown(what)
+fn show_column_positions(what: Activity) -> impl Iterator<Item = usize> {
+    show_columns(what)
         .iter()
         .filter_map(move |name| table(what).iter().position(|(column, _)| column == name))
 }
@@ -130,22 +130,22 @@ pub(crate) fn columns(what: Activity) -> Vec<Column> {
         let name = if *name == "id" { "txn_id" } else { name };
         Column::new(name, *ty)
     };
-    places(what).filter_map(|at| table(what).get(at).map(column)).collect()
+    show_column_positions(what).filter_map(|at| table(what).get(at).map(column)).collect()
 }
 
 /// Returns the rows of SHOW. Internal sessions are included only with `all`.
 pub(crate) async fn rows(info: &SessionInfo, what: Activity, local: bool, all: bool) -> Vec<Row> {
     let listed = sessions(&info.node, local).await;
     let theirs = |session: &SqlSession| all || !session.application_name.starts_with(INTERNAL);
-    let rows = make(what, &listed, theirs);
-    let places: Vec<usize> = places(what).collect();
+    let rows = session_rows(what, &listed, theirs);
+    let places: Vec<usize> = show_column_positions(what).collect();
     let pick = |row: Row| places.iter().filter_map(|at| row.get(*at).cloned()).collect();
     rows.into_iter().map(pick).collect()
 }
 
 /// The rows of a table of `crdb_internal`.
 pub(crate) async fn table_rows(info: &SessionInfo, what: Activity, local: bool) -> Vec<Row> {
-    make(what, &sessions(&info.node, local).await, |_| true)
+    session_rows(what, &sessions(&info.node, local).await, |_| true)
 }
 
 /// A node's sessions, or the error from requesting them.
@@ -164,7 +164,11 @@ async fn sessions(node: &SqlNode, local: bool) -> Vec<NodeSessions> {
     listed
 }
 
-fn make(what: Activity, listed: &[NodeSessions], wanted: impl Fn(&SqlSession) -> bool) -> Vec<Row> {
+fn session_rows(
+    what: Activity,
+    listed: &[NodeSessions],
+    wanted: impl Fn(&SqlSession) -> bool,
+) -> Vec<Row> {
     let mut rows = Vec::new();
     for (node, response) in listed {
         match response {

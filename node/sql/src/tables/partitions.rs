@@ -41,7 +41,7 @@ pub(super) fn rows(
         for (partition, zone) in table.primary.partitioning.partitions.iter().zip(zones) {
             let parent = partition.parent.and_then(|id| table.primary.partitioning.get(id));
             let own = catalog.zones.own(zone.path().id());
-            let whole = catalog.zones.effective(&zone.governing(catalog).path());
+            let whole = catalog.zones.effective(&zone.nearest_configured(catalog).path());
             rows.push(vec![
                 Datum::text(object.database.as_str()),
                 Datum::text(table.name.as_str()),
@@ -72,7 +72,7 @@ pub(super) async fn region_rows(info: &SessionInfo) -> Result<Vec<Row>> {
 pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> String {
     let statement = |object: ZoneObject| {
         let own = catalog.zones.own(object.path().id())?;
-        Some(format!(";\n{}", own.to_sql(&object.shown(catalog))))
+        Some(format!(";\n{}", own.to_sql(&object.qualified_name(catalog))))
     };
     let zones: String = ZoneObject::within(table).filter_map(statement).collect();
     let clause = partition_by(table, None, "");

@@ -55,11 +55,11 @@ impl<'a> Request<'a> {
     }
 
     /// Whether a range gets one row for each table in it.
-    fn expands(&self) -> bool {
+    fn has_row_per_table(&self) -> bool {
         self.tables || self.indexes
     }
 
-    fn form(&self) -> KeyFormat {
+    fn key_format(&self) -> KeyFormat {
         match self.of {
             RangesTarget::Table(of) if of.index.is_some() => KeyFormat::Index,
             RangesTarget::Table(_) if self.indexes => KeyFormat::TableIndexes,
@@ -75,8 +75,8 @@ impl<'a> Request<'a> {
             (true, &[Col::StartKey, Col::EndKey]),
             (self.keys, &[Col::RawStartKey, Col::RawEndKey]),
             (true, &[Col::RangeId]),
-            (self.expands() && cluster, &[Col::DatabaseName]),
-            (self.expands() && named, &[Col::SchemaName, Col::TableName, Col::TableId]),
+            (self.has_row_per_table() && cluster, &[Col::DatabaseName]),
+            (self.has_row_per_table() && named, &[Col::SchemaName, Col::TableName, Col::TableId]),
             (self.tables, &[Col::TableStartKey, Col::TableEndKey]),
             (self.tables && self.keys, &[Col::RawTableStartKey, Col::RawTableEndKey]),
             (self.indexes, &[Col::IndexName, Col::IndexId, Col::IndexStartKey, Col::IndexEndKey]),
@@ -190,7 +190,7 @@ pub(crate) async fn ranges_rows(
 ) -> Result<Vec<Row>> {
     let request = Request::new(of, options)?;
     let objects = objects(info, catalog, of)?;
-    let by_index = request.indexes || request.form() == KeyFormat::Index;
+    let by_index = request.indexes || request.key_format() == KeyFormat::Index;
     let span_of =
         |o: &TableSpans| if by_index { o.index_span.clone() } else { o.table_span.clone() };
     if request.explain {
@@ -211,7 +211,7 @@ pub(crate) async fn ranges_rows(
     let columns = request.columns();
     let mut rows = Vec::new();
     let mut line = |range: &RangeInfo, object: Option<&TableSpans>| {
-        let line = RangeRow { range, object, form: request.form(), localities: &localities };
+        let line = RangeRow { range, object, form: request.key_format(), localities: &localities };
         let zone = zones.as_ref().map(|zones| zone_config(catalog, zones, range.start()));
         rows.push(columns.iter().map(|column| line.cell(*column)).chain(zone).collect());
     };
@@ -221,7 +221,7 @@ pub(crate) async fn ranges_rows(
         match (inside.as_slice(), of) {
             ([], RangesTarget::Cluster) => line(range, None),
             ([], _) => {}
-            ([first, ..], _) if !request.expands() => line(range, Some(first)),
+            ([first, ..], _) if !request.has_row_per_table() => line(range, Some(first)),
             (all, _) => all.iter().for_each(|object| line(range, Some(object))),
         }
     }

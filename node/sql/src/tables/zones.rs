@@ -90,10 +90,10 @@ fn indexed_table(
 /// the object that governs the target.
 pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Result<Row> {
     let object = object(info, catalog, target)?;
-    let governing = object.governing(catalog);
+    let governing = object.nearest_configured(catalog);
     let path = governing.path();
     let as_written = path == object.path() && !matches!(object, ZoneObject::Named(_));
-    let shown = if as_written { target.to_string() } else { governing.shown(catalog) };
+    let shown = if as_written { target.to_string() } else { governing.qualified_name(catalog) };
     let sql = catalog.zones.effective(&path).to_sql(&shown);
     Ok(vec![text(shown), text(sql)])
 }
@@ -113,7 +113,7 @@ pub(super) fn rows(catalog: &CatalogData) -> Vec<Row> {
 fn configured(catalog: &CatalogData) -> Vec<(ZoneObject, String)> {
     let mut objects = ZoneObject::configured(catalog);
     objects.sort_by_key(|object| split_zone_id(object.path().id()));
-    objects.iter().map(|object| (object.clone(), object.shown(catalog))).collect()
+    objects.iter().map(|object| (object.clone(), object.qualified_name(catalog))).collect()
 }
 
 /// The columns of `crdb_internal.zones` from `range_name` to `partition_name`.

@@ -5,8 +5,8 @@ use std::collections::HashSet;
 use crdb_keys::Key;
 use crdb_value::{Result, Row};
 
-use super::rows::{WriteOutcome, assigned, insert_rows, returned};
-use super::unique::{duplicate, identity};
+use super::rows::{WriteOutcome, apply_assignments, evaluate_returning, insert_rows};
+use super::unique::{identity, unique_violation};
 use super::writer::RowWriter;
 use crate::encoding::encode_row_key;
 use crate::exec::{ExecCtx, Op};
@@ -35,7 +35,7 @@ async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Wr
         for row in input {
             ctx.yield_budget.spend().await?;
             let old = row.get(..width).unwrap_or(&row);
-            let mut new = assigned(ctx, table, &plan.sets, old, &row)?;
+            let mut new = apply_assignments(ctx, table, &plan.sets, old, &row)?;
             let key = encode_row_key(table, old);
             RowWriter(table).replace(ctx, key, &new).await?;
             if plan.returning.is_some() {
@@ -43,7 +43,7 @@ async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Wr
                 changed.push(new);
             }
         }
-        outcome.rows.extend(returned(ctx, &changed, plan.returning.as_deref()).await?);
+        outcome.rows.extend(evaluate_returning(ctx, &changed, plan.returning.as_deref()).await?);
     }
     Ok(outcome)
 }
@@ -64,7 +64,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
         if !old_keys.insert(old_key.clone()) {
             continue;
         }
-        let new = assigned(ctx, table, &plan.sets, old, &row)?;
+        let new = apply_assignments(ctx, table, &plan.sets, old, &row)?;
         // The old row is already accounted for.
         ctx.hold_row(&new)?;
         let new_key = ctx.row_key(table, &new)?;
@@ -89,7 +89,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
         for (_, key, row) in &changed {
             ctx.yield_budget.spend().await?;
             if !seen.insert(identity(table, key, row)) {
-                return Err(duplicate(ctx, table, row));
+                return Err(unique_violation(ctx, table, row));
             }
         }
     }
@@ -104,7 +104,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
         }
     }
     insert_rows(ctx, table, moved_keys, &moved, implicit).await?;
-    let rows = returned(ctx, &out, plan.returning.as_deref()).await?;
+    let rows = evaluate_returning(ctx, &out, plan.returning.as_deref()).await?;
     Ok(WriteOutcome { count, rows, unchecked: moved })
 }
 
@@ -127,7 +127,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
         }
     }
     let count = out.len();
-    let rows = returned(ctx, &out, plan.returning.as_deref()).await?;
+    let rows = evaluate_returning(ctx, &out, plan.returning.as_deref()).await?;
     Ok(WriteOutcome { count, rows, ..WriteOutcome::default() })
 }
 
@@ -144,7 +144,7 @@ async fn delete_streaming(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Wr
             let key = encode_row_key(table, row.get(..table.columns.len()).unwrap_or(row));
             RowWriter(table).delete(ctx, key).await?;
         }
-        outcome.rows.extend(returned(ctx, &input, plan.returning.as_deref()).await?);
+        outcome.rows.extend(evaluate_returning(ctx, &input, plan.returning.as_deref()).await?);
     }
     Ok(outcome)
 }

@@ -5,8 +5,10 @@ use std::collections::{HashMap, HashSet};
 use crdb_keys::Key;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
-use super::rows::{WriteOutcome, assigned, check_not_null, insert_rows, returned};
-use super::unique::{duplicate, identity, lock_rows};
+use super::rows::{
+    WriteOutcome, apply_assignments, check_not_null, evaluate_returning, insert_rows,
+};
+use super::unique::{identity, lock_rows, unique_violation};
 use super::writer::RowWriter;
 use crate::catalog::TableDesc;
 use crate::encoding::{RowDecoder, has_exact_keys};
@@ -20,10 +22,10 @@ struct WrittenKeys(HashSet<Key>);
 impl WrittenKeys {
     /// Adds a key and returns whether it is new. Its memory stays reserved until the statement
     /// ends.
-    fn first_time(&mut self, ctx: &mut ExecCtx<'_>, key: &Key) -> Result<bool> {
+    fn insert_if_new(&mut self, ctx: &mut ExecCtx<'_>, key: &Key) -> Result<bool> {
         let first = self.0.insert(key.clone());
         if first {
-            ctx.hold(2 * size_of::<Key>() + key.len())?;
+            ctx.reserve_memory(2 * size_of::<Key>() + key.len())?;
         }
         Ok(first)
     }
@@ -177,7 +179,7 @@ async fn insert_input(
     }
     let written = if proven.is_empty() { &unchecked } else { &proven };
     let count = written.len();
-    let rows = returned(ctx, written, plan.returning.as_deref()).await?;
+    let rows = evaluate_returning(ctx, written, plan.returning.as_deref()).await?;
     Ok(WriteOutcome { count, rows, unchecked })
 }
 
@@ -202,7 +204,7 @@ async fn insert_new(
         for (key, row) in &rows {
             ctx.yield_budget.spend().await?;
             if !seen.insert(identity(table, key, row)) {
-                return Err(duplicate(ctx, table, row));
+                return Err(unique_violation(ctx, table, row));
             }
         }
     }
@@ -213,7 +215,7 @@ async fn insert_new(
 
 /// Looks up and locks the keys of as many leading `rows` as fit in one request. Returns that
 /// number, and the existing rows with their stored keys, indexed by [`identity`].
-async fn existing(
+async fn lock_existing_rows(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     rows: &[(Key, Row)],
@@ -250,7 +252,7 @@ async fn upsert(
     let table = &plan.table;
     for (key, row) in &rows {
         ctx.yield_budget.spend().await?;
-        if !seen.first_time(ctx, &identity(table, key, row))? {
+        if !seen.insert_if_new(ctx, &identity(table, key, row))? {
             return Err(affected_twice("UPSERT"));
         }
     }
@@ -265,7 +267,7 @@ async fn upsert(
     while rows.len() > 0 {
         let (count, mut found) = match blind {
             true => (rows.len(), HashMap::new()),
-            false => existing(ctx, table, rows.as_slice()).await?,
+            false => lock_existing_rows(ctx, table, rows.as_slice()).await?,
         };
         for (mut key, mut row) in rows.by_ref().take(count) {
             ctx.yield_budget.spend().await?;
@@ -307,11 +309,11 @@ async fn insert_or_update(
     let mut out = Resolved::default();
     let mut rows = rows.into_iter();
     while rows.len() > 0 {
-        let (count, mut found) = existing(ctx, table, rows.as_slice()).await?;
+        let (count, mut found) = lock_existing_rows(ctx, table, rows.as_slice()).await?;
         for (key, row) in rows.by_ref().take(count) {
             ctx.yield_budget.spend().await?;
             let identity = identity(table, &key, &row);
-            let again = !seen.first_time(ctx, &identity)?;
+            let again = !seen.insert_if_new(ctx, &identity)?;
             match (&plan.conflict, found.remove(&identity)) {
                 (Conflict::DoUpdate { .. }, _) if again => {
                     return Err(affected_twice("ON CONFLICT DO UPDATE"));
@@ -329,8 +331,8 @@ async fn insert_or_update(
                     {
                         continue;
                     }
-                    let new = assigned(ctx, table, sets, &old, &pair)?;
-                    change(ctx, table, key, new, autocommit, seen, &mut out).await?;
+                    let new = apply_assignments(ctx, table, sets, &old, &pair)?;
+                    update_existing_row(ctx, table, key, new, autocommit, seen, &mut out).await?;
                 }
                 _ => {}
             }
@@ -340,7 +342,7 @@ async fn insert_or_update(
 }
 
 /// Writes the new values of an existing row.
-async fn change(
+async fn update_existing_row(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     key: Key,
@@ -354,7 +356,7 @@ async fn change(
         RowWriter(table).replace(ctx, key, &new).await?;
     } else {
         RowWriter(table).delete(ctx, key).await?;
-        seen.first_time(ctx, &identity(table, &new_key, &new))?;
+        seen.insert_if_new(ctx, &identity(table, &new_key, &new))?;
         insert_rows(ctx, table, vec![new_key], std::slice::from_ref(&new), !autocommit).await?;
         out.moved.push(new.clone());
     }

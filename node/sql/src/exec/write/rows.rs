@@ -4,7 +4,7 @@
 use crdb_keys::Key;
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 
-use super::unique::{self, duplicate};
+use super::unique::{self, unique_violation};
 use super::writer::RowWriter;
 use crate::catalog::TableDesc;
 use crate::encoding::{checked_row_key, decode_row_key, encode_row_key, shown_implicit_key};
@@ -31,18 +31,20 @@ pub(crate) async fn commit_statement(
     unchecked: &[Row],
 ) -> Result<()> {
     match (ctx.txn.commit(ctx.write_flag, ctx.cancel).await?, table) {
-        (NewKeys::Exists(key), Some(table)) => Err(exists(ctx, table, unchecked, &key)),
+        (NewKeys::Exists(key), Some(table)) => {
+            Err(duplicate_key_error(ctx, table, unchecked, &key))
+        }
         _ => Ok(()),
     }
 }
 
 /// Returns the error for an inserted key that turned out to exist.
-fn exists(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlError {
+fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlError {
     if let Some(row) = rows.iter().find(|row| encode_row_key(table, row) == *key) {
-        return duplicate(ctx, table, row);
+        return unique_violation(ctx, table, row);
     }
     match decode_row_key(table, key) {
-        Ok(row) if ctx.inserts_unchecked => duplicate(ctx, table, &row),
+        Ok(row) if ctx.inserts_unchecked => unique_violation(ctx, table, &row),
         // The key was absent when it was locked, so this is a conflict with another transaction.
         _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
     }
@@ -68,11 +70,11 @@ pub(super) async fn insert_rows(
     for (row, key) in rows.iter().zip(keys) {
         ctx.yield_budget.spend().await?;
         if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
-            return Err(exists(ctx, table, rows, &key));
+            return Err(duplicate_key_error(ctx, table, rows, &key));
         }
     }
     if sends && let NewKeys::Exists(key) = ctx.txn.flush().await? {
-        return Err(exists(ctx, table, rows, &key));
+        return Err(duplicate_key_error(ctx, table, rows, &key));
     }
     Ok(())
 }
@@ -92,7 +94,7 @@ impl ExecCtx<'_> {
     }
 }
 
-fn shown(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
+fn display_value(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
     if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
 }
 
@@ -100,7 +102,8 @@ pub(super) fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]
     for (column, value) in table.columns.iter().zip(row) {
         if value.is_null() && !column.nullable {
             let visible = table.columns.iter().zip(row).filter(|(c, _)| !c.hidden);
-            let values: Vec<String> = visible.map(|(c, v)| shown(ctx, v, c.spec.ty)).collect();
+            let values: Vec<String> =
+                visible.map(|(c, v)| display_value(ctx, v, c.spec.ty)).collect();
             return Err(SqlError::new(
                 SqlState::NOT_NULL_VIOLATION,
                 format!("null value in column \"{}\" violates not-null constraint", column.name),
@@ -114,7 +117,7 @@ pub(super) fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]
 }
 
 /// Returns a copy of `old` with the assignments of a SET clause applied.
-pub(super) fn assigned(
+pub(super) fn apply_assignments(
     ctx: &ExecCtx<'_>,
     table: &TableDesc,
     sets: &[(usize, Expr)],
@@ -132,7 +135,7 @@ pub(super) fn assigned(
     Ok(new)
 }
 
-pub(super) async fn returned(
+pub(super) async fn evaluate_returning(
     ctx: &mut ExecCtx<'_>,
     rows: &[Row],
     returning: Option<&[Expr]>,

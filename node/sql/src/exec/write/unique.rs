@@ -89,7 +89,7 @@ pub(super) async fn check_absent(
         let Some(found) = lock_rows(ctx, table, &identities).await? else { continue };
         if let Some((_, row)) = identities.iter().zip(rows).find(|(it, _)| found.contains_key(*it))
         {
-            return Err(duplicate(ctx, table, row));
+            return Err(unique_violation(ctx, table, row));
         }
         keys = keys.get(count..).unwrap_or_default();
         rows = rows.get(count..).unwrap_or_default();
@@ -113,21 +113,21 @@ async fn lock_keys(
     let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
         LookupResult::Found(reply) => reply,
         LookupResult::OverBudget(largest) => {
-            ctx.lookups.found(largest);
+            ctx.lookups.record_row_size(largest);
             return Ok(None);
         }
     };
     let mut values = Vec::with_capacity(keys.len());
     for at in 0..keys.len() {
         let value = reply.value(at)?;
-        ctx.lookups.found(value.as_ref().map_or(0, Bytes::len));
+        ctx.lookups.record_row_size(value.as_ref().map_or(0, Bytes::len));
         values.push(value);
     }
     Ok(Some(values))
 }
 
 /// Returns the unique violation error for a row.
-pub(super) fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
+pub(super) fn unique_violation(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
     SqlError::new(
         SqlState::UNIQUE_VIOLATION,
         format!("duplicate key value violates unique constraint \"{}\"", table.primary.name),

@@ -94,5 +94,5 @@ fn convert(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 }
 
 fn extract(args: &[Datum]) -> Option<&Json> {
-    path::follow(json_at(args, 0), args.get(1..)?)
+    path::value_at_path(json_at(args, 0), args.get(1..)?)
 }

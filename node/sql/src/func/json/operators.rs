@@ -18,13 +18,13 @@ pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> 
         "@>" if both => (S::Jsonb, S::Bool, |_, l, r| Ok(contains(l, r))),
         "<@" if both => (S::Jsonb, S::Bool, |_, l, r| Ok(contains(r, l))),
         _ if l != S::Jsonb => return None,
-        "->" => (key, S::Jsonb, |_, l, r| Ok(member(l, r).map_or(Datum::Null, copied))),
+        "->" => (key, S::Jsonb, |_, l, r| Ok(member(l, r).map_or(Datum::Null, to_datum))),
         "->>" => (key, S::Text, |_, l, r| Ok(member(l, r).map_or(Datum::Null, as_text))),
-        "#>" => (texts, S::Jsonb, |_, l, r| Ok(at_path(l, r).map_or(Datum::Null, copied))),
+        "#>" => (texts, S::Jsonb, |_, l, r| Ok(at_path(l, r).map_or(Datum::Null, to_datum))),
         "#>>" => (texts, S::Text, |_, l, r| Ok(at_path(l, r).map_or(Datum::Null, as_text))),
-        "?" => (S::Text, S::Bool, |_, l, r| Ok(Datum::Bool(found(l, r).any(|yes| yes)))),
-        "?|" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(found(l, r).any(|yes| yes)))),
-        "?&" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(found(l, r).all(|yes| yes)))),
+        "?" => (S::Text, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).any(|yes| yes)))),
+        "?|" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).any(|yes| yes)))),
+        "?&" => (texts, S::Bool, |_, l, r| Ok(Datum::Bool(keys_present(l, r).all(|yes| yes)))),
         "-" if matches!(r, S::Array(_)) => (texts, S::Jsonb, |_, l, r| remove(value_of(l), r)),
         "-" => (key, S::Jsonb, |_, l, r| remove(value_of(l), r)),
         "#-" => (texts, S::Jsonb, |_, l, r| path::edit(value_of(l), steps(r), Edit::Remove)),
@@ -43,7 +43,7 @@ fn items(value: &Json) -> &[Json] {
     if let Json::Array(items) = value { items } else { slice::from_ref(value) }
 }
 
-fn copied(value: &Json) -> Datum {
+fn to_datum(value: &Json) -> Datum {
     Datum::json(value.clone())
 }
 
@@ -56,7 +56,7 @@ fn member<'a>(value: &'a Datum, key: &Datum) -> Option<&'a Json> {
 }
 
 fn at_path<'a>(value: &'a Datum, path: &Datum) -> Option<&'a Json> {
-    path::follow(value_of(value), steps(path))
+    path::value_at_path(value_of(value), steps(path))
 }
 
 pub(super) fn has_key(value: &Json, key: &str) -> bool {
@@ -67,23 +67,27 @@ pub(super) fn has_key(value: &Json, key: &str) -> bool {
 }
 
 /// Returns, for each non-NULL key, whether the value contains it.
-fn found(value: &Datum, keys: &Datum) -> impl Iterator<Item = bool> {
+fn keys_present(value: &Datum, keys: &Datum) -> impl Iterator<Item = bool> {
     steps(keys).iter().filter_map(Datum::as_str).map(|key| has_key(value_of(value), key))
 }
 
 /// Evaluates `whole @> part`. An array contains a bare scalar only at the top level.
 fn contains(whole: &Datum, part: &Datum) -> Datum {
     let (whole, part) = (value_of(whole), value_of(part));
-    Datum::Bool(if part.is_scalar() { items(whole).contains(part) } else { covers(whole, part) })
+    Datum::Bool(if part.is_scalar() {
+        items(whole).contains(part)
+    } else {
+        contains_nested(whole, part)
+    })
 }
 
-fn covers(whole: &Json, part: &Json) -> bool {
+fn contains_nested(whole: &Json, part: &Json) -> bool {
     match (whole, part) {
-        (Json::Object(whole), Json::Object(part)) => {
-            part.iter().all(|(key, part)| whole.get(key).is_some_and(|whole| covers(whole, part)))
-        }
+        (Json::Object(whole), Json::Object(part)) => part
+            .iter()
+            .all(|(key, part)| whole.get(key).is_some_and(|whole| contains_nested(whole, part))),
         (Json::Array(whole), Json::Array(part)) => {
-            part.iter().all(|part| whole.iter().any(|whole| covers(whole, part)))
+            part.iter().all(|part| whole.iter().any(|whole| contains_nested(whole, part)))
         }
         _ => whole == part,
     }

@@ -14,7 +14,7 @@ pub(super) fn position(len: usize, index: i64) -> Option<usize> {
 }
 
 /// Returns the value at the end of a path.
-pub(super) fn follow<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
+pub(super) fn value_at_path<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
     steps.iter().try_fold(value, |value, step| match value {
         Json::Object(map) => map.get(step.as_str()?),
         Json::Array(items) => items.get(position(items.len(), step.as_str()?.parse().ok()?)?),
