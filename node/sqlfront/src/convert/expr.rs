@@ -108,12 +108,12 @@ impl Converter<'_> {
                 let pos = items.first().map_or(self.last_pos, Expr::pos);
                 Ok(Expr::Array(items, pos))
             }
-            other => self.special(other),
+            other => self.convert_uncommon(other),
         }
     }
 
     /// Converts the less common expression forms.
-    fn special(&mut self, expr: sp::Expr) -> Result<Expr> {
+    fn convert_uncommon(&mut self, expr: sp::Expr) -> Result<Expr> {
         use sp::Expr as E;
         match expr {
             E::Case { case_token, end_token: _, operand, conditions, else_result } => {

@@ -27,7 +27,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
             range(cursor, start)
         }
         Some("PARTITION") => configure_zone(cursor, start),
-        Some("DATABASE") if zone::follows(cursor, 3) => configure_zone(cursor, start),
+        Some("DATABASE") if zone::is_configure_at(cursor, 3) => configure_zone(cursor, start),
         Some("DATABASE") if changes_regions(cursor) => Ok(multi_region(cursor, start)),
         _ => unsupported::unsupported(cursor),
     }
@@ -93,7 +93,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
         let partition_by = partition::partition_by(cursor)?;
         return Ok(Statement::Repartition(Box::new(Repartition { of, if_exists, partition_by })));
     }
-    if zone::follows(cursor, 0) && !if_exists {
+    if zone::is_configure_at(cursor, 0) && !if_exists {
         return zone::configure(cursor, zone::table_or_index(of, is_table), start);
     }
     if is_table && of.index.is_none() && adds_primary_key(cursor) {
@@ -132,7 +132,7 @@ fn add_primary_key(
 }
 
 fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
-    if zone::follows(cursor, 2) {
+    if zone::is_configure_at(cursor, 2) {
         let target = zone::target(cursor)?;
         return zone::configure(cursor, target, start);
     }

@@ -68,7 +68,7 @@ fn server_file(cursor: &Cursor<'_>) -> ParseError {
 /// Parses the parenthesized query of a COPY.
 fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     let tokens = cursor.take_rest();
-    let Some(end) = closing(&tokens) else {
+    let Some(end) = closing_paren_index(&tokens) else {
         cursor.replace(tokens);
         cursor.expect_open_paren()?;
         cursor.skip_rest();
@@ -91,7 +91,7 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
 }
 
 /// Returns the index of the parenthesis that closes the first token.
-fn closing(tokens: &[TokenWithSpan]) -> Option<usize> {
+fn closing_paren_index(tokens: &[TokenWithSpan]) -> Option<usize> {
     let mut open = 0_usize;
     for (at, token) in tokens.iter().enumerate() {
         match token.token {

@@ -48,7 +48,7 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
             pos,
         ));
     }
-    if scanner::tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
+    if scanner::count_tokens(sql, crate::MAX_TOKENS + 1) > crate::MAX_TOKENS {
         let message = format!(
             "the text has more than {} tokens (words, literals and symbols)",
             crate::MAX_TOKENS

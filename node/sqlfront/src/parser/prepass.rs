@@ -87,7 +87,7 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
             Some(expr)
         }
     };
-    cursor.replace(super::select_list::terminate(rewrite.tokens));
+    cursor.replace(super::select_list::insert_end_markers(rewrite.tokens));
     cursor.converter.placeholders = cursor.converter.placeholders.max(rewrite.placeholders);
     cursor.converter.index_hints = rewrite.index_hints;
     cursor.converter.locking = rewrite.locking;

@@ -8,7 +8,7 @@
 use std::ops::Range;
 
 /// Counts the tokens of a text, up to `max`.
-pub(super) fn tokens(text: &str, max: usize) -> usize {
+pub(super) fn count_tokens(text: &str, max: usize) -> usize {
     token_ranges(text).take(max).count()
 }
 
@@ -18,12 +18,14 @@ pub(crate) fn token_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
     std::iter::from_fn(move || {
         let rest = text.as_bytes().get(end..)?.trim_ascii_start();
         let length = match *rest.first()? {
-            quote @ (b'\'' | b'"') => quoted(rest, quote, false),
-            b'E' | b'e' if rest.get(1) == Some(&b'\'') => 1 + quoted(rest.get(1..)?, b'\'', true),
-            b'$' => dollar_quoted(rest).unwrap_or_else(|| word(rest)),
-            b'-' if rest.starts_with(b"--") => line(rest),
-            b'/' if rest.starts_with(b"/*") => comment(rest),
-            _ => word(rest),
+            quote @ (b'\'' | b'"') => quoted_length(rest, quote, false),
+            b'E' | b'e' if rest.get(1) == Some(&b'\'') => {
+                1 + quoted_length(rest.get(1..)?, b'\'', true)
+            }
+            b'$' => dollar_quoted(rest).unwrap_or_else(|| word_length(rest)),
+            b'-' if rest.starts_with(b"--") => line_length(rest),
+            b'/' if rest.starts_with(b"/*") => comment_length(rest),
+            _ => word_length(rest),
         };
         let start = text.len() - rest.len();
         end = start + length.max(1);
@@ -32,18 +34,18 @@ pub(crate) fn token_ranges(text: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// Returns the length of the leading word or number, or 1 for any other byte.
-fn word(rest: &[u8]) -> usize {
+fn word_length(rest: &[u8]) -> usize {
     let inside = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_' || **byte >= 0x80;
     rest.iter().take_while(inside).count().max(1)
 }
 
 /// Returns the length up to and including the first LF or CR.
-fn line(rest: &[u8]) -> usize {
+fn line_length(rest: &[u8]) -> usize {
     rest.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map_or(rest.len(), |at| at + 1)
 }
 
 /// Returns the length of the leading quoted string or name.
-fn quoted(rest: &[u8], quote: u8, escapes: bool) -> usize {
+fn quoted_length(rest: &[u8], quote: u8, escapes: bool) -> usize {
     let mut at = 1;
     while let Some(&byte) = rest.get(at) {
         if byte == quote && rest.get(at + 1) != Some(&quote) {
@@ -64,11 +66,11 @@ fn dollar_quoted(rest: &[u8]) -> Option<usize> {
         return None;
     }
     let mark = rest.get(..tag + 2)?;
-    Some(mark.len() + until(rest.get(mark.len()..)?, mark))
+    Some(mark.len() + length_through(rest.get(mark.len()..)?, mark))
 }
 
 /// Returns the length up to the end of the first `mark`.
-fn until(rest: &[u8], mark: &[u8]) -> usize {
+fn length_through(rest: &[u8], mark: &[u8]) -> usize {
     let mut at = 0;
     while let Some(found) =
         rest.get(at..).and_then(|r| r.iter().position(|b| Some(b) == mark.first()))
@@ -83,7 +85,7 @@ fn until(rest: &[u8], mark: &[u8]) -> usize {
 }
 
 /// Returns the length of the leading block comment, including nested ones.
-fn comment(rest: &[u8]) -> usize {
+fn comment_length(rest: &[u8]) -> usize {
     let (mut at, mut open) = (0, 0_usize);
     while let Some(here) = rest.get(at..).filter(|here| !here.is_empty()) {
         if here.starts_with(b"/*") {
@@ -104,7 +106,7 @@ fn comment(rest: &[u8]) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::tokens;
+    use super::count_tokens;
 
     #[test]
     fn literals_and_comments_are_one_each() {
@@ -129,8 +131,8 @@ mod tests {
             ("/* open", 1),
             ("é, ü", 3),
         ] {
-            assert_eq!(tokens(text, 100), count, "{text}");
+            assert_eq!(count_tokens(text, 100), count, "{text}");
         }
-        assert_eq!(tokens("1, 2, 3", 4), 4);
+        assert_eq!(count_tokens("1, 2, 3", 4), 4);
     }
 }

@@ -10,7 +10,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use crate::source::is_word;
 
 /// Inserts the marker before each clause that the library would take for an alias.
-pub(super) fn terminate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+pub(super) fn insert_end_markers(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let ends = ambiguous_ends(&tokens);
     if ends.is_empty() {
         return tokens;

@@ -266,7 +266,7 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
 
 /// Parses SHOW of a session variable, and rejects CockroachDB's unimplemented SHOW forms.
 fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
-    const NOT_YET: [&str; 17] = [
+    const UNIMPLEMENTED: [&str; 17] = [
         "SURVIVAL",
         "JOB",
         "JOBS",
@@ -286,7 +286,7 @@ fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
         "FINGERPRINTS",
     ];
     // Otherwise these would be reported as unknown variables.
-    if NOT_YET.contains(&head) {
+    if UNIMPLEMENTED.contains(&head) {
         return Err(ParseError::unsupported(format!("SHOW {head}"), pos));
     }
     if matches!(head, "DEFAULT") && cursor.peek_nth_word(1).as_deref() == Some("PRIVILEGES") {

@@ -7,7 +7,7 @@ use crate::ast::{ConfigureZone, Pos, Statement, TableOrIndex, ZoneAction, ZoneFi
 use crate::convert::Result;
 
 /// Whether `CONFIGURE` is the word `offset` tokens ahead.
-pub(super) fn follows(cursor: &Cursor<'_>, offset: usize) -> bool {
+pub(super) fn is_configure_at(cursor: &Cursor<'_>, offset: usize) -> bool {
     cursor.peek_nth_word(offset).as_deref() == Some("CONFIGURE")
 }
 
