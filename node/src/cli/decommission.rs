@@ -1,7 +1,7 @@
 //! `crdb node decommission` and `crdb node recommission`.
 //!
 //! ```text
-//! preflight (waits for repairs) ─▶ decommissioning ─▶ poll until no replica is left ─▶ decommissioned
+//! preflight (waits for repairs) ─▶ decommissioning ─▶ poll until no replicas ─▶ decommissioned
 //!      └─ refused: table, reasons, exit 1      └─ concurrent membership change: start over
 //! ```
 //!
@@ -281,13 +281,15 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
             let printed = session.print(&session.progress().await?, checked.as_ref());
             let found = checked.filter(|_| refused);
             return found.map_or(printed, |found| {
-                print_error(&format!("\n{}\n", blockers(&found)));
+                print_error(&format!("\n{}\n", format_blockers(&found)));
                 Err(Failure::new("Cannot decommission nodes."))
             });
         }
         let generation = checked.as_ref().map(|found| found.generation);
         match session.change(Membership::Decommissioning, generation).await {
-            Ok(()) => return watch(&session, args.wait, checked.as_ref()).await,
+            Ok(()) => {
+                return wait_until_decommissioned(&session, args.wait, checked.as_ref()).await;
+            }
             // Another client changed the membership, so repeat the preflight.
             Err(status) if status.code() == Code::Aborted => {}
             Err(status) => return Err(session.failure(&status)),
@@ -296,7 +298,7 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
 }
 
 /// Polls until the nodes hold no replicas, then marks them as decommissioned.
-async fn watch(
+async fn wait_until_decommissioned(
     session: &DecommissionClient,
     wait: Wait,
     checked: Option<&DecommissionPreflightResponse>,
@@ -319,7 +321,7 @@ async fn watch(
             print_error(&reasons);
             (shown, reported_at) = (report, Instant::now());
         } else if reported_at.elapsed() >= STALLED_AFTER {
-            print_error(&remaining(&rows));
+            print_error(&format_remaining(&rows));
             reported_at = Instant::now();
         } else {
             print_error(".");
@@ -447,7 +449,7 @@ fn table(
 }
 
 /// Formats the reasons why the preflight refused the decommission.
-fn blockers(checked: &DecommissionPreflightResponse) -> String {
+fn format_blockers(checked: &DecommissionPreflightResponse) -> String {
     let mut lines = vec!["ranges blocking decommission detected".to_owned()];
     let mut reasons = checked.nodes.iter().flat_map(|node| {
         node.blockers.iter().map(|blocker| {
@@ -463,7 +465,7 @@ fn blockers(checked: &DecommissionPreflightResponse) -> String {
 }
 
 /// Formats the remaining replicas of a stalled decommission, and any known blockers.
-fn remaining(rows: &[NodeDeparture]) -> String {
+fn format_remaining(rows: &[NodeDeparture]) -> String {
     let mut text = "\npossible decommission stall detected\n".to_owned();
     for row in rows {
         for replica in row.remaining.iter().take(LISTED_REPLICAS_MAX) {
@@ -556,15 +558,15 @@ mod tests {
 
     #[test]
     fn the_number_of_listed_reasons_is_limited() {
-        let one = blockers(&checked(&["likely not enough nodes in cluster"]));
+        let one = format_blockers(&checked(&["likely not enough nodes in cluster"]));
         expect![[r#"
             ranges blocking decommission detected
             n3 has 67 replicas blocked with error: "likely not enough nodes in cluster"
         "#]]
         .assert_eq(&one);
-        let many = blockers(&checked(&["a", "b", "c", "d", "e", "f"]));
+        let many = format_blockers(&checked(&["a", "b", "c", "d", "e", "f"]));
         assert!(many.ends_with("error: \"e\"\n...more blocking errors detected.\n"), "{many}");
-        let five = blockers(&checked(&["a", "b", "c", "d", "e"]));
+        let five = format_blockers(&checked(&["a", "b", "c", "d", "e"]));
         assert!(five.ends_with("error: \"e\"\n"), "{five}");
     }
 
@@ -584,7 +586,7 @@ mod tests {
             n3 still has replica id 2 for range r9
             n3 has 1 replicas blocked with error: "too full"
         "#]]
-        .assert_eq(&super::remaining(&[row]));
+        .assert_eq(&super::format_remaining(&[row]));
     }
 
     #[test]

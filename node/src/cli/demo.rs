@@ -50,7 +50,7 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
         Failure::new(format!("cannot make a directory for the stores: {error}"))
     })?;
     let mut nodes = Vec::new();
-    let outcome = start_and_use(args, &stores, &mut nodes).await;
+    let outcome = run_demo_cluster(args, &stores, &mut nodes).await;
     // Stop the nodes concurrently, so that none tries to transfer its leases.
     join_all(nodes.iter().map(Node::stop_now)).await;
     drop(nodes);
@@ -60,7 +60,7 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
     outcome
 }
 
-async fn start_and_use(
+async fn run_demo_cluster(
     args: &DemoArgs,
     stores: &TempDir,
     nodes: &mut Vec<Node>,

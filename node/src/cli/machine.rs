@@ -8,11 +8,11 @@ const FALLBACK_BYTES: u64 = 4 << 30;
 
 /// Bytes that this process may use.
 pub(crate) fn memory_bytes() -> u64 {
-    memory_by(&|path| std::fs::read_to_string(path).ok())
+    detect_memory(&|path| std::fs::read_to_string(path).ok())
 }
 
-fn memory_by(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
-    let physical = read(Path::new("/proc/meminfo")).as_deref().and_then(total);
+fn detect_memory(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
+    let physical = read(Path::new("/proc/meminfo")).as_deref().and_then(parse_total_memory);
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(limit_files).flatten();
     let limits = limits.filter_map(|file| read(&file)?.trim().parse().ok());
@@ -20,7 +20,7 @@ fn memory_by(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
 }
 
 /// Parses the total memory in bytes from `/proc/meminfo`.
-fn total(text: &str) -> Option<u64> {
+fn parse_total_memory(text: &str) -> Option<u64> {
     let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: u64 = total.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1 << 10)
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     fn memory(files: &[(&str, &str)]) -> u64 {
-        memory_by(&|path| {
+        detect_memory(&|path| {
             let found = files.iter().find(|(name, _)| Path::new(name) == path);
             found.map(|(_, text)| (*text).to_owned())
         })

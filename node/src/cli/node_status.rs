@@ -122,7 +122,7 @@ fn table(
         .iter()
         .filter(|node| match selection.node {
             Some(wanted) => id(node) == wanted,
-            None => selection.decommission || !is_gone(node),
+            None => selection.decommission || !is_decommissioned_and_down(node),
         })
         .collect();
     nodes.sort_by_key(|node| id(node));
@@ -233,7 +233,7 @@ fn is_member(node: &NodeStatus) -> bool {
 }
 
 /// Whether the node is decommissioned and down. Such nodes are hidden by default.
-fn is_gone(node: &NodeStatus) -> bool {
+fn is_decommissioned_and_down(node: &NodeStatus) -> bool {
     node.membership() == Membership::Decommissioned && !is_live(node)
 }
 
