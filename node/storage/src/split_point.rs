@@ -131,7 +131,7 @@ impl SplitPoint {
             let Some((key, bytes)) = next else {
                 return Ok(ControlFlow::Break(self.before.take().map(|(row, _)| row)));
             };
-            if let Some(found) = self.pass(&key, bytes) {
+            if let Some(found) = self.add_key(&key, bytes) {
                 return Ok(ControlFlow::Break(Some(found)));
             }
         }
@@ -139,12 +139,12 @@ impl SplitPoint {
     }
 
     /// Adds the `bytes` of a key; returns the split key once it is known.
-    fn pass(&mut self, key: &Key, bytes: u64) -> Option<Key> {
+    fn add_key(&mut self, key: &Key, bytes: u64) -> Option<Key> {
         let row = key.slice(..layout::row_start(key).map_or(key.len(), <[u8]>::len));
         if self.row.as_ref() != Some(&row) {
             if self.passed > 0 && row > self.start {
                 if self.passed >= self.wanted {
-                    return Some(self.nearest(row));
+                    return Some(self.nearest_row_start(row));
                 }
                 self.before = Some((row.clone(), self.passed));
             }
@@ -155,7 +155,7 @@ impl SplitPoint {
     }
 
     /// Returns the start of `row` or of the previous row, whichever is nearer to the target.
-    fn nearest(&mut self, row: Key) -> Key {
+    fn nearest_row_start(&mut self, row: Key) -> Key {
         let beyond = self.passed - self.wanted;
         match self.before.take() {
             Some((before, passed)) if self.wanted - passed < beyond => before,

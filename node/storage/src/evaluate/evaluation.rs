@@ -96,17 +96,17 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Records a conflict with another transaction's intent.
-    pub(super) fn block(&mut self, key: &Key, holder: kv::TxnMeta) {
+    pub(super) fn record_conflict(&mut self, key: &Key, holder: kv::TxnMeta) {
         self.blocking.insert(key.clone(), holder);
     }
 
-    pub(super) fn served(&mut self, span: Span, timestamp: Timestamp) {
+    pub(super) fn record_read(&mut self, span: Span, timestamp: Timestamp) {
         let by_txn = self.txn.is_some();
         self.out.reads.push(ServedRead { span, timestamp, by_txn });
     }
 
     /// Records that an intent or a transaction record is written at `timestamp`.
-    pub(super) fn raise_highest(&mut self, timestamp: Timestamp) {
+    pub(super) fn record_write_timestamp(&mut self, timestamp: Timestamp) {
         self.highest = self.highest.max(Some(timestamp));
     }
 

@@ -69,10 +69,10 @@ impl<R: Reader> Evaluation<'_, R> {
         if lock.is_some_and(|strength| self.skips_locked(&get.key, strength)) {
             return Ok(kv::GetResponse::default());
         }
-        let Some((value, own_intent)) = self.visible(&get.key, lock)? else {
+        let Some((value, own_intent)) = self.visible_value(&get.key, lock)? else {
             return Ok(kv::GetResponse::default());
         };
-        self.served(Span::point(get.key.clone()), self.read);
+        self.record_read(Span::point(get.key.clone()), self.read);
         let bytes = value.as_ref().filter(|_| !get.lock_only).map_or(0, Bytes::len);
         self.response_bytes += (get.key.len() + bytes) as u64;
         if let Some(strength) = lock
@@ -85,7 +85,7 @@ impl<R: Reader> Evaluation<'_, R> {
 
     /// Returns the value of a key as the batch sees it, and whether it comes from an intent of the
     /// batch's transaction. The outer `None` means that the key is skipped or in conflict.
-    fn visible(
+    fn visible_value(
         &mut self,
         key: &Key,
         lock: Option<LockStrength>,
@@ -97,7 +97,7 @@ impl<R: Reader> Evaluation<'_, R> {
             if self.is_own(&intent) {
                 return Ok(Some((intent.value, true)));
             }
-            match self.foreign(intent, lock) {
+            match self.classify_foreign_intent(intent, lock) {
                 None | Some(Overlay::Own(_)) => {}
                 Some(Overlay::Version(at, _)) if at > self.read => {
                     self.record_newer_version(key, at, lock);
@@ -106,13 +106,13 @@ impl<R: Reader> Evaluation<'_, R> {
                 Some(Overlay::Version(_, value)) => return Ok(Some((value, false))),
                 Some(Overlay::Foreign(holder)) => {
                     if lock.is_none() || !self.is_skip_locked() {
-                        self.block(key, holder);
+                        self.record_conflict(key, holder);
                     }
                     return Ok(None);
                 }
             }
         }
-        let version = mvcc::get_version(self.reader, key, self.version_ceiling(lock))?;
+        let version = mvcc::get_version(self.reader, key, self.max_version_timestamp(lock))?;
         match version {
             Some(version) if version.timestamp > self.read => {
                 self.record_newer_version(key, version.timestamp, lock);
@@ -129,7 +129,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let lock = self.lock_strength(scan.lock)?;
         let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
         let rows = self.rows(scan, &span, direction, lock)?;
-        let read = rows.served(&span, direction);
+        let read = rows.covered_span(&span, direction);
         let ScanState { mut response, arena, locked, newer, foreign, bytes, .. } = rows;
         response.rows = arena.into_rows();
         self.response_bytes += bytes;
@@ -137,7 +137,7 @@ impl<R: Reader> Evaluation<'_, R> {
         if let Some((key, existing)) = newer {
             self.record_newer_version(&key, existing, lock);
         }
-        self.served(read, self.read);
+        self.record_read(read, self.read);
         if let Some(strength) = lock {
             self.out.locks.extend(locked.into_iter().map(|key| (key, strength)));
         }
@@ -156,8 +156,8 @@ impl<R: Reader> Evaluation<'_, R> {
         direction: Direction,
         lock: Option<LockStrength>,
     ) -> Result<ScanState<'s>, EvalError> {
-        let ceiling = self.version_ceiling(lock);
-        let foreign = |intent: kv::Intent| self.foreign(intent, lock);
+        let ceiling = self.max_version_timestamp(lock);
+        let foreign = |intent: kv::Intent| self.classify_foreign_intent(intent, lock);
         let mut rows = ScanState::new(self, scan, lock);
         let mut left = span.clone();
         let mut times = 1_u64;
@@ -169,7 +169,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 mvcc::scan(self.reader, &left, ceiling, direction, &mut |key, version, value| {
                     Ok(plain.visit(self, key, &MergedEntry::Version(version, value)))
                 })?;
-                page = plain.served(&left, direction);
+                page = plain.covered_span(&left, direction);
                 let mut found = false;
                 lock::scan_intents(self.reader, &page, direction, &mut |_, intent| {
                     found = self.is_own(&intent) || foreign(intent).is_some();
@@ -180,7 +180,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 }
             }
             let mut visit = |key: &[u8], entry: MergedEntry<'_>| rows.visit(self, key, &entry);
-            self.merged(&page, ceiling, direction, &foreign, &mut visit)?;
+            self.visit_merged(&page, ceiling, direction, &foreign, &mut visit)?;
             left = match direction {
                 Direction::Forward => Span::new(page.end, span.end.clone()),
                 Direction::Reverse => Span::new(span.start.clone(), page.start),
@@ -198,7 +198,7 @@ impl<R: Reader> Evaluation<'_, R> {
 
     /// Visits the keys of `span`. The versions at `timestamp` are overlaid with intents and then
     /// with the writes of this batch. `foreign` classifies the intents of other transactions.
-    pub(super) fn merged(
+    pub(super) fn visit_merged(
         &self,
         span: &Span,
         timestamp: Timestamp,
@@ -298,7 +298,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Returns the highest timestamp at which an intent can affect a read.
-    fn ceiling(&self, lock: Option<LockStrength>) -> Timestamp {
+    fn max_intent_timestamp(&self, lock: Option<LockStrength>) -> Timestamp {
         match lock {
             Some(_) => Timestamp::MAX,
             None => {
@@ -309,10 +309,10 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Returns the highest timestamp at which a version can affect a read.
-    fn version_ceiling(&self, lock: Option<LockStrength>) -> Timestamp {
+    fn max_version_timestamp(&self, lock: Option<LockStrength>) -> Timestamp {
         match lock {
             Some(_) => Timestamp::MAX,
-            None => self.read.max(self.ceiling(lock).min(self.args.certain_above)),
+            None => self.read.max(self.max_intent_timestamp(lock).min(self.args.certain_above)),
         }
     }
 
@@ -324,11 +324,15 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Classifies another transaction's intent as a conflict, a visible version, or irrelevant.
-    fn foreign(&self, intent: kv::Intent, lock: Option<LockStrength>) -> Option<Overlay> {
+    fn classify_foreign_intent(
+        &self,
+        intent: kv::Intent,
+        lock: Option<LockStrength>,
+    ) -> Option<Overlay> {
         let kv::Intent { txn, value, .. } = intent;
         let holder = txn.unwrap_or_default();
         if lock.is_none() {
-            let ceiling = self.ceiling(lock);
+            let ceiling = self.max_intent_timestamp(lock);
             if holder.write_timestamp.is_some_and(|at| Timestamp::from(at) > ceiling) {
                 return None;
             }
@@ -419,7 +423,7 @@ impl<'a> ScanState<'a> {
         };
         let own = u64::from(matches!(entry, MergedEntry::Own(_)) && evaluation.has_own_intent(key));
         if self.keys_left == 0 {
-            self.response.resume = Some(self.rest(key));
+            self.response.resume = Some(self.resume_span_at(key));
             return ControlFlow::Break(());
         }
         self.keys_left -= 1;
@@ -428,7 +432,7 @@ impl<'a> ScanState<'a> {
             return ControlFlow::Continue(());
         }
         if self.response.count >= self.max_rows || self.bytes >= self.max_bytes {
-            self.response.resume = Some(self.rest(key));
+            self.response.resume = Some(self.resume_span_at(key));
             return ControlFlow::Break(());
         }
         // Conflicts count as rows too, so a limited scan does not wait for locks beyond its limit.
@@ -472,7 +476,7 @@ impl<'a> ScanState<'a> {
     }
 
     /// Returns the part of `span` that the response covers.
-    fn served(&self, span: &Span, direction: Direction) -> Span {
+    fn covered_span(&self, span: &Span, direction: Direction) -> Span {
         match (&self.response.resume, direction) {
             (None, _) => span.clone(),
             (Some(rest), Direction::Forward) => Span::new(span.start.clone(), rest.start.clone()),
@@ -481,7 +485,7 @@ impl<'a> ScanState<'a> {
     }
 
     /// Returns the resume span for a scan that stops before `key`.
-    fn rest(&self, key: &[u8]) -> kv::Span {
+    fn resume_span_at(&self, key: &[u8]) -> kv::Span {
         if self.scan.reverse {
             kv::Span { start: self.scan.start.clone(), end: encoding::next_key(key).into() }
         } else {

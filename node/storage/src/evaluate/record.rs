@@ -72,7 +72,10 @@ impl<R: Reader> Evaluation<'_, R> {
         if action == EndTxnAction::EndAbort {
             let meta = txn.clone();
             let write_timestamp = meta.write_timestamp;
-            self.put_record(txn, ended(meta, TxnStatus::Aborted, end.intents.clone(), record));
+            self.put_record(
+                txn,
+                finalized_record(meta, TxnStatus::Aborted, end.intents.clone(), record),
+            );
             return Ok(kv::EndTxnResponse { write_timestamp });
         }
         let asked = write_timestamp(txn)?;
@@ -93,7 +96,8 @@ impl<R: Reader> Evaluation<'_, R> {
             // A commit counts as a heartbeat, so that GC does not treat the record as abandoned
             // right away.
             let last_heartbeat = latest_heartbeat(record.as_ref(), self.args.now);
-            let committed = ended(meta, TxnStatus::Committed, end.intents.clone(), record);
+            let committed =
+                finalized_record(meta, TxnStatus::Committed, end.intents.clone(), record);
             TxnRecord { last_heartbeat, ..committed }
         } else {
             TxnRecord {
@@ -105,7 +109,7 @@ impl<R: Reader> Evaluation<'_, R> {
             }
         };
         self.put_record(txn, record);
-        self.raise_highest(needed);
+        self.record_write_timestamp(needed);
         Ok(kv::EndTxnResponse { write_timestamp: Some(needed.into()) })
     }
 
@@ -149,7 +153,7 @@ impl<R: Reader> Evaluation<'_, R> {
                     return answer(record);
                 }
                 let meta = record.meta.clone().unwrap_or_else(|| pushee.clone());
-                let aborted = ended(meta, TxnStatus::Aborted, Vec::new(), Some(record));
+                let aborted = finalized_record(meta, TxnStatus::Aborted, Vec::new(), Some(record));
                 // A transaction that has no record and is too old to create one is already aborted.
                 if existing.is_some() || self.may_create(pushee) {
                     self.put_record(pushee, aborted.clone());
@@ -185,7 +189,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let status =
             if recover.implicitly_committed { TxnStatus::Committed } else { TxnStatus::Aborted };
         let meta = record.meta.clone().unwrap_or_else(|| txn.clone());
-        let record = ended(meta, status, Vec::new(), Some(record));
+        let record = finalized_record(meta, status, Vec::new(), Some(record));
         self.put_record(txn, record.clone());
         Ok(kv::RecoverTxnResponse { record: Some(record) })
     }
@@ -247,7 +251,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     fn may_create(&self, txn: &TxnMeta) -> bool {
-        after(began(txn), RECORD_WINDOW) > self.args.now
+        add_duration(start_timestamp(txn), RECORD_WINDOW) > self.args.now
     }
 
     fn check_may_create(&self, txn: &TxnMeta) -> Result<(), EvalError> {
@@ -259,7 +263,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let known = known_since(txn).max(record.meta.as_ref().map_or(Timestamp::ZERO, known_since));
         let last_active =
             record.last_heartbeat.map_or(known, |last_active| known.max(last_active.into()));
-        after(last_active, EXPIRES_AFTER) < self.args.now
+        add_duration(last_active, EXPIRES_AFTER) < self.args.now
     }
 }
 
@@ -275,16 +279,16 @@ fn check_txn(txn: Option<&TxnMeta>) -> Result<&TxnMeta, EvalError> {
     Ok(txn)
 }
 
-fn began(txn: &TxnMeta) -> Timestamp {
+fn start_timestamp(txn: &TxnMeta) -> Timestamp {
     txn.min_timestamp.map_or(Timestamp::ZERO, Into::into)
 }
 
 /// Returns the time at which the transaction began to send heartbeats.
 fn known_since(txn: &TxnMeta) -> Timestamp {
-    txn.known_since.map_or(Timestamp::ZERO, Into::into).max(began(txn))
+    txn.known_since.map_or(Timestamp::ZERO, Into::into).max(start_timestamp(txn))
 }
 
-pub(super) fn after(timestamp: Timestamp, duration: Duration) -> Timestamp {
+pub(super) fn add_duration(timestamp: Timestamp, duration: Duration) -> Timestamp {
     timestamp.add_nanos(crdb_keys::nanos(duration))
 }
 
@@ -305,7 +309,7 @@ fn latest_heartbeat(record: Option<&TxnRecord>, now: Timestamp) -> Option<kv::Ti
 
 /// Builds the record of a finalized transaction. If `intents` is empty, the previous record
 /// supplies the intent spans.
-fn ended(
+fn finalized_record(
     meta: TxnMeta,
     status: TxnStatus,
     mut intents: Vec<kv::Span>,

@@ -100,7 +100,7 @@ impl<R: Reader> Evaluation<'_, R> {
             lock::delete_intent(&mut self.out.batch, &key);
             self.resolution_stats.insert(key, stats);
         }
-        let done = done(span, resume.as_ref());
+        let done = completed_span(span, resume.as_ref());
         self.out.resolved.extend(done.clone().map(|done| (resolve.txn_id.clone(), done)));
         let done = done.map(|done| kv::Span { start: done.start, end: done.end });
         Ok(kv::ResolveIntentResponse { resolved, resume, done: done.into_iter().collect() })
@@ -175,7 +175,7 @@ impl<R: Reader> Evaluation<'_, R> {
 }
 
 /// Returns the part of `span` before the resume span `rest`, or `None` if that part is empty.
-fn done(span: Span, rest: Option<&kv::Span>) -> Option<Span> {
+fn completed_span(span: Span, rest: Option<&kv::Span>) -> Option<Span> {
     match rest {
         None => Some(span),
         Some(rest) => Some(Span::new(span.start, rest.start.clone())).filter(|s| s.start < s.end),

@@ -14,11 +14,11 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
         use request::Kind;
         match kind {
             Kind::Get(get) => {
-                spans.push((Span::point(get.key.clone()), locking(get.lock)));
+                spans.push((Span::point(get.key.clone()), read_latch_mode(get.lock)));
             }
             Kind::Scan(scan) => {
                 let span = Span::new(scan.start.clone(), scan.end.clone());
-                spans.push((span, locking(scan.lock)));
+                spans.push((span, read_latch_mode(scan.lock)));
             }
             Kind::Put(put) => spans.push((Span::point(put.key.clone()), Access::Write)),
             Kind::ConditionalPut(put) => {
@@ -90,7 +90,7 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
 
 /// Returns the latch mode of a read. A read that takes exclusive locks needs a write latch, to keep
 /// out other lockers between its lock table check and its acquisition.
-fn locking(strength: i32) -> Access {
+fn read_latch_mode(strength: i32) -> Access {
     if strength == kv::LockStrength::LockExclusive as i32 { Access::Write } else { Access::Read }
 }
 

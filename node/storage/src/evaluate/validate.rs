@@ -38,7 +38,7 @@ impl ValidationBudget {
         can
     }
 
-    fn least(self, other: Self) -> Self {
+    fn min_with(self, other: Self) -> Self {
         Self { keys: self.keys.min(other.keys), bytes: self.bytes.min(other.bytes) }
     }
 }
@@ -79,11 +79,11 @@ impl<R: Reader> Evaluation<'_, R> {
             let (mut for_versions, mut for_intents) = (budget, budget);
             let page = self.validate_versions(&span, (since, until), &mut for_versions)?;
             let page = self.validate_intents(page, (since, until), waits, &mut for_intents)?;
-            budget = for_versions.least(for_intents);
+            budget = for_versions.min_with(for_intents);
             if page.end < span.end {
                 rest.push(Span::new(page.end.clone(), span.end).into());
             }
-            self.served(page, until);
+            self.record_read(page, until);
         }
         if stops {
             // Later requests of the batch share the byte limit.

@@ -42,7 +42,7 @@ impl WriteBase {
 
 impl<R: Reader> Evaluation<'_, R> {
     pub(super) fn put(&mut self, put: &kv::PutRequest) -> Result<kv::PutResponse, EvalError> {
-        if let Some(base) = self.base(&put.key)? {
+        if let Some(base) = self.read_current_state(&put.key)? {
             self.write(&put.key, Some(put.value.clone()), base)?;
         }
         Ok(kv::PutResponse {})
@@ -53,7 +53,7 @@ impl<R: Reader> Evaluation<'_, R> {
         index: usize,
         put: &kv::ConditionalPutRequest,
     ) -> Result<kv::PutResponse, EvalError> {
-        let Some(base) = self.base(&put.key)? else { return Ok(kv::PutResponse {}) };
+        let Some(base) = self.read_current_state(&put.key)? else { return Ok(kv::PutResponse {}) };
         if base.value == put.expected {
             self.write(&put.key, Some(put.value.clone()), base)?;
             return Ok(kv::PutResponse {});
@@ -68,7 +68,7 @@ impl<R: Reader> Evaluation<'_, R> {
         &mut self,
         delete: &kv::DeleteRequest,
     ) -> Result<kv::DeleteResponse, EvalError> {
-        let Some(base) = self.base(&delete.key)? else {
+        let Some(base) = self.read_current_state(&delete.key)? else {
             return Ok(kv::DeleteResponse::default());
         };
         let existed = base.value.is_some();
@@ -77,7 +77,7 @@ impl<R: Reader> Evaluation<'_, R> {
             // it.
             WriteMode::Versions { at, .. } if !existed => {
                 self.check_above(&delete.key, base.newest, at);
-                self.served(crdb_keys::Span::point(delete.key.clone()), at);
+                self.record_read(crdb_keys::Span::point(delete.key.clone()), at);
             }
             _ => self.write(&delete.key, None, base)?,
         }
@@ -89,7 +89,9 @@ impl<R: Reader> Evaluation<'_, R> {
         increment: &kv::IncrementRequest,
     ) -> Result<kv::IncrementResponse, EvalError> {
         let key = &increment.key;
-        let Some(base) = self.base(key)? else { return Ok(kv::IncrementResponse::default()) };
+        let Some(base) = self.read_current_state(key)? else {
+            return Ok(kv::IncrementResponse::default());
+        };
         let old = match &base.value {
             None => 0_i64,
             Some(text) => std::str::from_utf8(text)
@@ -158,7 +160,7 @@ impl<R: Reader> Evaluation<'_, R> {
             }
         };
         let blocks = |intent: kv::Intent| Some(Overlay::Foreign(intent.txn.unwrap_or_default()));
-        self.merged(&span, Timestamp::MAX, Direction::Forward, &blocks, &mut visit)?;
+        self.visit_merged(&span, Timestamp::MAX, Direction::Forward, &blocks, &mut visit)?;
         if own_intent {
             return Err(one_phase_with_intents());
         }
@@ -171,20 +173,20 @@ impl<R: Reader> Evaluation<'_, R> {
             self.write(&key, None, WriteBase { value: None, newest, below, own: None })?;
         }
         let end = resume.as_ref().map_or(span.end, |resume| resume.start.clone());
-        self.served(crdb_keys::Span::new(span.start, end), at);
+        self.record_read(crdb_keys::Span::new(span.start, end), at);
         Ok(kv::DeleteRangeResponse { deleted, resume })
     }
 
     /// Reads the current state of a key that is about to be written. If another transaction has an
     /// intent there, records the conflict and returns `None`.
-    fn base(&mut self, key: &Key) -> Result<Option<WriteBase>, EvalError> {
+    fn read_current_state(&mut self, key: &Key) -> Result<Option<WriteBase>, EvalError> {
         check_key(key)?;
         if let Some(written) = self.written.get(key) {
             return Ok(Some(WriteBase::of(written.value.clone(), None)));
         }
         if let Some(intent) = lock::get_intent(self.reader, key)? {
             if !self.is_own(&intent) {
-                self.block(key, intent.txn.unwrap_or_default());
+                self.record_conflict(key, intent.txn.unwrap_or_default());
                 return Ok(None);
             }
             let WriteMode::Intents(txn) = self.writes else { return Err(one_phase_with_intents()) };
@@ -252,7 +254,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 asked.max(own).max(base.newest.max(floor).next())
             }
         };
-        self.raise_highest(timestamp);
+        self.record_write_timestamp(timestamp);
         Ok(PendingIntent { own: base.own, timestamp })
     }
 
@@ -268,7 +270,7 @@ impl<R: Reader> Evaluation<'_, R> {
     pub(super) fn flush_written(&mut self) -> Result<(), EvalError> {
         let written = std::mem::take(&mut self.written);
         if let (false, WriteMode::Versions { at, .. }) = (written.is_empty(), self.writes) {
-            self.raise_highest(at);
+            self.record_write_timestamp(at);
         }
         for (key, PendingWrite { value, below, intent }) in written {
             match (self.writes, intent) {

@@ -13,7 +13,7 @@ use crdb_proto::kv::{self, TxnStatus};
 
 use super::budget::ReadBudget;
 use crate::evaluate::evaluation::Evaluation;
-use crate::evaluate::record::{EXPIRES_AFTER, RECORD_WINDOW, after};
+use crate::evaluate::record::{EXPIRES_AFTER, RECORD_WINDOW, add_duration};
 use crate::lock::{self, LockKey};
 use crate::{Error, Family, Reader, mvcc};
 
@@ -84,15 +84,15 @@ fn is_old(record: &kv::TxnRecord, threshold: Timestamp, now: Timestamp) -> bool 
     let meta = record.meta.as_ref();
     let began = or_zero(meta.and_then(|meta| meta.min_timestamp));
     let last_active = began.max(or_zero(record.last_heartbeat));
-    let too_old = began < threshold && after(began, RECORD_WINDOW) < now;
+    let too_old = began < threshold && add_duration(began, RECORD_WINDOW) < now;
     match record.status() {
         TxnStatus::Aborted => too_old,
         TxnStatus::Pending => {
-            too_old && last_active < threshold && after(last_active, EXPIRES_AFTER) < now
+            too_old && last_active < threshold && add_duration(last_active, EXPIRES_AFTER) < now
         }
         TxnStatus::Staging | TxnStatus::Committed => {
             let written = or_zero(meta.and_then(|meta| meta.write_timestamp));
-            after(last_active.max(written), ABANDONED_AFTER) < now
+            add_duration(last_active.max(written), ABANDONED_AFTER) < now
         }
     }
 }
