@@ -61,7 +61,7 @@ impl Reader {
         if self.ended {
             return Ok(());
         }
-        self.lines.push(chunk).map_err(|error| error.with_context(self.here()))
+        self.lines.push(chunk).map_err(|error| error.with_context(self.error_context()))
     }
 
     /// Marks the end of the stream.
@@ -113,7 +113,7 @@ impl Reader {
     }
 
     /// Returns the error context for the record that is being read.
-    fn here(&self) -> String {
+    fn error_context(&self) -> String {
         format!("COPY {}, line {}", self.table, self.line + 1)
     }
 }

@@ -17,7 +17,7 @@ const NUMERIC_NAN: u16 = 0xC000;
 const NUMERIC_PINF: u16 = 0xD000;
 const NUMERIC_NINF: u16 = 0xF000;
 
-fn incorrect(ty: SqlType) -> SqlError {
+fn invalid_binary_error(ty: SqlType) -> SqlError {
     SqlError::new(
         SqlState::INVALID_BINARY,
         format!("incorrect binary data format for a value of type {ty}"),
@@ -93,7 +93,7 @@ impl Datum {
 
     /// Reads the binary form of a value of type `ty`.
     pub fn decode_binary(ty: SqlType, bytes: &[u8]) -> Result<Self> {
-        let bad = || incorrect(ty);
+        let bad = || invalid_binary_error(ty);
         Ok(match ty {
             SqlType::Bool => Self::Bool(fixed::<1>(bytes).ok_or_else(bad)? != [0]),
             SqlType::Int2 => Self::Int(i16::from_be_bytes(fixed(bytes).ok_or_else(bad)?).into()),
@@ -194,7 +194,7 @@ fn fixed<const N: usize>(bytes: &[u8]) -> Option<[u8; N]> {
 }
 
 fn decode_timestamp(ty: SqlType, bytes: &[u8]) -> Result<i64> {
-    match i64::from_be_bytes(fixed(bytes).ok_or_else(|| incorrect(ty))?) {
+    match i64::from_be_bytes(fixed(bytes).ok_or_else(|| invalid_binary_error(ty))?) {
         infinite @ (i64::MAX | i64::MIN) => Ok(infinite),
         micros => micros
             .checked_add(PG_EPOCH_MICROS)
@@ -214,7 +214,7 @@ fn take_i32(bytes: &mut &[u8]) -> Option<i32> {
 }
 
 fn decode_array(ty: SqlType, elem: SqlType, bytes: &[u8]) -> Result<Datum> {
-    let bad = || incorrect(ty);
+    let bad = || invalid_binary_error(ty);
     let mut rest = bytes;
     let dims = take_i32(&mut rest).ok_or_else(bad)?;
     take_i32(&mut rest).ok_or_else(bad)?;

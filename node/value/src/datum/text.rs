@@ -87,7 +87,7 @@ impl Datum {
                 }
                 Self::text(text)
             }
-            SqlType::Name => Self::text(cut_name(text)),
+            SqlType::Name => Self::text(truncate_name(text)),
             SqlType::QChar => Self::text(text.chars().next().map(String::from).unwrap_or_default()),
             SqlType::Bool => Self::Bool(parse_bool(text).ok_or_else(|| invalid(ty, text))?),
             SqlType::Int2 | SqlType::Int4 | SqlType::Int8 => Self::Int(parse_int(ty, text)?),
@@ -190,7 +190,7 @@ fn type_oid(name: &str) -> Option<u32> {
 }
 
 /// Truncates a name to 63 bytes, at a character boundary.
-fn cut_name(text: &str) -> &str {
+fn truncate_name(text: &str) -> &str {
     let at = (0..=63).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
     if text.len() <= 63 { text } else { text.get(..at).unwrap_or(text) }
 }
