@@ -206,7 +206,7 @@ impl Ledger {
             self.check_ranges(zone, check, &mut found);
             self.check_nodes(zone, check, &mut found);
         }
-        self.note_holders(zone, check.observation);
+        self.record_holders(zone, check.observation);
         self.record(found, from.min(check.now), check);
         self.trim(check.events_max);
     }
@@ -330,7 +330,7 @@ impl Ledger {
                 .holdings
                 .get(&store.node_id)
                 .unwrap_or(&NodeReplicas::Unreachable);
-            let range_ids = copies(zone, check.observation, id, holdings);
+            let range_ids = ranges_on_node(zone, check.observation, id, holdings);
             let outside =
                 ResidencyEvent { range_ids, ..event(OUTSIDE, id, format!("copies on {node}")) };
 
@@ -358,10 +358,10 @@ impl Ledger {
 
     /// Records which nodes hold copies, allowed or not, because a node may be unreachable by the
     /// time it is excluded.
-    fn note_holders(&mut self, zone: &Zone, observation: &Observation) {
+    fn record_holders(&mut self, zone: &Zone, observation: &Observation) {
         let mut holders: BTreeSet<u32> = self.holders.iter().copied().collect();
         for (node, holdings) in &observation.holdings {
-            if !copies(zone, observation, node.get(), holdings).is_empty() {
+            if !ranges_on_node(zone, observation, node.get(), holdings).is_empty() {
                 holders.insert(node.get());
             } else if !matches!(holdings, NodeReplicas::Unreachable) {
                 holders.remove(&node.get());
@@ -456,7 +456,12 @@ impl Ledger {
 
 /// Returns the ranges of `zone` that have a copy on `node`, according to their descriptors or to
 /// the node's own report.
-fn copies(zone: &Zone, observation: &Observation, node: u32, holdings: &NodeReplicas) -> Vec<u64> {
+fn ranges_on_node(
+    zone: &Zone,
+    observation: &Observation,
+    node: u32,
+    holdings: &NodeReplicas,
+) -> Vec<u64> {
     let ranges = zone.overlaps(&observation.ranges, |range| &range.descriptor);
     let ranges = ranges.iter().map(|(range, _)| &range.descriptor);
     let listed = ranges.filter(|range| range.replicas.iter().any(|it| it.node_id == node));

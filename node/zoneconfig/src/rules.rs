@@ -25,7 +25,7 @@ impl ZoneConfig {
 
     /// Fills in the fields that must accompany those already set, from the effective configuration
     /// `applies`.
-    pub(crate) fn complete(&mut self, applies: &Self) {
+    pub(crate) fn fill_dependent_fields(&mut self, applies: &Self) {
         if self.range_min_bytes.is_some() != self.range_max_bytes.is_some() {
             self.range_min_bytes = self.range_min_bytes.or(applies.range_min_bytes);
             self.range_max_bytes = self.range_max_bytes.or(applies.range_max_bytes);

@@ -189,7 +189,7 @@ impl ZoneConfigs {
             ZoneChange::Default => next = ZoneConfig::default(),
             ZoneChange::Yaml(text) => {
                 next.set_from_yaml(text)?;
-                next.complete(&self.effective(path));
+                next.fill_dependent_fields(&self.effective(path));
             }
             ZoneChange::Set(fields) => self.set(&mut next, path, fields)?,
             ZoneChange::Replace(fields) => {
