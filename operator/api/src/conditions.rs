@@ -1,37 +1,37 @@
-//! Conditions of a cluster: their types and how one replaces another.
+//! The condition types of a cluster, and functions that update a list of conditions.
 //!
 //! Invariants:
-//! 1. a condition's `lastTransitionTime` moves only when its status flips;
-//! 2. reasons are one CamelCase word and stable: people and tools match on them.
+//! 1. A condition's `lastTransitionTime` changes only when its status changes.
+//! 2. A reason is one CamelCase word and never changes, because users and tools match on it.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-/// Every wanted node is Ready (the summary).
+/// Every desired node is Ready. This is the summary condition.
 pub const READY: &str = "Ready";
-/// SQL can be served.
+/// The cluster can serve SQL.
 pub const AVAILABLE: &str = "Available";
-/// The operator is on its way to the declared state.
+/// The operator is moving the cluster towards the declared state.
 pub const PROGRESSING: &str = "Progressing";
-/// Something is wrong that does not heal by waiting alone.
+/// The cluster has a problem that will not resolve by itself.
 pub const DEGRADED: &str = "Degraded";
-/// The cluster was bootstrapped; never returns to False.
+/// The cluster has been bootstrapped. Never returns to False.
 pub const INITIALIZED: &str = "Initialized";
-/// Every range has as many replicas as its zone config asks for.
+/// Every range has as many replicas as its zone configuration requires.
 pub const FULLY_REPLICATED: &str = "FullyReplicated";
-/// Replicas are where the zone configs want them.
+/// All replicas satisfy the constraints of their zone configurations.
 pub const CONSTRAINTS_SATISFIED: &str = "ConstraintsSatisfied";
-/// A node is to leave the cluster.
+/// A node is being decommissioned, or is waiting to be.
 pub const DECOMMISSIONING: &str = "Decommissioning";
-/// Every wanted volume is bound.
+/// Every desired volume claim is bound.
 pub const STORAGE_READY: &str = "StorageReady";
 /// Connections are protected by valid certificates.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
-/// The SQL Service has an address and leads to ready nodes through the declared type.
+/// The SQL Service has an address and routes to ready nodes through the declared load balancer.
 pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
-/// The disruption budget lets a pod be evicted, as `kubectl drain` does.
+/// The PodDisruptionBudget allows a pod to be evicted, for example by `kubectl drain`.
 pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
 
-/// Every condition that is reported.
+/// All condition types that the operator reports.
 pub const ALL: [&str; 12] = [
     READY,
     AVAILABLE,
@@ -47,19 +47,19 @@ pub const ALL: [&str; 12] = [
     EVICTION_ALLOWED,
 ];
 
-/// Value of a condition.
+/// The status of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It holds.
+    /// The condition holds.
     True,
-    /// It does not hold.
+    /// The condition does not hold.
     False,
-    /// It cannot be told at the moment.
+    /// The operator cannot currently determine the status.
     Unknown,
 }
 
 impl State {
-    /// The text that the API uses.
+    /// Returns the status as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             State::True => "True",
@@ -75,7 +75,7 @@ impl From<bool> for State {
     }
 }
 
-/// Builds a condition as it would be if it had just changed.
+/// Builds a condition whose last transition time is `now`.
 pub fn condition(
     type_: &str,
     state: State,
@@ -102,10 +102,10 @@ pub fn condition(
     }
 }
 
-/// Longest message that is kept; the API allows more, people do not read it.
+/// The length limit of a message. The API allows more, but longer messages are unreadable.
 const MESSAGE_BYTES_MAX: usize = 2048;
 
-/// Puts a condition into the list, keeping the transition time when the status did not flip.
+/// Adds or replaces a condition. Keeps the transition time if the status is unchanged.
 pub fn set_condition(conditions: &mut Vec<Condition>, new: Condition) {
     match conditions.iter_mut().find(|old| old.type_ == new.type_) {
         Some(old) if old.status == new.status => {
@@ -116,12 +116,12 @@ pub fn set_condition(conditions: &mut Vec<Condition>, new: Condition) {
     }
 }
 
-/// The condition of a type, if it was ever set.
+/// Returns the condition of the given type, if it is set.
 pub fn find<'a>(conditions: &'a [Condition], type_: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.type_ == type_)
 }
 
-/// Whether a condition is there and True.
+/// Whether the condition is set and True.
 pub fn is_true(conditions: &[Condition], type_: &str) -> bool {
     find(conditions, type_).is_some_and(|condition| condition.status == "True")
 }

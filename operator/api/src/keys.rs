@@ -15,18 +15,18 @@ pub const LABEL_POOL: &str = "crdb.dev/pool";
 pub const LABEL_SLOT: &str = "crdb.dev/slot";
 /// Zone of a node or a proxy.
 pub const LABEL_ZONE: &str = "crdb.dev/zone";
-/// The program that a proxy runs: `envoy` or `haproxy`.
+/// The proxy implementation of a pod: `envoy` or `haproxy`.
 pub const LABEL_PROXY: &str = "crdb.dev/proxy";
-/// Set to `true`, it lifts the deletion protection of the object.
+/// The label that lifts an object's deletion protection when set to `true`.
 pub const LABEL_RELEASE: &str = "crdb.dev/release";
 
 /// Standard label: name of the application.
 pub const LABEL_NAME: &str = "app.kubernetes.io/name";
 /// Standard label: instance of the application, the cluster's name.
 pub const LABEL_INSTANCE: &str = "app.kubernetes.io/instance";
-/// Standard label: part of the application.
+/// Standard label: the component within the application.
 pub const LABEL_COMPONENT: &str = "app.kubernetes.io/component";
-/// Standard label: what manages the object.
+/// Standard label: the controller that manages the object.
 pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Standard label: the larger application.
 pub const LABEL_PART_OF: &str = "app.kubernetes.io/part-of";
@@ -48,7 +48,7 @@ pub const PLUGIN_MANAGER: &str = "kubectl-crdb";
 
 /// Hash of the user-visible inputs of a slot's pod.
 pub const ANNOTATION_REVISION: &str = "crdb.dev/revision";
-/// The restart that a pod was made for, from spec.upgrade.restartRequest.
+/// The value of spec.upgrade.restartRequest at the time a pod was created.
 pub const ANNOTATION_RESTART: &str = "crdb.dev/restart-request";
 /// Hash of the endpoints that a proxy's pod should have. A change makes the kubelet refresh the
 /// pod's volumes at once, instead of within a minute or two.
@@ -62,7 +62,7 @@ pub const ANNOTATION_STORE_UUID: &str = "crdb.dev/store-uuid";
 /// Membership of the node whose store is on a volume.
 pub const ANNOTATION_MEMBERSHIP: &str = "crdb.dev/membership";
 
-/// What becomes of the volume of a node that left: `Delete`, if that was the policy then.
+/// The volume policy recorded when a node was decommissioned. Set only if the policy was `Delete`.
 pub const ANNOTATION_DISPOSAL: &str = "crdb.dev/disposal";
 /// Value of [`ANNOTATION_DISPOSAL`].
 pub const DISPOSAL_DELETE: &str = "Delete";
@@ -70,7 +70,7 @@ pub const DISPOSAL_DELETE: &str = "Delete";
 /// Finalizer of a cluster whose volumes are deleted with it.
 pub const FINALIZER_VOLUMES: &str = "crdb.dev/delete-volumes";
 
-/// Prefix of every key of ours, reserved in what users add.
+/// The prefix of the operator's label and annotation keys. Users cannot add keys with it.
 pub const RESERVED_PREFIX: &str = "crdb.dev/";
 
 /// Labels that select every object of a cluster.
@@ -88,7 +88,7 @@ pub fn node_selector(cluster: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// Labels that select the pods to which a type of load balancer sends clients first.
+/// Labels that select the pods which accept client connections for a load balancer type.
 pub fn serving_selector(cluster: &str, type_: LoadBalancerType) -> BTreeMap<String, String> {
     let mut labels = node_selector(cluster);
     if type_ != LoadBalancerType::Service {
@@ -98,7 +98,7 @@ pub fn serving_selector(cluster: &str, type_: LoadBalancerType) -> BTreeMap<Stri
     labels
 }
 
-/// Labels that an object of the whole cluster carries.
+/// The labels of cluster-wide objects.
 pub fn cluster_labels(cluster: &str) -> BTreeMap<String, String> {
     let mut labels = cluster_selector(cluster);
     labels.insert(LABEL_COMPONENT.to_owned(), COMPONENT_CLUSTER.to_owned());
@@ -108,7 +108,7 @@ pub fn cluster_labels(cluster: &str) -> BTreeMap<String, String> {
     labels
 }
 
-/// Labels that the objects of one slot carry.
+/// The labels of one slot's objects.
 pub fn slot_labels(cluster: &str, pool: &str, slot: u32) -> BTreeMap<String, String> {
     let mut labels = cluster_labels(cluster);
     labels.insert(LABEL_COMPONENT.to_owned(), COMPONENT_NODE.to_owned());
@@ -117,7 +117,8 @@ pub fn slot_labels(cluster: &str, pool: &str, slot: u32) -> BTreeMap<String, Str
     labels
 }
 
-/// Label selector, in the text form of list calls, of what the operator made for any cluster.
+/// The label selector, in list-call syntax, for the objects that the operator manages in any
+/// cluster.
 pub fn managed_selector() -> String {
     format!("{LABEL_MANAGED_BY}={MANAGER},{LABEL_CLUSTER}")
 }

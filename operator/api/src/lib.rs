@@ -1,17 +1,14 @@
 //! The Kubernetes API of the database: custom resources, conditions, label keys and object names.
 //!
-//! What it is not: a client. It has no I/O, so that the operator, the kubectl plugin and the tests
-//! share one definition of what a cluster is called and how it reports its state.
-//!
-//! Flow: the types in [`v1alpha1`] generate `crds/*.yaml` (a test compares them), the API server
-//! stores objects of these types, the operator reads `spec` and writes `status`.
+//! This crate has no client and does no I/O. The operator, the kubectl plugin and the tests share
+//! it. The types in [`v1alpha1`] generate `crds/*.yaml`, and a test keeps the two in sync.
 //!
 //! Invariants:
-//! 1. one served version; a field is only added, optional and with a default, never renamed;
-//! 2. every list, map and string that a CEL rule reads is bounded, so that the API server can
-//!    bound the cost of the rule;
-//! 3. every rule that the schema states of one state of an object is checked again by the operator,
-//!    because an object may be older than a rule.
+//! 1. There is one served version. New fields are optional and have a default. No field is renamed.
+//! 2. Every list, map and string that a CEL rule reads has a size limit, so that the API server can
+//!    estimate the cost of the rule.
+//! 3. The operator rechecks every schema rule other than transition rules, because a stored object
+//!    may predate a rule.
 
 pub mod conditions;
 pub mod keys;
@@ -31,7 +28,7 @@ pub const GROUP: &str = "crdb.dev";
 /// The version that is served and stored.
 pub const VERSION: &str = "v1alpha1";
 
-/// Every custom resource definition with the name of its file under `crds/`.
+/// Returns every CRD with its file name under `crds/`.
 pub fn all_crds() -> Vec<(String, CustomResourceDefinition)> {
     let mut crd = CrdbCluster::crd();
     for version in &mut crd.spec.versions {
@@ -42,8 +39,8 @@ pub fn all_crds() -> Vec<(String, CustomResourceDefinition)> {
     vec![(format!("{}.yaml", crd.spec.names.plural), crd)]
 }
 
-/// Joins the lines of a description's paragraphs: `kubectl explain` breaks lines by itself, and
-/// keeps those of the comments in the source as well.
+/// Joins the lines of each paragraph in the schema's descriptions. `kubectl explain` wraps text
+/// itself and would also keep the line breaks of the source comments.
 fn flow(schema: &mut JSONSchemaProps) {
     if let Some(text) = &mut schema.description {
         let paragraphs = text.split("\n\n");

@@ -1,11 +1,11 @@
-//! Names of the objects and addresses that belong to a cluster.
+//! Names and addresses of the objects that belong to a cluster.
 //!
-//! Two clusters can ask for the same name (`prod` with pool `east-a` and `prod-east` with pool
-//! `a`); nothing here prevents it, the operator refuses to touch an object it does not own.
+//! Names can collide, as for cluster `prod` with pool `east-a` and cluster `prod-east` with pool
+//! `a`. The operator handles this by never modifying an object that it does not own.
 
 use std::fmt;
 
-/// Port of RPC and of the admin API; never behind the SQL Service.
+/// The port for RPC and the admin API. The SQL Service never exposes it.
 pub const RPC_PORT: u16 = 26258;
 /// Port of SQL in the pods.
 pub const SQL_PORT: u16 = 26257;
@@ -34,14 +34,13 @@ pub fn http_service(cluster: &str) -> String {
     format!("{cluster}-http")
 }
 
-/// Name of the objects of which a cluster has one of a kind: ServiceAccount, PodDisruptionBudget,
-/// NetworkPolicy.
+/// The name of a cluster's ServiceAccount, PodDisruptionBudget and NetworkPolicy.
 pub fn cluster_object(cluster: &str) -> String {
     format!("{cluster}-crdb")
 }
 
-/// One place for a node: a StatefulSet of one replica. Numbers rise within a pool and are never
-/// given out twice.
+/// The name of a slot, which is a single-replica StatefulSet that runs one node. Slot numbers
+/// increase within a pool and are never reused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SlotName {
     /// Name of the cluster.
@@ -53,7 +52,7 @@ pub struct SlotName {
 }
 
 impl SlotName {
-    /// Names one slot.
+    /// Creates a slot name.
     pub fn new(cluster: &str, pool: &str, number: u32) -> SlotName {
         SlotName { cluster: cluster.to_owned(), pool: pool.to_owned(), number }
     }
@@ -78,14 +77,14 @@ impl SlotName {
         format!("{}.{}.{namespace}.svc", self.pod(), peers_service(&self.cluster))
     }
 
-    /// Reads a slot out of the name of a StatefulSet of this cluster.
+    /// Parses the name of one of this cluster's StatefulSets.
     pub fn from_stateful_set(cluster: &str, name: &str) -> Option<SlotName> {
         let (pool, number) = name.strip_prefix(cluster)?.strip_prefix('-')?.rsplit_once('-')?;
         Some(SlotName::new(cluster, pool, number.parse().ok()?))
     }
 
-    /// Reads a slot out of an advertised address of this cluster, for example
-    /// `prod-east-a-2-0.prod-peers.db.svc:26258`. `None` for a name of another form.
+    /// Parses an address advertised by a node of this cluster, for example
+    /// `prod-east-a-2-0.prod-peers.db.svc:26258`. Returns `None` for any other form.
     pub fn from_address(cluster: &str, address: &str) -> Option<SlotName> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let (pod, rest) = host.split_once('.')?;

@@ -1,4 +1,4 @@
-//! The files under `crds/` are what the types say. `UPDATE_EXPECT=1` rewrites them.
+//! Checks that the files under `crds/` match the types. `UPDATE_EXPECT=1` rewrites them.
 
 use std::path::Path;
 

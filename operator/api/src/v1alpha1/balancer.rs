@@ -1,4 +1,4 @@
-//! What stands between clients and nodes, and what is reported of it.
+//! The spec and status of a cluster's load balancer.
 
 use std::fmt;
 
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::nodes::resources_schema;
 use super::{SqlService, yes};
 
-/// How clients reach the nodes.
+/// The load balancer for SQL clients.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -59,7 +59,7 @@ impl LoadBalancer {
     }
 }
 
-/// What balances connections.
+/// The load balancer implementation.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LoadBalancerType {
     /// A Kubernetes Service in front of all ready nodes.
@@ -72,7 +72,7 @@ pub enum LoadBalancerType {
 }
 
 impl LoadBalancerType {
-    /// The type in lower case, as labels, object names and the fields of the spec have it.
+    /// Returns the type in lower case, as used in labels, object names and spec fields.
     pub fn key(self) -> &'static str {
         match self {
             LoadBalancerType::Service => "service",
@@ -81,7 +81,7 @@ impl LoadBalancerType {
         }
     }
 
-    /// The type of a name in any case.
+    /// Parses a type name, ignoring case.
     pub fn parse(name: &str) -> Option<LoadBalancerType> {
         let all = [Self::Service, Self::Envoy, Self::HAProxy];
         all.into_iter().find(|type_| type_.key().eq_ignore_ascii_case(name))
@@ -101,21 +101,21 @@ pub struct ProxySpec {
     /// Proxies in each zone.
     #[schemars(range(min = 1, max = 16))]
     pub replicas: u32,
-    /// The most client connections of one proxy.
+    /// The limit on client connections per proxy.
     #[schemars(range(min = 1, max = 100_000))]
     pub max_connections: u32,
-    /// How long a proxy that is being replaced keeps its sessions. Afterwards the nodes end them
-    /// between transactions, with SQLSTATE 57P01.
+    /// The drain period of a proxy that is being replaced. After it, the nodes close the remaining
+    /// sessions between transactions, with SQLSTATE 57P01.
     #[schemars(range(min = 5, max = 86400))]
     pub drain_seconds: u32,
-    /// Tells the nodes the address of each client. Turn it off where the network rewrites source
-    /// addresses between pods; sessions are then cut when a proxy stops.
+    /// Passes each client's address to the nodes with the PROXY protocol. Turn it off if the
+    /// network rewrites source addresses between pods; a stopping proxy then drops its sessions.
     pub proxy_protocol: bool,
-    /// Full reference of the image; left out, the one that comes with the operator.
+    /// The full image reference. Defaults to the image that ships with the operator.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 512))]
     pub image: Option<String>,
-    /// Requests and limits of a proxy's container; left out, requests of 50m and 64Mi.
+    /// Resource requests and limits of the proxy container. Defaults to requests of 50m and 64Mi.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<ResourceRequirements>,
@@ -134,15 +134,15 @@ impl Default for ProxySpec {
     }
 }
 
-/// What stands between clients and nodes.
+/// The status of the load balancer.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct LoadBalancerStatus {
-    /// What new connections go through. It differs from the spec until that type is ready.
+    /// The type that handles new connections. It differs from the spec until the new type is ready.
     pub serving: LoadBalancerType,
     /// Proxies that get no new connections and wait for their sessions to end.
     pub draining_proxies: u32,
-    /// The longest drain of a node, by the cluster settings as they were last read.
+    /// The maximum duration of a node drain, computed from the last read cluster settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node_drain_seconds: Option<u32>,
     /// The zones that have nodes.
@@ -151,17 +151,17 @@ pub struct LoadBalancerStatus {
     pub zones: Vec<ZoneEndpoint>,
 }
 
-/// What serves the clients of one zone.
+/// The SQL endpoint of one zone.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneEndpoint {
-    /// The zone; for pools without one their region, or `default`.
+    /// The zone name. For pools without a zone, their region or `default`.
     pub name: String,
-    /// Host and port of the zone's own Service, with spec.loadBalancer.service.perZone.
+    /// Host and port of the zone's own Service, if spec.loadBalancer.service.perZone is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sql: Option<String>,
-    /// Nodes that take connections.
+    /// The number of nodes that accept connections.
     pub ready_nodes: u32,
-    /// Proxies of the declared type that take connections.
+    /// The number of proxies of the declared type that accept connections.
     pub ready_proxies: u32,
 }

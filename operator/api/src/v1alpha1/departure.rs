@@ -1,77 +1,77 @@
-//! Nodes that are to leave the cluster, to rest, or that are lost.
+//! Spec types for decommissioning, maintenance and node loss.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A node that is to leave the cluster.
+/// A request to decommission a node.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeDecommission {
-    /// Id that the database gave the node; it is never given out twice.
+    /// The node's ID in the database. IDs are never reused.
     #[serde(rename = "nodeID")]
     #[schemars(range(min = 1))]
     pub node_id: u32,
-    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster
-    /// is ignored, so that a manifest that is used again removes no node of the new cluster.
+    /// The ID of the node's cluster, from status.clusterID. An entry with another ID is ignored, so
+    /// that reusing a manifest cannot remove a node of a new cluster.
     #[serde(rename = "clusterID")]
     #[schemars(length(min = 1, max = 36))]
     pub cluster_id: String,
-    /// Store of the node. If the node has another one, the entry is ignored.
+    /// The UUID of the node's store. The entry is ignored if the node has a different store.
     #[serde(default, rename = "storeUUID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 36))]
     pub store_uuid: Option<String>,
-    /// Live, or Dead for a node that never returns. A node that is down is not removed as Live: it
-    /// may come back.
+    /// Live, or Dead for a node that will never return. With Live, a node that is down is not
+    /// removed, because it may come back.
     #[serde(default)]
     pub source: DepartureSource,
-    /// Adds a new node to the pool first. Without it the place stays empty.
+    /// Adds a replacement node to the pool first. Otherwise the pool keeps one node fewer.
     #[serde(default)]
     pub replace: bool,
-    /// Automatic, or Manual: the node stays, empty, until this is set to Automatic, and can be
-    /// taken back all the while.
+    /// Automatic or Manual. With Manual, the emptied node stays a member, and can be
+    /// recommissioned, until this is set to Automatic.
     #[serde(default)]
     pub finalize: Finalization,
-    /// Why, for people.
+    /// A free-text reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub reason: Option<String>,
 }
 
-/// Where the data of a node that leaves comes from.
+/// The source from which a decommissioned node's data is copied.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum DepartureSource {
-    /// The node is alive and hands its data over.
+    /// The node is live and transfers its own replicas.
     #[default]
     Live,
-    /// The node is lost; other replicas are copied.
+    /// The node is lost, so its ranges are copied from their other replicas.
     Dead,
 }
 
-/// What ends the membership of a node that is empty.
+/// The trigger that ends an emptied node's membership.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Finalization {
-    /// The operator, at once.
+    /// The operator ends it immediately.
     #[default]
     Automatic,
-    /// A change of this field to Automatic.
+    /// The operator waits until this field is changed to Automatic.
     Manual,
 }
 
-/// How nodes leave, and which ones leave when a pool shrinks.
+/// The concurrency of decommissions, and the scale-down order.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase", default)]
 pub struct DecommissionPolicy {
-    /// How many nodes of one zone may move their replicas at the same time. Nodes of different
-    /// zones always take turns. A pool without a zone counts as a zone of its own.
+    /// The number of nodes in one zone that may be decommissioned concurrently. Nodes in different
+    /// zones are always decommissioned in turn. A pool without a zone counts as its own zone.
     #[schemars(range(min = 1, max = 16))]
     pub max_parallel: u32,
-    /// A node from which no replica has moved for this long is reported as Stalled, and no longer
-    /// holds up the next node.
+    /// The time without progress after which a decommission is reported as Stalled and stops
+    /// blocking the next one.
     #[schemars(range(min = 60, max = 86400))]
     pub stalled_after_seconds: u32,
-    /// Which nodes leave when a pool has too many. The first rule that tells two nodes apart
-    /// decides; if none does, the newer node leaves.
+    /// The order in which nodes are removed when a pool is scaled down. The first rule that
+    /// distinguishes two nodes decides. If none does, the newer node is removed.
     #[schemars(length(max = 4))]
     pub victim_order: Vec<VictimRule>,
 }
@@ -86,49 +86,49 @@ impl Default for DecommissionPolicy {
     }
 }
 
-/// A reason to choose one node before another when a pool shrinks.
+/// A rule for choosing the node to remove when a pool is scaled down.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VictimRule {
-    /// It stands in spec.decommission. Such a node leaves whatever the order says.
+    /// Prefers a node listed in spec.decommission. Such a node is removed regardless of the order.
     Listed,
-    /// It does not serve.
+    /// Prefers a node that is not ready.
     NotReady,
-    /// Its slot has the higher number.
+    /// Prefers the higher slot number.
     Newest,
-    /// Its slot has the lower number.
+    /// Prefers the lower slot number.
     Oldest,
 }
 
-/// A node that is to serve nobody for a while.
+/// A request to drain a node for maintenance.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeMaintenance {
-    /// Id that the database gave the node.
+    /// The node's ID in the database.
     #[serde(rename = "nodeID")]
     #[schemars(range(min = 1))]
     pub node_id: u32,
-    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster
-    /// is ignored.
+    /// The ID of the node's cluster, from status.clusterID. An entry with another ID is ignored.
     #[serde(rename = "clusterID")]
     #[schemars(length(min = 1, max = 36))]
     pub cluster_id: String,
-    /// Why, for people.
+    /// A free-text reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256))]
     pub reason: Option<String>,
 }
 
-/// What happens when a node is lost: its store is gone, or its machine. A node whose process ends
-/// again and again is not lost.
+/// The handling of nodes whose store or machine is lost. A node in a crash loop does not count as
+/// lost.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLoss {
-    /// Never; WhenVolumeLost, when its data is gone for certain; or Always, also when its machine
-    /// is gone or does not answer. A new node takes the place of a lost one, whose volume is
-    /// treated as that of any node that leaves.
+    /// Never, WhenVolumeLost (the node's data is certainly gone) or Always (also if its machine is
+    /// gone or unreachable). A new node replaces the lost one, and the old volume is treated as
+    /// after any decommission.
     #[serde(default)]
     pub auto_replace: AutoReplace,
-    /// How long the database must not have heard of the node before that.
+    /// The time for which the database must have had no heartbeat from the node before it is
+    /// replaced.
     #[serde(default = "NodeLoss::default_grace_seconds")]
     #[schemars(range(min = 30, max = 604800))]
     pub grace_seconds: u32,
@@ -149,20 +149,20 @@ impl Default for NodeLoss {
     }
 }
 
-/// Which lost nodes are replaced without being told.
+/// The lost nodes that are replaced automatically.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AutoReplace {
-    /// None.
+    /// No node is replaced.
     Never,
-    /// Those whose data is gone.
+    /// Nodes whose data is gone.
     #[default]
     WhenVolumeLost,
-    /// Those whose machine is gone or does not answer, too.
+    /// Also nodes whose machine is gone or unreachable.
     Always,
 }
 
 impl AutoReplace {
-    /// The text that the API uses.
+    /// Returns the value as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             AutoReplace::Never => "Never",

@@ -1,8 +1,8 @@
 //! Version v1alpha1 of the API.
 //!
-//! The comments of this module are the text of `kubectl explain`. Rules that need only the object
-//! itself are CEL in the schema; what depends on the state of the cluster is checked by the
-//! operator, which reports it as a condition.
+//! The doc comments of this module are the text of `kubectl explain`. Rules that depend only on the
+//! object are CEL rules in the schema. The operator checks the rules that depend on the cluster's
+//! state, and reports violations as conditions.
 
 #![expect(unreachable_pub, reason = "the derive of KubeSchema makes hidden copies of the types")]
 
@@ -36,9 +36,9 @@ pub use status::{
     RemovalStatus, RemovalVerdict, VersionStatus,
 };
 
-/// Longest name of a cluster; names of derived objects stay within 63 characters.
+/// The length limit of a cluster name, which keeps derived object names within 63 characters.
 pub const CLUSTER_NAME_MAX: usize = 24;
-/// Longest name of a pool.
+/// The length limit of a pool name.
 pub const POOL_NAME_MAX: usize = 20;
 
 /// Desired state of a database cluster.
@@ -111,7 +111,7 @@ pub const POOL_NAME_MAX: usize = 20;
     )
 )]
 #[serde(rename_all = "camelCase")]
-// The rule of the profile stands here because a default must not break a rule of its own field.
+// The profile rule is on the spec because a field's default must satisfy the field's own rules.
 #[x_kube(
     validation = Rule::new("self.profile == 'Dev'").field_path(".profile").message(
         "only profile Dev is accepted: Production needs secure mode, which comes with a later version"
@@ -149,44 +149,44 @@ pub struct CrdbClusterSpec {
         regex(pattern = r"^v[0-9]+\.[0-9]+\.[0-9]+([-.][0-9A-Za-z.-]+)?$")
     )]
     pub version: String,
-    /// Where the image of the nodes comes from.
+    /// The container image of the nodes.
     #[serde(default)]
     pub image: Image,
-    /// How strict the cluster is: Production, or Dev for clusters whose data may be lost.
-    /// Only Dev is accepted until secure mode exists.
+    /// Production, or Dev for clusters whose data may be lost. Only Dev is accepted until secure
+    /// mode exists.
     #[serde(default)]
     pub profile: Profile,
-    /// How connections are protected. Required, and without a default.
+    /// TLS settings. Required, with no default.
     pub tls: Tls,
-    /// Regions and zones that pools may name.
+    /// The regions and zones that pools may refer to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub topology: Option<Topology>,
-    /// What every pool's nodes have in common.
+    /// Node settings shared by all pools.
     #[serde(default)]
     pub node_defaults: NodeDefaults,
-    /// Groups of nodes in one zone each. A pool can be removed once its nodes is 0.
+    /// Groups of nodes, each in one zone. A pool can be removed once its nodes field is 0.
     #[schemars(length(min = 1, max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub pools: Vec<Pool>,
-    /// Nodes that leave the cluster, each a place of its pool that stays empty, or is filled anew
-    /// with replace. Taking an entry back in time keeps the node. `kubectl crdb decommission`
-    /// writes them.
+    /// Nodes to decommission. Each entry reduces its pool by one node, unless it sets replace.
+    /// Removing an entry before the decommission completes keeps the node. `kubectl crdb
+    /// decommission` writes these entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
     pub decommission: Vec<NodeDecommission>,
-    /// How nodes leave, and which ones leave when a pool shrinks.
+    /// The concurrency of decommissions, and the scale-down order.
     #[serde(default)]
     pub decommission_policy: DecommissionPolicy,
-    /// Nodes that give their leases and clients away, and stay where they are with their data. They
-    /// serve again when their entries are taken out, or shortly after the operator is gone.
-    /// `kubectl crdb drain` writes them.
+    /// Nodes to drain for maintenance. A drained node keeps its data but has no leases or clients.
+    /// It serves again when its entry is removed, or shortly after the operator stops. `kubectl
+    /// crdb drain` writes these entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
     pub maintenance: Vec<NodeMaintenance>,
-    /// How many replicas data has, and where. The operator undoes what SQL changes in these
-    /// configurations, and leaves all others alone.
+    /// The number and placement of replicas. The operator reverts SQL changes to the zone
+    /// configurations declared here, and ignores all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,
     /// Regions of databases and partitions, a short form of replication.zoneConfigs.
@@ -194,31 +194,31 @@ pub struct CrdbClusterSpec {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub databases: Vec<Database>,
-    /// What happens when a node is lost.
+    /// The handling of lost nodes.
     #[serde(default)]
     pub node_loss: NodeLoss,
-    /// How changes reach nodes that run.
+    /// Rolling restarts of running nodes.
     #[serde(default)]
     pub upgrade: Upgrade,
-    /// How clients reach the nodes.
+    /// The load balancer for SQL clients.
     #[serde(default)]
     pub load_balancer: LoadBalancer,
     /// Enabled, or Paused: the operator only observes and writes status.
     #[serde(default)]
     pub reconcile: Reconcile,
-    /// What happens to volumes.
+    /// The retention of volumes after a deletion or decommission.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
     /// Whether deleting this object is refused, by the admission policy of the operator's chart.
     #[serde(default = "yes")]
     pub deletion_protection: bool,
-    /// Whether the network between pods is restricted.
+    /// The NetworkPolicy that restricts traffic between pods.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
 }
 
 impl CrdbClusterSpec {
-    /// Full reference of the nodes' image; a digest wins over the version.
+    /// Returns the full image reference of the nodes. A digest overrides the version.
     pub fn image_reference(&self) -> String {
         match &self.image.digest {
             Some(digest) => format!("{}@{digest}", self.image.repository),
@@ -226,7 +226,7 @@ impl CrdbClusterSpec {
         }
     }
 
-    /// Whether nodes of a cluster may share a machine when nothing else fits.
+    /// Returns the effective host anti-affinity, whose default depends on the profile.
     pub fn host_anti_affinity(&self) -> HostAntiAffinity {
         self.node_defaults.host_anti_affinity.unwrap_or(match self.profile {
             Profile::Production => HostAntiAffinity::Required,
@@ -234,7 +234,7 @@ impl CrdbClusterSpec {
         })
     }
 
-    /// The storage of a pool: its own, or the common one.
+    /// Returns the pool's storage settings, or the defaults if it has none.
     pub fn storage_of<'a>(&'a self, pool: &'a Pool) -> &'a Storage {
         pool.storage.as_ref().unwrap_or(&self.node_defaults.storage)
     }
@@ -244,17 +244,17 @@ fn yes() -> bool {
     true
 }
 
-/// How strict a cluster is.
+/// The strictness of a cluster's defaults and checks.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
-    /// Data matters: nothing is relaxed.
+    /// No check is relaxed.
     #[default]
     Production,
     /// Data may be lost: nodes may share a machine, storage may be ephemeral.
     Dev,
 }
 
-/// Where the image of the nodes comes from.
+/// The container image of the nodes.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Image {
@@ -262,14 +262,14 @@ pub struct Image {
     #[serde(default = "Image::default_repository")]
     #[schemars(length(min = 1, max = 255))]
     pub repository: String,
-    /// Digest that wins over the tag, for example sha256:6f0c...
+    /// A digest that overrides the tag, for example sha256:6f0c...
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 160), regex(pattern = r"^sha(256|512):[0-9a-f]{64,128}$"))]
     pub digest: Option<String>,
-    /// When the image is pulled.
+    /// The image pull policy.
     #[serde(default)]
     pub pull_policy: PullPolicy,
-    /// Names of Secrets of this namespace that hold credentials of the registry.
+    /// Names of Secrets in this namespace that hold registry credentials.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16), inner(length(min = 1, max = 253)))]
     pub pull_secrets: Vec<String>,
@@ -292,20 +292,20 @@ impl Default for Image {
     }
 }
 
-/// When an image is pulled.
+/// The image pull policy.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PullPolicy {
-    /// Unless the machine has it.
+    /// Pulls the image unless the machine already has it.
     #[default]
     IfNotPresent,
-    /// At each start.
+    /// Pulls the image at every start.
     Always,
-    /// Never; the machine must have it.
+    /// Never pulls the image.
     Never,
 }
 
 impl PullPolicy {
-    /// The text of the Pod API.
+    /// Returns the value as it appears in the Pod API.
     pub fn as_str(self) -> &'static str {
         match self {
             PullPolicy::IfNotPresent => "IfNotPresent",
@@ -315,12 +315,12 @@ impl PullPolicy {
     }
 }
 
-/// How connections are protected.
+/// TLS settings.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Tls {
-    /// Source of the certificates. Only Disabled is accepted until secure mode exists: traffic is
-    /// not encrypted and nobody is authenticated.
+    /// The source of the certificates. Only Disabled is accepted until secure mode exists: traffic
+    /// is not encrypted and clients are not authenticated.
     #[x_kube(validation = (
         "self == 'Disabled'",
         "only tls.mode Disabled is accepted: secure mode comes with a later version"
@@ -331,22 +331,22 @@ pub struct Tls {
 /// Source of the certificates.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TlsMode {
-    /// The operator runs its own authority.
+    /// The operator runs its own certificate authority.
     OperatorCA,
-    /// cert-manager issues them.
+    /// cert-manager issues the certificates.
     CertManager,
-    /// The user provides them in Secrets.
+    /// The user provides the certificates in Secrets.
     UserProvided,
     /// No certificates: plain text, no authentication.
     Disabled,
 }
 
-/// Regions and zones that pools may name.
+/// The regions and zones that pools may refer to.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Topology {
-    /// Regions. Where spec.replication declares the default without lease preferences, leases
-    /// prefer the regions in this order.
+    /// The regions. If spec.replication declares a default without lease preferences, leases prefer
+    /// the regions in this order.
     #[schemars(length(min = 1, max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub regions: Vec<Region>,
@@ -362,7 +362,7 @@ pub struct Region {
         regex(pattern = r"^[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$")
     )]
     pub name: String,
-    /// Zones, named as the label topology.kubernetes.io/zone of the machines names them.
+    /// The zones, as values of the Kubernetes node label topology.kubernetes.io/zone.
     #[serde(default)]
     #[schemars(
         length(max = 16),
@@ -375,49 +375,49 @@ pub struct Region {
     pub zones: Vec<String>,
 }
 
-/// How changes reach nodes that run.
+/// Rolling restarts of running nodes.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Upgrade {
-    /// Any new text restarts every node once, one after the other, each when all ranges have their
-    /// replicas again. A changed pod template reaches nodes in this way, or when their pods are
-    /// replaced for other reasons. `kubectl crdb restart` writes it.
+    /// Changing this value restarts every node once. Nodes restart in turn, each after all ranges
+    /// are fully replicated. A changed pod template takes effect at such a restart, or when a pod
+    /// is replaced for another reason. `kubectl crdb restart` sets this field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 63))]
     pub restart_request: String,
 }
 
-/// Whether the operator acts.
+/// Whether the operator reconciles the cluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Reconcile {
-    /// The operator brings about what is declared.
+    /// The operator reconciles the cluster to its spec.
     #[default]
     Enabled,
     /// The operator only observes and writes status.
     Paused,
 }
 
-/// What happens to volumes.
+/// The retention of volumes after a deletion or decommission.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DeletionPolicy {
-    /// When this object is deleted. With Delete the object stays until the operator has deleted the
-    /// volumes of all its nodes, also of those that left earlier.
+    /// The policy when this object is deleted. With Delete, a finalizer keeps the object until the
+    /// volumes of all nodes, including decommissioned ones, are deleted.
     #[serde(default)]
     pub when_deleted: VolumePolicy,
-    /// When a node has left the cluster for good. Delete concerns nodes that leave while it is set;
-    /// volumes that were kept before stay.
+    /// The policy when a node is decommissioned. Delete applies to nodes decommissioned while it is
+    /// set, not to volumes retained earlier.
     #[serde(default)]
     pub when_decommissioned: VolumePolicy,
 }
 
-/// What happens to a volume.
+/// The retention policy of a volume.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum VolumePolicy {
-    /// It stays.
+    /// The volume is kept.
     #[default]
     Retain,
-    /// It is deleted.
+    /// The volume is deleted.
     Delete,
 }
 

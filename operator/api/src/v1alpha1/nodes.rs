@@ -1,4 +1,4 @@
-//! What a node is made of: pools, storage, pod template.
+//! Spec types for nodes: pools, storage and the pod template.
 
 use std::collections::BTreeMap;
 
@@ -8,11 +8,11 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
-/// Sizes and numbers as Kubernetes writes them, none below zero.
+/// The pattern of a non-negative Kubernetes quantity.
 const QUANTITY_PATTERN: &str =
     r"^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$";
 
-/// Sizes above nothing.
+/// The pattern of a positive size.
 const SIZE_PATTERN: &str = r"^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$";
 
 fn size_schema(_: &mut SchemaGenerator) -> Schema {
@@ -24,8 +24,8 @@ fn size_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-// The generated schema takes any text, so that a typing error shows only when a node is made; and
-// it lets an explicit null stand, which is no quantity.
+// The derived schema accepts any string and an explicit null, so a typo would surface only when a
+// pod is created.
 fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "x-kubernetes-int-or-string": true,
@@ -35,8 +35,8 @@ fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-// The generated schema repeats the manual of quantities at every place and offers claims, which
-// need a pod that makes them.
+// The derived schema repeats the long description of quantities at every use, and offers resource
+// claims, which our pods do not declare.
 pub(super) fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
     let quantity = quantity_schema(generator);
     let map = |description: &str| {
@@ -51,13 +51,13 @@ pub(super) fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
         "type": "object",
         "nullable": true,
         "properties": {
-            "requests": map("What is set aside for the container, for example cpu: \"2\", memory: 8Gi."),
-            "limits": map("The most that the container may use, for example memory: 8Gi."),
+            "requests": map("The resources reserved for the container, for example cpu: \"2\", memory: 8Gi."),
+            "limits": map("The resource limits of the container, for example memory: 8Gi."),
         },
     })
 }
 
-/// What every pool's nodes have in common.
+/// Node settings shared by all pools.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeDefaults {
@@ -65,27 +65,28 @@ pub struct NodeDefaults {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<ResourceRequirements>,
-    /// Where a node keeps its data; fixed once the cluster is initialized.
+    /// The storage of each node. Immutable once the cluster is initialized.
     #[serde(default)]
     pub storage: Storage,
-    /// Flags of `crdb start` added to or taken from those that the operator passes.
+    /// Flags to add to, or remove from, the operator's `crdb start` command.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_args: Option<ExtraArgs>,
-    /// Labels, annotations and pod spec merged over what the operator makes. Fields that would give
-    /// pods more rights than nodes have (host paths, accounts, Secrets, privileges) are refused.
+    /// Labels, annotations and a pod spec that are merged into the generated pod template. Fields
+    /// that would grant more privileges (host paths, service accounts, Secrets, privileged mode)
+    /// are rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PodTemplate>,
-    /// See [`HostAntiAffinity`], whose comment is the one that the schema shows.
+    /// The schema shows the doc comment of [`HostAntiAffinity`] instead of this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_anti_affinity: Option<HostAntiAffinity>,
-    /// How long a node may take to stop. It is raised to the sum of the cluster settings
-    /// server.shutdown.* plus 30 s; less than 60 is refused.
+    /// The termination grace period of a node. It is raised to the sum of the cluster settings
+    /// server.shutdown.* plus 30 s. Values below 60 are rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 86400))]
     pub termination_grace_period_seconds: Option<i64>,
 }
 
-/// Where a node keeps its data.
+/// The storage of a node.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Storage {
@@ -102,11 +103,11 @@ pub struct Storage {
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct DataVolume {
-    /// Size asked for, for example 100Gi.
+    /// The requested size, for example 100Gi.
     #[serde(default = "DataVolume::default_size")]
     #[schemars(schema_with = "size_schema")]
     pub size: Quantity,
-    /// Storage class; left out, the default class of the Kubernetes cluster.
+    /// The storage class. Defaults to the Kubernetes cluster's default class.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
@@ -124,12 +125,12 @@ impl Default for DataVolume {
     }
 }
 
-/// Flags of `crdb start` that users may set, without the dashes. The rules of [`ExtraArgs`] name
-/// the same ones.
+/// The flags of `crdb start` that users may set, without dashes. The CEL rules of [`ExtraArgs`]
+/// list the same flags.
 pub const FREE_FLAGS: [&str; 4] = ["cache", "max-sql-memory", "max-offset", "logtostderr"];
 
-/// Flags of `crdb start` that belong to the operator, without the dashes; those that begin with
-/// `advertise-` too.
+/// The flags of `crdb start` that only the operator may set, without dashes. Flags that begin with
+/// `advertise-` are also reserved.
 pub const RESERVED_FLAGS: [&str; 18] = [
     "insecure",
     "host",
@@ -151,13 +152,13 @@ pub const RESERVED_FLAGS: [&str; 18] = [
     "pid-file",
 ];
 
-/// Whether a flag of `crdb start`, with or without a value, belongs to the operator.
+/// Whether a flag of `crdb start`, with or without a value, is reserved for the operator.
 pub fn is_reserved_flag(flag: &str) -> bool {
     let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
     RESERVED_FLAGS.contains(&name) || name.starts_with("advertise-")
 }
 
-/// Changes of the flags of `crdb start`.
+/// Changes to the flags of `crdb start`.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ExtraArgs {
@@ -169,7 +170,7 @@ pub struct ExtraArgs {
         "extraArgs.set takes --cache=, --max-sql-memory= and --max-offset= with a number and its unit, and --logtostderr; other flags belong to the operator, or do not exist"
     ))]
     pub set: Vec<String>,
-    /// Names of flags taken away, for example --cache.
+    /// Names of flags to remove, for example --cache.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32), inner(length(max = 512)))]
     #[x_kube(validation = (
@@ -179,9 +180,9 @@ pub struct ExtraArgs {
     pub unset: Vec<String>,
 }
 
-/// Labels, annotations and pod spec, in the form of a pod template. Lists of named things, such
-/// as containers and volumes, are merged by name; the node's container is named `crdb`. Fields that
-/// would give pods more rights than nodes have are refused.
+/// Labels, annotations and a pod spec, in the form of a pod template. Named list items, such as
+/// containers and volumes, are merged by name. The node's container is named `crdb`. Fields that
+/// would grant more privileges are rejected.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(transparent)]
 pub struct PodTemplate(
@@ -194,7 +195,7 @@ impl JsonSchema for PodTemplate {
         "PodTemplate".into()
     }
 
-    // The schema of a whole pod template would take most of the space a definition may have.
+    // The full pod template schema would use most of a CRD's size limit.
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "object",
@@ -203,13 +204,14 @@ impl JsonSchema for PodTemplate {
     }
 }
 
-/// Whether two nodes may run on one machine: Required, never; Preferred, only when there is no
-/// other. Default: Required in profile Production, Preferred in Dev.
+/// The anti-affinity between nodes. With Required, two nodes never share a machine. With Preferred,
+/// they do only if no other machine fits. Default: Required in profile Production, Preferred in
+/// Dev.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostAntiAffinity {
-    /// Never; a node without a machine of its own stays Pending.
+    /// Nodes never share a machine. A pod without a free machine stays Pending.
     Required,
-    /// Only when there is no other.
+    /// Nodes share a machine only if no other fits.
     Preferred,
 }
 
@@ -228,25 +230,25 @@ pub struct Pool {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub region: Option<String>,
-    /// Zone of the pool, one of its region's zones; the locality tier `zone` of its nodes. They
-    /// run only on machines with this value of the label topology.kubernetes.io/zone. Left out,
-    /// any machine will do.
+    /// The zone of the pool, one of its region's zones. It is the locality tier `zone` of the
+    /// nodes, which run only on machines with this value of the label topology.kubernetes.io/zone.
+    /// If omitted, they run on any machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub zone: Option<String>,
-    /// Number of places for nodes. Entries of decommission leave places empty. When it is lowered,
-    /// nodes that are not ready leave first, then the newest.
+    /// The number of nodes, including those that entries in spec.decommission remove. When it is
+    /// lowered, nodes that are not ready are removed first, then the newest.
     #[schemars(range(min = 0, max = 99))]
     pub nodes: u32,
-    /// Labels that machines must have besides.
+    /// Additional labels that the machines must have.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 16))]
     pub node_selector: BTreeMap<String, String>,
-    /// Requests and limits in place of the common ones.
+    /// Requests and limits that override nodeDefaults.resources.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<ResourceRequirements>,
-    /// Storage in place of the common one; fixed once the cluster is initialized.
+    /// Storage that overrides nodeDefaults.storage. Immutable once the cluster is initialized.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
 }

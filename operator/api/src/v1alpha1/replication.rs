@@ -1,4 +1,4 @@
-//! Where the replicas of data are declared to be, and how far the database has followed.
+//! The spec and status of replica placement.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Most rows of `status.zoneConfigs`.
+/// The limit on entries in `status.zoneConfigs`.
 pub const ZONE_ROWS_MAX: usize = 256;
 
-/// Zone configurations that the operator keeps in the database.
+/// The zone configurations that the operator manages.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = (
@@ -26,7 +26,7 @@ pub struct Replication {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub zone_replicas: BTreeMap<String, u8>,
-    /// Configurations of single objects. Removing an entry makes its object inherit again.
+    /// Zone configurations of individual objects. Removing an entry makes the object inherit again.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["target".into()]))]
@@ -41,7 +41,7 @@ pub struct ZoneConfig {
     /// shop.users@users_pkey, or PARTITION eu OF TABLE shop.users.
     #[schemars(length(min = 1, max = 512))]
     pub target: String,
-    /// What the object sets itself.
+    /// The fields that the object overrides.
     #[serde(flatten)]
     pub settings: ZoneSettings,
 }
@@ -54,40 +54,42 @@ pub struct ZoneSettings {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub num_replicas: Option<i32>,
-    /// How many of the replicas vote; all of them when absent.
+    /// The number of voting replicas. By default all replicas vote.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub num_voters: Option<i32>,
-    /// Where replicas may be: one entry for all replicas, or entries that each count some.
+    /// Placement constraints: one entry for all replicas, or several entries that each have a
+    /// replica count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub constraints: Option<Vec<ConstraintSet>>,
-    /// Where the voting replicas must be.
+    /// Placement constraints for the voting replicas.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub voter_constraints: Option<Vec<ConstraintSet>>,
-    /// Where the lease should be, the best place first. Each place is a list of constraints.
+    /// Preferred leaseholder locations, best first. Each is a list of constraints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_preferences: Option<Vec<Vec<String>>>,
-    /// How long overwritten versions are kept.
+    /// The retention of overwritten versions, in seconds.
     #[serde(default, rename = "gcTTLSeconds", skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub gc_ttl_seconds: Option<i32>,
-    /// Least size of a range; set it together with rangeMaxBytes.
+    /// The minimum size of a range. Set it together with rangeMaxBytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range_min_bytes: Option<i64>,
     /// Size at which a range is split.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub range_max_bytes: Option<i64>,
-    /// Replaces a configuration that somebody set by SQL. Without this, such a one is left alone.
+    /// Replaces a configuration that was set through SQL. Otherwise such a configuration is left
+    /// unchanged.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub take_over: bool,
 }
 
-/// Constraints that a replica's node has to meet together.
+/// Constraints that a replica's node must all satisfy.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ConstraintSet {
     /// Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
     pub all: Vec<String>,
-    /// How many replicas this concerns; every one when absent.
+    /// The number of replicas that these constraints apply to. Defaults to all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub replicas: Option<u32>,
@@ -124,7 +126,7 @@ pub struct Partition {
     pub regions: Vec<String>,
 }
 
-/// State of a zone configuration that is declared, or that somebody set by SQL.
+/// The status of a zone configuration that is declared in the spec or was set through SQL.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneStatus {
@@ -132,16 +134,16 @@ pub struct ZoneStatus {
     pub target: String,
     /// Whether the database has the declared configuration.
     pub state: ZoneState,
-    /// Why it does not.
+    /// The reason why the declared configuration is not applied.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub message: String,
     /// The fields that the object has in the database, by their names in the spec.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub live: BTreeMap<String, String>,
-    /// When this configuration, or one that it inherits from, changed last.
+    /// The time of the last change to this configuration or one that it inherits from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_time: Option<Time>,
-    /// Ranges that still have to split or to move replicas; absent until that is measured.
+    /// The number of ranges that still have to split or move replicas. Absent until it is measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ranges_to_go: Option<u64>,
     /// Ranges that lack replicas.
@@ -150,7 +152,7 @@ pub struct ZoneStatus {
     /// The constraints that ranges violate now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub violations: Vec<String>,
-    /// Why the nodes of the cluster cannot satisfy the configuration.
+    /// The reason why the cluster's nodes cannot satisfy the configuration.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub unsatisfiable: String,
 }
@@ -160,23 +162,23 @@ pub struct ZoneStatus {
     Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
 )]
 pub enum ZoneState {
-    /// The declaration breaks a rule; the previous configuration stays.
+    /// The declaration is invalid, so the previous configuration remains.
     Rejected,
-    /// Somebody set the configuration by SQL first, so the operator leaves it alone.
+    /// The configuration was first set through SQL, so the operator does not change it.
     UserManaged,
-    /// The operator has not written it yet.
+    /// The operator has not applied the configuration yet.
     #[default]
     Pending,
     /// The object does not exist yet.
     TargetMissing,
-    /// The database has it.
+    /// The configuration is applied.
     Applied,
     /// The spec does not name this object.
     Undeclared,
 }
 
 impl ZoneState {
-    /// The text that the API uses.
+    /// Returns the value as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             ZoneState::Rejected => "Rejected",

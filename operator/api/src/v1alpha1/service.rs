@@ -1,4 +1,4 @@
-//! How clients reach the nodes.
+//! Spec types for the SQL Service and the NetworkPolicy.
 
 use std::collections::BTreeMap;
 
@@ -35,7 +35,7 @@ pub struct SqlService {
     #[serde(default = "SqlService::default_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: u16,
-    /// Port on every machine; left out, Kubernetes chooses one.
+    /// The node port. If omitted, Kubernetes chooses one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub node_port: Option<u16>,
@@ -47,10 +47,10 @@ pub struct SqlService {
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(max = 64)))]
     pub load_balancer_source_ranges: Vec<String>,
-    /// One more Service of type ClusterIP for each zone, named CLUSTER-sql-ZONE.
+    /// Creates an additional ClusterIP Service for each zone, named CLUSTER-sql-ZONE.
     #[serde(default)]
     pub per_zone: bool,
-    /// Cluster, or Local: only nodes on the machine that took the connection.
+    /// Cluster, or Local to route only to nodes on the machine that accepted the connection.
     #[serde(default)]
     pub external_traffic_policy: ExternalTrafficPolicy,
 }
@@ -88,7 +88,7 @@ pub enum ServiceType {
 }
 
 impl ServiceType {
-    /// The text of the Service API.
+    /// Returns the value as it appears in the Service API.
     pub fn as_str(self) -> &'static str {
         match self {
             ServiceType::ClusterIP => "ClusterIP",
@@ -98,21 +98,22 @@ impl ServiceType {
     }
 }
 
-/// Where a connection from outside may go.
+/// The routing of connections from outside the Kubernetes cluster.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExternalTrafficPolicy {
-    /// To any node.
+    /// Routes to any node.
     #[default]
     Cluster,
-    /// To a node on the machine that took the connection.
+    /// Routes to a node on the machine that accepted the connection.
     Local,
 }
 
-/// Whether the network between pods is restricted.
+/// The NetworkPolicy that restricts traffic between pods.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// Makes a NetworkPolicy that opens the RPC port to the cluster's nodes and the operator only.
+    /// Creates a NetworkPolicy that opens the RPC port only to the cluster's nodes and the
+    /// operator.
     #[serde(default = "super::yes")]
     pub enabled: bool,
 }

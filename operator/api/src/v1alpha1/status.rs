@@ -1,8 +1,8 @@
-//! What the operator reports about a cluster.
+//! The status of a cluster.
 //!
-//! Every field can be rebuilt by observing the cluster, with two exceptions that are written
-//! before the act they describe: `clusterID` before the first Init, and `operation` before a
-//! disruptive step.
+//! Every field can be rebuilt by observing the cluster, except two that are written ahead of the
+//! action they describe: `clusterID` before the first Init, and `operation` before a disruptive
+//! step.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
@@ -15,32 +15,32 @@ use super::ZoneStatus;
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct CrdbClusterStatus {
-    /// Generation of the spec that this status speaks of.
+    /// The generation of the spec that this status describes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
-    /// When the operator wrote this status. It does so about every five minutes even if nothing
-    /// changes, so a much older status is no longer looked after.
+    /// The time at which the operator wrote this status. It rewrites the status about every five
+    /// minutes, so a much older time means that the cluster is not being reconciled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_time: Option<Time>,
     /// Id of the cluster, chosen once before the first node is initialized.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Versions that run.
+    /// The running and target versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
-    /// Numbers of nodes.
+    /// Node counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<NodeCounts>,
-    /// Numbers of ranges; absent while no node answers.
+    /// Range counts. Absent while no node responds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ranges: Option<RangeStatus>,
-    /// Where clients connect.
+    /// The addresses for clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<EndpointsStatus>,
-    /// What stands between clients and nodes.
+    /// The status of the load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<super::LoadBalancerStatus>,
-    /// The one disruptive step under way, written before it is done.
+    /// The disruptive step in progress, recorded before it starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,
     /// State of each pool.
@@ -48,7 +48,8 @@ pub struct CrdbClusterStatus {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub pools: Vec<PoolStatus>,
-    /// State of each node that the database knows, those that left included; at most 100 of them.
+    /// The status of each node that the database knows, including decommissioned ones. At most 100
+    /// entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
@@ -57,46 +58,46 @@ pub struct CrdbClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub zone_configs: Vec<ZoneStatus>,
-    /// What holds and what does not, with reasons.
+    /// The cluster's conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }
 
-/// Versions that run.
+/// The running and target versions.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct VersionStatus {
     /// Version of the running nodes, the lowest when they differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<String>,
-    /// Version of the cluster, that every node supports.
+    /// The active cluster version, which every node supports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub active: Option<String>,
     /// Version that the spec asks for.
     pub target: String,
 }
 
-/// Numbers of nodes.
+/// Node counts.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeCounts {
-    /// Nodes that the pools ask for, without the places that entries of decommission leave empty.
+    /// The number of nodes that the pools ask for, minus those removed by spec.decommission.
     pub desired: u32,
-    /// Nodes whose pods are Ready, without those that are to leave.
+    /// The number of nodes whose pods are Ready, excluding nodes to be decommissioned.
     pub ready: u32,
-    /// Nodes that the database sees alive.
+    /// The number of nodes that the database considers live.
     pub live: u32,
 }
 
-/// Numbers of ranges.
+/// Range counts.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RangeStatus {
     /// All ranges.
     pub total: u64,
-    /// Ranges with fewer live replicas than wanted.
+    /// Ranges with fewer live replicas than configured.
     pub under_replicated: u64,
     /// Ranges without a quorum.
     pub unavailable: u64,
@@ -104,7 +105,7 @@ pub struct RangeStatus {
     pub constraint_violations: u64,
 }
 
-/// Where clients connect.
+/// The addresses for clients.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct EndpointsStatus {
@@ -117,25 +118,25 @@ pub struct EndpointsStatus {
     pub external: Option<String>,
 }
 
-/// A disruptive step, written before it is done so that a restarted operator carries it on.
+/// A disruptive step, recorded before it starts so that a restarted operator can resume it.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Operation {
-    /// What is done.
+    /// The type of the step.
     #[serde(rename = "type")]
     pub type_: OperationType,
-    /// Name of the slot it is done to.
+    /// The name of the affected slot.
     pub slot: String,
-    /// Store of the slot when the step was chosen.
+    /// The UUID of the slot's store when the step was planned.
     #[serde(default, rename = "storeUUID", skip_serializing_if = "Option::is_none")]
     pub store_uuid: Option<String>,
-    /// Pod of the slot when the step was chosen.
+    /// The UID of the slot's pod when the step was planned.
     #[serde(default, rename = "podUID", skip_serializing_if = "Option::is_none")]
     pub pod_uid: Option<String>,
-    /// Node that it concerns, when it changes the membership of one.
+    /// The affected node, if the step changes a node's membership.
     #[serde(default, rename = "nodeID", skip_serializing_if = "Option::is_none")]
     pub node_id: Option<u32>,
-    /// When the step was chosen.
+    /// The time at which the step was planned.
     pub start_time: Time,
 }
 
@@ -146,26 +147,26 @@ pub enum OperationType {
     Bootstrap,
     /// A broken pod is replaced by one with the declared template.
     ReplacePod,
-    /// A pod is evicted to be made anew, as spec.upgrade.restartRequest asks for.
+    /// A pod is evicted and recreated because of spec.upgrade.restartRequest.
     RestartPod,
-    /// A node gives its leases and clients away for maintenance.
+    /// A node transfers its leases and closes its sessions for maintenance.
     Drain,
     /// A node serves again after maintenance.
     Undrain,
-    /// A node hands its data over and leaves.
+    /// A node transfers its replicas and leaves the cluster.
     Decommission,
-    /// A node that was on its way out stays.
+    /// A decommission is cancelled.
     Recommission,
-    /// The StatefulSet of a node that left is deleted.
+    /// The StatefulSet of a decommissioned node is deleted.
     RemoveSlot,
-    /// The volume of a node that left is deleted.
+    /// The volume of a decommissioned node is deleted.
     DeleteVolume,
-    /// A volume claim that never got a volume is made anew, as the spec says now.
+    /// A volume claim that was never bound is recreated from the current spec.
     ReplaceClaim,
 }
 
 impl OperationType {
-    /// The text that the API uses.
+    /// Returns the value as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             OperationType::Bootstrap => "Bootstrap",
@@ -188,11 +189,11 @@ impl OperationType {
 pub struct PoolStatus {
     /// Name of the pool.
     pub name: String,
-    /// Nodes that the pool asks for, without the places that entries of decommission leave empty.
+    /// The number of nodes that the pool asks for, minus those removed by spec.decommission.
     pub desired: u32,
-    /// Nodes whose pods are Ready, without those that are to leave.
+    /// The number of nodes whose pods are Ready, excluding nodes to be decommissioned.
     pub ready: u32,
-    /// Highest slot number ever given out.
+    /// The highest slot number ever assigned.
     pub last_slot: u32,
     /// Zone of the pool.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -203,10 +204,10 @@ pub struct PoolStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeRow {
-    /// Name of the slot. A node whose slot another one has since has its id behind it, as in
-    /// prod-a-1.n1.
+    /// The name of the slot. If another node has since taken the slot, the node ID is appended, as
+    /// in prod-a-1.n1.
     pub name: String,
-    /// Id that the database gave the node; absent before it joined.
+    /// The node's ID in the database. Absent until the node has joined.
     #[serde(default, rename = "nodeID", skip_serializing_if = "Option::is_none")]
     pub node_id: Option<u32>,
     /// Name of the pod.
@@ -227,7 +228,7 @@ pub struct NodeRow {
     pub version: Option<String>,
     /// Whether the pod is Ready.
     pub ready: bool,
-    /// Whether the database sees the node alive.
+    /// The node's liveness according to the database.
     pub liveness: Liveness,
     /// Membership in the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -235,7 +236,7 @@ pub struct NodeRow {
     /// Whether the node is draining.
     #[serde(default)]
     pub draining: bool,
-    /// Whether spec.maintenance had it drain.
+    /// Whether the node was drained because of spec.maintenance.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
     /// UUID of the node's store.
@@ -250,39 +251,39 @@ pub struct NodeRow {
     /// Bytes used on the node's disk, in steps of 64 MiB; refreshed at intervals.
     #[serde(default)]
     pub used_bytes: u64,
-    /// Whether the node could leave, as the database said at most 30 s ago.
+    /// The result of the decommission preflight check, at most 30 s old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<RemovalStatus>,
-    /// How far the node is on its way out; absent when it stays, and once nothing is left to do.
+    /// The progress of the node's decommission. Absent if there is none or it is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decommission: Option<DecommissionStatus>,
 }
 
-/// Whether a node could leave.
+/// The result of the decommission preflight check for a node.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RemovalStatus {
-    /// The short answer.
+    /// Whether the node can be decommissioned.
     pub verdict: RemovalVerdict,
-    /// Warnings, or what is in the way.
+    /// Warnings, or the reasons for a refusal.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5))]
     pub messages: Vec<String>,
 }
 
-/// Whether a node could leave.
+/// Whether a node can be decommissioned.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemovalVerdict {
     /// Every range will have all its replicas.
     Ready,
     /// Nothing is lost, but ranges will run with fewer replicas than they should have.
     Degraded,
-    /// It cannot.
+    /// The node cannot be decommissioned.
     Refused,
 }
 
 impl RemovalVerdict {
-    /// The text that the API uses.
+    /// Returns the value as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             RemovalVerdict::Ready => "Ready",
@@ -292,67 +293,66 @@ impl RemovalVerdict {
     }
 }
 
-/// How far a node is on its way out.
+/// The progress of a decommission.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DecommissionStatus {
-    /// What happens to it now.
+    /// The current phase.
     pub state: DecommissionState,
-    /// The same in words, with what it waits for.
+    /// A description of the phase and of what it is waiting for.
     #[serde(default)]
     pub message: String,
-    /// Whether the spec had it leave, and not somebody who asked the database itself. Such a node
-    /// stays when the spec does not ask for it any more.
+    /// Whether the spec requested the decommission, rather than a direct request to the database.
+    /// If so, removing the request from the spec recommissions the node.
     #[serde(default)]
     pub declared: bool,
-    /// Whether it was given up as lost. It leaves then, also if it returns meanwhile.
+    /// Whether the node was declared lost. It is then decommissioned even if it returns.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lost: bool,
-    /// Replicas on the node when it began to leave.
+    /// The number of replicas on the node when the decommission began.
     #[serde(default)]
     pub start_replicas: u64,
     /// Replicas that are still there; refreshed at intervals.
     #[serde(default)]
     pub remaining_replicas: u64,
-    /// Bytes that leave the node each second; 0 while that is not known.
+    /// The transfer rate in bytes per second, or 0 if unknown.
     #[serde(default)]
     pub bytes_per_second: u64,
-    /// Seconds until the node is empty at that rate; 0 while that is not known.
+    /// The estimated seconds until the node is empty, or 0 if unknown.
     #[serde(default)]
     pub eta_seconds: u64,
-    /// Since when nothing has moved, if that is long.
+    /// The time of the last progress, if the decommission is stalled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stalled_since: Option<Time>,
-    /// What is in the way.
+    /// The reasons why the decommission cannot proceed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5))]
     pub blockers: Vec<String>,
 }
 
-/// What happens to a node on its way out. The names are reasons of the condition Decommissioning
-/// too.
+/// The phase of a decommission. The names are also reasons of the Decommissioning condition.
 #[derive(
     Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
 )]
 pub enum DecommissionState {
-    /// It cannot leave; nothing was changed.
+    /// The node cannot be decommissioned. Nothing was changed.
     Blocked,
-    /// Its replicas do not move any more.
+    /// The node's replicas have stopped moving.
     Stalled,
-    /// It is empty, and can be taken back until somebody ends its membership.
+    /// The node is empty, and can be recommissioned until the decommission is finalized.
     AwaitingFinalize,
-    /// It gives its leases away.
+    /// The node is transferring its leases.
     DrainingLeases,
-    /// Its replicas move to other nodes.
+    /// The node's replicas are moving to other nodes.
     MovingReplicas,
-    /// It has left; its StatefulSet goes.
+    /// The node has left the cluster, and its StatefulSet is being deleted.
     RemovingSlot,
-    /// It is looked at whether it can leave, or it waits for its turn.
+    /// The preflight check is running, or the node is waiting for another decommission.
     Preflight,
 }
 
 impl DecommissionState {
-    /// The text that the API uses.
+    /// Returns the value as it appears in the API.
     pub fn as_str(self) -> &'static str {
         match self {
             DecommissionState::Blocked => "Blocked",
@@ -366,16 +366,16 @@ impl DecommissionState {
     }
 }
 
-/// Whether the database sees a node alive.
+/// The liveness of a node according to the database.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Liveness {
-    /// It renews its record.
+    /// The node renews its liveness record.
     Live,
-    /// Its record lapsed a short time ago.
+    /// The node's liveness record expired recently.
     Suspect,
-    /// Its record lapsed a long time ago.
+    /// The node's liveness record expired long ago.
     Dead,
-    /// Nobody could be asked, or the node never joined.
+    /// The database is unreachable, or the node never joined.
     #[default]
     Unknown,
 }
@@ -383,16 +383,16 @@ pub enum Liveness {
 /// Membership of a node in the database.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Membership {
-    /// A member.
+    /// The node is a full member.
     Active,
-    /// On its way out.
+    /// The node is being decommissioned.
     Decommissioning,
-    /// Out for good.
+    /// The node has permanently left the cluster.
     Decommissioned,
 }
 
 impl Membership {
-    /// The text that annotations use.
+    /// Returns the value as it appears in annotations.
     pub fn as_str(self) -> &'static str {
         match self {
             Membership::Active => "Active",

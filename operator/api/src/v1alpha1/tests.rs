@@ -1,5 +1,4 @@
-//! One test for each rule of the schema, with both outcomes, against the same CEL text that the
-//! API server evaluates.
+//! Tests of both outcomes of each schema rule, using the CEL text that the API server evaluates.
 
 use kube::core::cel::{ValidationErrors, validate_cel, validate_cel_update};
 use serde_json::{Value, json};
@@ -53,7 +52,7 @@ fn create(pointer: &str, value: Value) -> Result<(), ValidationErrors> {
     validate_cel(&with(base(), pointer, value))
 }
 
-/// Changes one place of a stored object.
+/// Validates an update of one field of a stored object.
 fn update(stored: Value, pointer: &str, value: Value) -> Result<(), ValidationErrors> {
     let old: CrdbCluster = serde_json::from_value(stored.clone()).expect("decodes");
     validate_cel_update(&with(stored, pointer, value), &old)

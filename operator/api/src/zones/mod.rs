@@ -1,4 +1,4 @@
-//! Lowers the three ways to declare placement to one zone configuration for each object.
+//! Converts the spec's three ways of declaring placement into one zone configuration per object.
 //!
 //! ```text
 //! replication.default + zoneReplicas + topology.regions -> RANGE default
@@ -6,10 +6,10 @@
 //! databases[], databases[].partitions[]                 -> DATABASE, PARTITION
 //! ```
 //!
-//! The operator writes the result, and the plugin compares it with the status. Only the form is
-//! checked here; the database judges the values.
+//! The operator applies the result, and the plugin compares it with the status. Only the syntax is
+//! checked here. The database validates the values.
 //!
-//! Invariant: a faulty declaration costs only its own object, never the others.
+//! Invariant: an invalid declaration affects only its own object.
 
 mod target;
 
@@ -22,14 +22,14 @@ use crate::v1alpha1::{ConstraintSet, CrdbClusterSpec, Replication, ZoneSettings}
 /// The zone configurations that a spec declares.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declared {
-    /// The fields of each object, or what is wrong with its declaration.
+    /// The settings of each object, or the error in its declaration.
     pub zones: BTreeMap<ZoneTarget, Result<ZoneSettings, String>>,
-    /// Targets that cannot be read, each with the reason.
+    /// Targets that could not be parsed, each with the error.
     pub unreadable: BTreeMap<String, String>,
 }
 
 impl Declared {
-    /// Lowers a spec.
+    /// Collects the zone configurations of a spec.
     pub fn of(spec: &CrdbClusterSpec) -> Declared {
         let mut declared = Declared::default();
         if let Some(replication) = &spec.replication {
@@ -87,7 +87,7 @@ fn default_settings(
     Ok(settings)
 }
 
-/// The settings that keep data within some regions.
+/// Returns the settings that confine data to the allowed regions.
 fn confined(spec: &CrdbClusterSpec, allowed: &[String]) -> Result<ZoneSettings, String> {
     if let Some(unknown) = allowed.iter().find(|name| regions(spec).all(|known| known != *name)) {
         return Err(format!("region `{unknown}` is not in spec.topology.regions"));
@@ -151,10 +151,11 @@ pub struct Constraint<'a> {
 }
 
 impl Constraint<'_> {
-    /// Takes a constraint apart.
+    /// Parses a constraint.
     ///
     /// # Errors
-    /// The text has another form.
+    ///
+    /// If the text has another form.
     pub fn parse(text: &str) -> Result<Constraint<'_>, String> {
         let is_word = |word: &str| !word.is_empty() && !word.contains(['=', ',', ' ']);
         match text.strip_prefix(['+', '-']).and_then(|rest| rest.split_once('=')) {
@@ -167,7 +168,7 @@ impl Constraint<'_> {
 }
 
 impl ZoneSettings {
-    /// The fields that are set, as text. The order of constraint entries makes no difference.
+    /// Returns the fields that are set, as text. Constraint entries are sorted.
     pub fn fields(&self) -> BTreeMap<String, String> {
         let preferences = self.lease_preferences.as_ref().map(|places| {
             let places: Vec<String> = places.iter().map(|place| list(place)).collect();

@@ -1,4 +1,4 @@
-//! The name of an object that has a zone configuration, read and written as SQL does.
+//! The target of a zone configuration, parsed and printed in SQL syntax.
 
 use std::fmt;
 use std::str::FromStr;
@@ -36,7 +36,7 @@ impl ZoneTarget {
         ZoneTarget::Range("default".to_owned())
     }
 
-    /// Whether the database gives this object initial values for the fields that nobody sets.
+    /// Whether the database supplies default values for this object's unset fields.
     pub fn is_built_in(&self) -> bool {
         matches!(self, ZoneTarget::Range(_))
             || matches!(self, ZoneTarget::Database(name) if name == "system")
@@ -88,7 +88,7 @@ fn quoted(name: &str) -> String {
     if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// The text that is still to be read.
+/// A cursor over the unparsed rest of a target.
 struct Reader<'a>(&'a str);
 
 impl Reader<'_> {
@@ -134,7 +134,7 @@ impl Reader<'_> {
 
     fn identifier(&mut self) -> Option<String> {
         self.0 = self.0.trim_start();
-        // A doubled quote reads as two quoted pieces that touch each other.
+        // A doubled quote is parsed as two adjacent quoted pieces.
         let mut pieces = Vec::new();
         while let Some(open) = self.0.strip_prefix('"') {
             let (piece, rest) = open.split_once('"')?;
