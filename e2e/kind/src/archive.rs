@@ -1,6 +1,6 @@
-//! Container images without a daemon and without a registry: a directory becomes a docker archive,
-//! as `docker save` writes it. `docker load`, `ctr images import` and `kind load image-archive`
-//! read it.
+//! Builds a container image from a directory without a daemon or registry. The result has the
+//! format of `docker save`, which `docker load`, `ctr images import` and `kind load image-archive`
+//! read.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -26,7 +26,7 @@ pub struct Image<'a> {
     pub entrypoint: &'a [&'a str],
     /// Environment, as `NAME=value`, besides PATH.
     pub env: &'a [&'a str],
-    /// The signal that ends the container, when it is not TERM.
+    /// The signal that stops the container, if it is not SIGTERM.
     pub stop_signal: Option<&'a str>,
     /// Whether the layer is compressed: smaller, but slower to unpack.
     pub compress: bool,

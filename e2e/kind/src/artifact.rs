@@ -1,4 +1,4 @@
-//! The slow outside things a cluster is made of, by name: what each is keyed by and how it is made.
+//! The cached third-party components of a cluster, with the cache key and build procedure of each.
 
 use std::path::{Path, PathBuf};
 use std::{fmt, fs};
@@ -11,18 +11,18 @@ use crate::golang::{self, GoModule};
 use crate::progress::Progress;
 use crate::{node_image, tools, versions};
 
-/// The source of the process that holds a pod's namespaces.
+/// The source of the pause container, which holds a pod's namespaces.
 const PAUSE_SOURCE: &str = include_str!("../assets/pause.c");
-/// What kind's source keeps for its node image, relative to the module: see [`build_kind`].
+/// The directory in kind's Go module with the files of its node image.
 const KIND_BASE_FILES: &str = "images/base/files";
 const KIND_STORAGE_SOURCE: &str = "pkg/build/nodeimage/const_storage.go";
 
-/// Something made once and cached.
+/// A component that is built or downloaded once, then cached.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Artifact {
     /// kubectl and helm.
     Cli,
-    /// kind, and the files of its node image that are taken over.
+    /// kind, and the node image files copied from its source.
     Kind,
     /// The Kubernetes binaries.
     Kubernetes,
@@ -34,9 +34,9 @@ pub enum Artifact {
     CoreDns,
     /// The volume provisioner.
     LocalPathProvisioner,
-    /// The pause program.
+    /// The binary of the pause container.
     Pause,
-    /// The Debian user land of a node.
+    /// The Debian root file system of a node.
     NodeRoot,
     /// The node image as a docker archive.
     NodeImage,
@@ -49,7 +49,7 @@ impl fmt::Display for Artifact {
 }
 
 impl Artifact {
-    /// What the node image is made of.
+    /// The components of the node image.
     pub const PARTS_OF_NODE_IMAGE: [Artifact; 8] = [
         Artifact::Kubernetes,
         Artifact::NodeTools,
@@ -89,7 +89,7 @@ impl Artifact {
         }
     }
 
-    /// The digest of what it is made from.
+    /// Returns the digest of the artifact's inputs.
     pub fn key(self) -> Key {
         match self {
             Artifact::Cli => tools::key(),
@@ -117,12 +117,12 @@ impl Artifact {
         }
     }
 
-    /// Where it is in the cache, built or not.
+    /// Returns the artifact's path in the cache, whether or not it exists yet.
     pub fn path(self, cache: &Cache) -> PathBuf {
         cache.path(self.name(), &self.key())
     }
 
-    /// Makes it when it is not there. What it is made of must be there.
+    /// Builds the artifact unless it is cached. Its inputs must already be built.
     pub fn make(self, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
         cache.get(self.name(), &self.key(), progress, |site| match self {
             Artifact::Cli => tools::build(site),
@@ -141,8 +141,7 @@ impl Artifact {
     }
 }
 
-/// Makes several at a time: one lane after the other would leave the processors idle while packages
-/// are downloaded and unpacked.
+/// Builds the lanes concurrently, so that the CPUs are not idle during downloads.
 pub fn make_all(lanes: &[Vec<Artifact>], cache: &Cache, progress: &Progress) -> Result<()> {
     let lane = |artifacts: &[Artifact]| -> Result<()> {
         artifacts.iter().try_for_each(|artifact| artifact.make(cache, progress).map(drop))
@@ -166,8 +165,8 @@ fn build_pause(site: &Path) -> Result<()> {
         .run()
 }
 
-/// Builds kind and takes over, from the same version's source, the files of its node image and the
-/// manifest of its default storage class.
+/// Builds kind, and copies the node image files and the default storage class manifest from the
+/// source of the same version.
 fn build_kind(site: &Path) -> Result<()> {
     golang::KIND.build(site)?;
     let module = PathBuf::from(golang::KIND.directory_of("sigs.k8s.io/kind")?);
@@ -182,13 +181,13 @@ fn build_kind(site: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The Go constant with the manifest, its two image names replaced by ours.
+/// Extracts the storage manifest from kind's Go source and substitutes our two image names.
 fn storage_manifest(source: &str) -> Result<String> {
     let (_, body) = source
         .split_once("const defaultStorageManifest = `")
         .context("kind's source has no defaultStorageManifest")?;
     let mut manifest = String::new();
-    // Pieces between backquotes are text, in turn with concatenated constants.
+    // Pieces alternate between literal text and concatenated Go constants.
     for (position, piece) in body.split('`').enumerate() {
         match (position % 2, piece.trim()) {
             (0, _) => manifest.push_str(piece),

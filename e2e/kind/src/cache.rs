@@ -1,8 +1,8 @@
-//! Slow things, built once and kept outside the checkout, named by what went into them.
+//! A content-addressed cache of build artifacts, outside the checkout.
 //!
-//! An artifact is a directory `<root>/<name>-<key>`. It is built beside that place under a lock and
-//! renamed, so it is complete or absent. Nothing is ever removed: an old version serves an older
-//! checkout.
+//! An artifact is a directory `<root>/<name>-<key>`. It is built in a temporary directory under a
+//! lock and then renamed, so it is either complete or absent. Old artifacts are kept for older
+//! checkouts.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::progress::Progress;
 
-/// Digits of a key that go into a name.
+/// The number of hex digits of a key in a directory name.
 const KEY_DIGITS: usize = 16;
 
 /// A digest of everything that decides what an artifact contains.
@@ -21,7 +21,7 @@ const KEY_DIGITS: usize = 16;
 pub struct Key(String);
 
 impl Key {
-    /// The key of the given inputs. Their boundaries count: `["ab", "c"]` is not `["a", "bc"]`.
+    /// Hashes the inputs with their lengths, so `["ab", "c"]` differs from `["a", "bc"]`.
     pub fn of<'a>(inputs: impl IntoIterator<Item = &'a [u8]>) -> Key {
         let mut hash = Sha256::new();
         for input in inputs {
@@ -69,17 +69,17 @@ impl Cache {
         Ok(Cache { root })
     }
 
-    /// The directory itself.
+    /// Returns the cache directory.
     pub fn root(&self) -> &Path {
         &self.root
     }
 
-    /// Where the artifact is, once it is built.
+    /// Returns an artifact's path, whether or not it exists yet.
     pub fn path(&self, name: &str, key: &Key) -> PathBuf {
         self.root.join(format!("{name}-{key}"))
     }
 
-    /// The artifact's directory; `build` is called with an empty directory when it is not there.
+    /// Returns the artifact's directory. On a cache miss, calls `build` with an empty directory.
     pub fn get(
         &self,
         name: &str,
@@ -115,7 +115,7 @@ impl Cache {
     }
 }
 
-/// Removes a directory with all it holds; one that is not there is fine.
+/// Removes a directory recursively. A missing directory is not an error.
 pub fn remove_tree(dir: &Path) -> Result<()> {
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {

@@ -1,4 +1,4 @@
-//! A cluster on this machine: up, down, and images into it.
+//! Creates and deletes kind clusters on this machine, and loads images into them.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -17,7 +17,8 @@ use crate::progress::Progress;
 use crate::tools::in_path;
 use crate::versions::STOCK_NODE_IMAGE;
 
-/// Chooses where the node image comes from: `registry` or `local`. Unset: a registry if it answers.
+/// The variable that selects the node image's source, `registry` or `local`. If it is unset, a
+/// registry is used if one is reachable.
 pub const SOURCE_VARIABLE: &str = "CRDB_KIND_IMAGE_SOURCE";
 
 /// The system's limit of inotify instances for each user.
@@ -25,7 +26,7 @@ const INOTIFY_LIMIT: &str = "/proc/sys/fs/inotify/max_user_instances";
 /// Enough for several clusters; the usual 128 is not enough for a second one of seven nodes.
 const INOTIFY_INSTANCES: u64 = 1024;
 
-/// This machine with its docker daemon: what clusters run on.
+/// This machine and its docker daemon.
 #[derive(Clone, Debug)]
 pub struct Host {
     cache: Cache,
@@ -42,10 +43,10 @@ impl Host {
         Host::with(cache, docker, source, progress)
     }
 
-    /// The machine as it is: None when no docker daemon runs, so that there is no cluster either.
+    /// Returns the host without starting a docker daemon, or `None` if no daemon is running.
     pub fn find_running(cache: &Cache, progress: &Progress) -> Result<Option<Host>> {
         let Some(docker) = Docker::find(cache)? else { return Ok(None) };
-        // To list and to delete clusters any kind will do.
+        // Any version of kind can list and delete clusters.
         let built = Artifact::Kind.path(cache).is_dir();
         let source = if built { ImageSource::Local } else { ImageSource::Registry };
         Host::with(cache, docker, source, progress).map(Some)
@@ -84,12 +85,12 @@ impl Host {
         &self.docker
     }
 
-    /// What clusters here are made from.
+    /// Returns the facts that planning depends on.
     pub fn facts(&self) -> &HostFacts {
         &self.facts
     }
 
-    /// Makes everything that does not need a cluster, for a program that wants to build early.
+    /// Builds all artifacts ahead of cluster creation.
     pub fn prepare(&self) -> Result<()> {
         plan::prepare(&self.facts).iter().try_for_each(|step| self.perform(step))
     }
@@ -99,12 +100,13 @@ impl Host {
         if !self.facts.kind().is_file() {
             return Ok(Vec::new()); // without kind no cluster was ever made here
         }
-        // With none, kind says so on stderr.
+        // If there are no clusters, kind prints a message to stderr only.
         let list = plan::list(&self.facts).output()?;
         Ok(list.lines().map(str::trim).filter(|line| !line.is_empty()).map(str::to_owned).collect())
     }
 
-    /// Brings a cluster up, or takes the one of that name that is there, once its nodes are ready.
+    /// Creates a cluster, or reuses an existing one of that name, and waits until its nodes are
+    /// ready.
     pub fn up(&self, config: &ClusterConfig) -> Result<Cluster> {
         if self.clusters()?.contains(&config.name) {
             self.progress.note(format_args!("the cluster {} exists", config.name));
@@ -125,19 +127,20 @@ impl Host {
             return Ok(cluster);
         }
         if let Err(error) = raise_inotify_limit(Path::new(INOTIFY_LIMIT)) {
-            // With few nodes the limit of the system may do.
+            // The current limit may suffice for a small cluster.
             self.progress.note(format_args!("warning: {error:#}"));
         }
         plan::create(config, &self.facts).iter().try_for_each(|step| self.perform(step))?;
         Ok(self.cluster(&config.name))
     }
 
-    /// A cluster that exists.
+    /// Returns a handle to an existing cluster.
     pub fn cluster(&self, name: &str) -> Cluster {
         Cluster { host: self.clone(), name: name.to_owned() }
     }
 
-    /// Removes a cluster, and our own docker daemon with the last one.
+    /// Deletes a cluster. After the last one, also stops the docker daemon if this crate started
+    /// it.
     pub fn down(&self, name: &str) -> Result<()> {
         self.delete(name)?;
         let left = self.clusters()?;
@@ -148,7 +151,7 @@ impl Host {
         Ok(())
     }
 
-    /// Removes a cluster, if it is there, and its files.
+    /// Deletes a cluster and its files, if it exists.
     pub fn delete(&self, name: &str) -> Result<()> {
         if self.clusters()?.iter().any(|cluster| cluster == name) {
             self.perform(&plan::delete(name, &self.facts))?;
@@ -177,9 +180,8 @@ impl Host {
     }
 }
 
-/// Raises the limit of the system where it is lower than two clusters need: systemd, containerd and
-/// kubelet of every node take from the same account, and a node whose systemd gets none ends at
-/// once.
+/// Raises the inotify instance limit if it is too low for two clusters. The systemd, containerd and
+/// kubelet of all nodes share the limit, and a node exits if its systemd gets no instance.
 fn raise_inotify_limit(file: &Path) -> Result<()> {
     let text = fs::read_to_string(file).with_context(|| format!("read {}", file.display()))?;
     let limit: u64 = text.trim().parse().with_context(|| format!("{text:?} is no limit"))?;
@@ -194,7 +196,7 @@ fn raise_inotify_limit(file: &Path) -> Result<()> {
     })
 }
 
-/// Asks a registry for the stock image's manifest, unless the environment says what to do.
+/// Returns the source set in the environment, or else probes a registry for the stock image.
 fn image_source(docker: &Docker, progress: &Progress) -> Result<ImageSource> {
     match std::env::var(SOURCE_VARIABLE).as_deref() {
         Ok("registry") => return Ok(ImageSource::Registry),
@@ -203,7 +205,7 @@ fn image_source(docker: &Docker, progress: &Progress) -> Result<ImageSource> {
         Err(_) => {}
     }
     let present = docker.cmd().words("image inspect").arg(STOCK_NODE_IMAGE).succeeds()?;
-    // The client answers with an error, or not at all, when it reaches no registry.
+    // Without a reachable registry, the client fails or hangs.
     let ask = docker.cmd().words("manifest inspect").arg(STOCK_NODE_IMAGE).seconds(20);
     if present || ask.run().is_ok() {
         return Ok(ImageSource::Registry);
@@ -212,7 +214,7 @@ fn image_source(docker: &Docker, progress: &Progress) -> Result<ImageSource> {
     Ok(ImageSource::Local)
 }
 
-/// A cluster that runs.
+/// A running cluster.
 #[derive(Clone, Debug)]
 pub struct Cluster {
     host: Host,
@@ -220,12 +222,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The name.
+    /// Returns the cluster's name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// The file that gives an administrator access.
+    /// Returns the path of the admin kubeconfig.
     pub fn kubeconfig(&self) -> PathBuf {
         self.host.facts.kubeconfig(&self.name)
     }
@@ -240,20 +242,20 @@ impl Cluster {
         Cmd::new(&self.host.facts.artifacts.helm).env("KUBECONFIG", self.kubeconfig().display())
     }
 
-    /// The folders that hold kubectl and helm, each once.
+    /// Returns the distinct directories that contain kubectl and helm.
     pub fn tool_folders(&self) -> BTreeSet<&Path> {
         let artifacts = &self.host.facts.artifacts;
         [&artifacts.kubectl, &artifacts.helm].into_iter().filter_map(|tool| tool.parent()).collect()
     }
 
-    /// Puts images that docker has on every node.
+    /// Loads images from docker into every node.
     pub fn load_images(&self, images: &[&str]) -> Result<()> {
         let title = format!("load {} into {}", images.join(", "), self.name);
         let load = plan::load_images(&self.name, images, &self.host.facts);
         self.host.progress.step(&title, || load.run())
     }
 
-    /// Puts the images of a docker archive on every node.
+    /// Loads the images of a docker archive into every node.
     pub fn load_archive(&self, archive: &Path) -> Result<()> {
         let title = format!("load {} into {}", archive.display(), self.name);
         let load = plan::load_archive(&self.name, archive, &self.host.facts);

@@ -1,4 +1,4 @@
-//! Commands as data: they can be printed, compared in golden tests, and run with a deadline.
+//! A command line as a value that can be printed, compared in golden tests and run with a timeout.
 
 use std::fmt;
 use std::fs::File;
@@ -14,16 +14,16 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::progress::now;
 
-/// How often a running command is looked at.
+/// The interval at which a running command is polled.
 const POLL: Duration = Duration::from_millis(20);
-/// How long a pipe is read after the command ended, for a child of it that still holds the pipe.
+/// The time for which stdout is still read after exit, in case a child process holds the pipe.
 const PIPE_GRACE: Duration = Duration::from_secs(2);
-/// Lines that wait for the reader of a command's output; a faster command waits.
+/// The number of buffered output lines. A command that writes faster blocks.
 const LINES_IN_FLIGHT: usize = 256;
-/// How much of a failed command's output goes into the error.
+/// The number of output lines quoted in the error of a failed command.
 const LINES_IN_ERROR: usize = 40;
 
-/// A command line with its surroundings.
+/// A command line with its environment, directory, input and timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cmd {
     program: String,
@@ -35,7 +35,7 @@ pub struct Cmd {
 }
 
 impl Cmd {
-    /// A command that has two minutes.
+    /// Creates a command with a timeout of two minutes.
     pub fn new(program: impl AsRef<Path>) -> Cmd {
         Cmd {
             program: program.as_ref().display().to_string(),
@@ -95,21 +95,21 @@ impl Cmd {
         self
     }
 
-    /// Feeds the text to the command's standard input; without it the command reads nothing.
+    /// Sets the command's standard input, which is otherwise empty.
     #[must_use]
     pub fn stdin(mut self, text: impl Into<String>) -> Cmd {
         self.stdin = Some(text.into());
         self
     }
 
-    /// Sets how long the command may take.
+    /// Sets the timeout in seconds.
     #[must_use]
     pub fn seconds(mut self, seconds: u64) -> Cmd {
         self.deadline = Duration::from_secs(seconds);
         self
     }
 
-    /// Sets how long the command may take.
+    /// Sets the timeout.
     #[must_use]
     pub fn deadline(mut self, deadline: Duration) -> Cmd {
         self.deadline = deadline;
@@ -139,19 +139,18 @@ impl Cmd {
         Ok(out)
     }
 
-    /// Runs the command for its effect.
+    /// Runs the command and discards its output.
     pub fn run(&self) -> Result<()> {
         self.output().map(drop)
     }
 
-    /// Runs the command; true when it ends with exit status 0. Not to be started at all is an
-    /// error.
+    /// Runs the command and returns whether it exited with status 0. Failure to start is an error.
     pub fn succeeds(&self) -> Result<bool> {
         let sink = || File::options().write(true).open("/dev/null");
         Ok(self.spawn_and_wait(sink()?, sink()?)?.success())
     }
 
-    /// Runs the command with its output in a file, from where the error of a failure quotes.
+    /// Runs the command with its output in a log file. On failure, the error quotes the log's end.
     pub fn log_to(&self, log: &Path) -> Result<()> {
         let mut file = File::options()
             .create(true)
@@ -168,7 +167,7 @@ impl Cmd {
         Ok(())
     }
 
-    /// Runs the command with this program's stdout and stderr; the deadline holds. None: it passed.
+    /// Runs the command with inherited stdout and stderr. Returns `None` on timeout.
     pub fn status(&self) -> Result<Option<ExitStatus>> {
         let mut command = self.command();
         let mut child =
@@ -176,15 +175,15 @@ impl Cmd {
         wait(&mut child, self.deadline)
     }
 
-    /// Like [`Cmd::status`], and every line of stdout is also handed to `see`.
+    /// Runs the command and passes each line of stdout to `on_line`. Returns `None` on timeout.
     pub fn status_seeing(&self, mut see: impl FnMut(&str)) -> Result<Option<ExitStatus>> {
         let mut command = self.command();
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
         let stdout = child.stdout.take().context("the child's stdout is a pipe")?;
         let (lines, seen) = mpsc::sync_channel(LINES_IN_FLIGHT);
-        // Not joined: a process that left the group may keep the pipe open for ever. The thread
-        // ends when the pipe does, or when nobody listens any more.
+        // Not joined, because a process that left the group may hold the pipe for ever. The thread
+        // ends when the pipe closes or the receiver is dropped.
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n').map_while(|line| line.ok()) {
                 if lines.send(line).is_err() {
@@ -240,8 +239,7 @@ impl Cmd {
     }
 }
 
-/// Waits for a child that leads a process group. At the deadline the whole group is killed and the
-/// answer is None.
+/// Waits for a process group leader. On timeout, kills the group and returns `None`.
 pub fn wait(child: &mut Child, deadline: Duration) -> Result<Option<ExitStatus>> {
     let end = now() + deadline;
     loop {
@@ -249,7 +247,7 @@ pub fn wait(child: &mut Child, deadline: Duration) -> Result<Option<ExitStatus>>
             return Ok(Some(status));
         }
         if now() >= end {
-            // The group may be gone in this very moment; then there is nothing to kill.
+            // The group may have just exited.
             kill_process_group(Pid::from_child(child), Signal::KILL).ok();
             child.wait()?;
             return Ok(None);

@@ -1,4 +1,4 @@
-//! What a cluster should look like, and the configuration file that says so to kind.
+//! The shape of a cluster, and its kind configuration file.
 
 use std::fmt::Write as _;
 
@@ -14,7 +14,7 @@ pub struct HostPort {
 /// The shape of a cluster: one control plane node, and workers in the zones of one region.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterConfig {
-    /// The name, by which kind finds the cluster again.
+    /// The name of the kind cluster.
     pub name: String,
     /// The value of the label `topology.kubernetes.io/region` of every worker.
     pub region: String,
@@ -43,13 +43,13 @@ impl ClusterConfig {
         1 + self.zones.len() * usize::from(self.workers_per_zone)
     }
 
-    /// The zone of each worker. Zones take turns: so do then the numbers in the workers' names.
+    /// Returns the zone of each worker. Zones are assigned round-robin.
     pub fn worker_zones(&self) -> impl Iterator<Item = &str> {
         (0..self.workers_per_zone).flat_map(|_| self.zones.iter().map(String::as_str))
     }
 
-    /// kind's configuration file. `negative_oom_scores` says whether the kernel lets the kubelet
-    /// and kube-proxy protect themselves; where it does not, they are told not to try.
+    /// Renders kind's configuration file. Unless `negative_oom_scores` is set, the kubelet and
+    /// kube-proxy are configured not to lower their OOM scores, which the kernel would refuse.
     pub fn to_kind_yaml(&self, negative_oom_scores: bool) -> String {
         let mut yaml = "kind: Cluster\n\
                         apiVersion: kind.x-k8s.io/v1alpha4\n\

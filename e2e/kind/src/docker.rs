@@ -1,7 +1,7 @@
-//! The docker daemon that holds the nodes: one that answers already, or our own.
+//! The docker daemon that runs the nodes: the user's if it is running, otherwise a private one.
 //!
-//! Our own has its data, its socket and its recorded process id under the cache directory. It
-//! outlives the program that started it, because clusters do; [`Docker::stop_if_own`] ends it.
+//! The private daemon keeps its data, socket and PID file in the cache directory. Like the
+//! clusters, it outlives the process that started it. [`Docker::stop_if_own`] stops it.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -17,7 +17,7 @@ use crate::command::{Cmd, tail};
 use crate::progress::{Progress, now};
 use crate::tools::executable;
 
-/// Below the cache directory.
+/// The private daemon's directory within the cache.
 const DIR: &str = "docker";
 const SOCKET: &str = "docker.sock";
 const RUNC_WRAPPER: &str = include_str!("../assets/runc-wrapper.py");
@@ -27,26 +27,27 @@ const CAP_SYS_RESOURCE: u32 = 24;
 const START_DEADLINE: Duration = Duration::from_secs(60);
 const STOP_DEADLINE: Duration = Duration::from_secs(60);
 
-/// A daemon that answers.
+/// A running docker daemon.
 #[derive(Clone, Debug)]
 pub struct Docker {
-    /// Set when it is our own.
+    /// Set if this is the private daemon.
     own: Option<OwnDaemon>,
 }
 
-/// Where our own daemon keeps its things.
+/// The private daemon.
 #[derive(Clone, Debug)]
 struct OwnDaemon {
     dir: PathBuf,
-    /// Locked for others to share while this process may use the daemon, and alone to stop it.
+    /// A lock file. Every user of the daemon holds a shared lock, and stopping takes an exclusive
+    /// one.
     users: Arc<File>,
 }
 
 impl Docker {
-    /// The daemon of the user's environment if it answers, else our own if it runs.
+    /// Returns the user's daemon if it is running, otherwise the private daemon if that is.
     pub fn find(cache: &Cache) -> Result<Option<Docker>> {
         let users = Docker { own: None };
-        // `cargo xtask up` tells people to export the address of our own daemon.
+        // `cargo xtask up` asks the user to export the private daemon's address.
         let own = format!("unix://{}", cache.root().join(DIR).join(SOCKET).display());
         let names_own = std::env::var("DOCKER_HOST").is_ok_and(|host| host == own);
         if !names_own && users.answers()? {
@@ -56,7 +57,7 @@ impl Docker {
         Ok(if docker.answers()? { Some(docker) } else { None })
     }
 
-    /// As [`Docker::find`], and starts our own when there is none.
+    /// Like [`Docker::find`], but starts the private daemon if none is running.
     pub fn find_or_start(cache: &Cache, progress: &Progress) -> Result<Docker> {
         if let Some(docker) = Docker::find(cache)? {
             return Ok(docker);
@@ -66,14 +67,14 @@ impl Docker {
         Ok(Docker { own: Some(own) })
     }
 
-    /// The environment that leads the docker client, and kind, to this daemon.
+    /// Returns the variables that point the docker client and kind at this daemon.
     pub fn env(&self) -> Vec<(String, String)> {
         let own = self.own.iter();
         own.map(|own| ("DOCKER_HOST".to_owned(), format!("unix://{}", own.socket().display())))
             .collect()
     }
 
-    /// Whether this is the daemon that we started.
+    /// Whether this is the private daemon.
     pub fn is_own(&self) -> bool {
         self.own.is_some()
     }
@@ -91,8 +92,8 @@ impl Docker {
             .context("docker is needed: install docker.io, or docker itself")
     }
 
-    /// Stops our own daemon unless another run uses it, which may have no cluster yet; does nothing
-    /// to any other daemon. Only to be called when no cluster is left.
+    /// Stops the private daemon unless another run is using it. Never stops the user's daemon. Call
+    /// this only when no cluster is left.
     pub fn stop_if_own(&self, progress: &Progress) -> Result<()> {
         let Some(own) = &self.own else { return Ok(()) };
         if !own.leave()? {
@@ -106,7 +107,7 @@ impl Docker {
 }
 
 impl OwnDaemon {
-    /// Counts this process among the users of the daemon, until it ends.
+    /// Registers this process as a user of the daemon until it exits.
     fn join(cache: &Cache) -> Result<OwnDaemon> {
         let dir = cache.root().join(DIR);
         fs::create_dir_all(&dir)?;
@@ -116,7 +117,8 @@ impl OwnDaemon {
         Ok(OwnDaemon { dir, users: Arc::new(users) })
     }
 
-    /// Ends being a user of the daemon; true, and nobody can become one, if there is no other.
+    /// Unregisters this process. If it was the last user, takes the exclusive lock and returns
+    /// true.
     fn leave(&self) -> Result<bool> {
         self.users.unlock()?;
         match self.users.try_lock() {
@@ -140,7 +142,7 @@ impl OwnDaemon {
 
     fn start(&self) -> Result<()> {
         fs::create_dir_all(&self.dir)?;
-        // dockerd refuses to start when the file names any living process.
+        // dockerd refuses to start if the PID file names any live process.
         if self.running()?.is_none() && self.pid_file().exists() {
             fs::remove_file(self.pid_file())?;
         }
@@ -186,7 +188,8 @@ impl OwnDaemon {
         Ok(args)
     }
 
-    /// The process that the file names, if it is our daemon: numbers of processes are used again.
+    /// Returns the PID from the PID file after checking that it is our daemon, because PIDs are
+    /// reused.
     fn running(&self) -> Result<Option<Pid>> {
         let Ok(text) = fs::read_to_string(self.pid_file()) else { return Ok(None) };
         let Some(pid) = text.trim().parse().ok().and_then(Pid::from_raw) else { return Ok(None) };
@@ -215,7 +218,7 @@ impl OwnDaemon {
     }
 }
 
-/// A process that ended but whose parent has not looked yet is not alive.
+/// Whether the process exists and is not a zombie.
 fn is_alive(proc: &Path) -> bool {
     fs::read_to_string(proc.join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

@@ -1,5 +1,4 @@
-//! How tests learn where the cluster, the tools and the programs are: environment variables that
-//! xtask sets and tests read, by one table.
+//! The environment variables through which xtask passes the cluster, tools and binaries to tests.
 
 use std::path::PathBuf;
 
@@ -20,27 +19,27 @@ const ETCD: &str = "CRDB_E2E_ETCD";
 const KUBE_APISERVER: &str = "CRDB_E2E_KUBE_APISERVER";
 const KUBE_CONTROLLER_MANAGER: &str = "CRDB_E2E_KUBE_CONTROLLER_MANAGER";
 
-/// What a test on Kubernetes works with.
+/// The cluster, tools and images of the tests on Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TestEnvironment {
-    /// Administrator's access to the cluster.
+    /// The admin kubeconfig.
     pub kubeconfig: PathBuf,
-    /// The kubectl program.
+    /// The kubectl binary.
     pub kubectl: PathBuf,
-    /// The helm program.
+    /// The helm binary.
     pub helm: PathBuf,
     /// The directory with `crdb`, `crdb-operator` and `kubectl-crdb`.
     pub bin_dir: PathBuf,
-    /// The database's image, which every node has.
+    /// The database image, already loaded on every node.
     pub node_image: String,
-    /// The operator's image, which every node has.
+    /// The operator image, already loaded on every node.
     pub operator_image: String,
     /// An image with a shell.
     pub busybox_image: String,
 }
 
 impl TestEnvironment {
-    /// Reads the variables; one that is missing is an error that says who sets it.
+    /// Reads the variables. The error for a missing one names the command that sets it.
     pub fn from_env() -> Result<TestEnvironment> {
         let path = |name| set_by(name, "e2e").map(PathBuf::from);
         Ok(TestEnvironment {
@@ -54,7 +53,7 @@ impl TestEnvironment {
         })
     }
 
-    /// The variables, for the program that runs tests.
+    /// Returns the variables for a test process.
     pub fn to_env(&self) -> Vec<(String, String)> {
         let path = |path: &PathBuf| path.display().to_string();
         named(&[
@@ -79,22 +78,23 @@ impl TestEnvironment {
     }
 }
 
-/// The programs of a Kubernetes control plane, for tests that run them as plain processes.
+/// The binaries of a Kubernetes control plane, for tests that run them as plain processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ControlPlane {
-    /// The etcd program.
+    /// The etcd binary.
     pub etcd: PathBuf,
-    /// The kube-apiserver program.
+    /// The kube-apiserver binary.
     pub kube_apiserver: PathBuf,
-    /// The kube-controller-manager program.
+    /// The kube-controller-manager binary.
     pub kube_controller_manager: PathBuf,
 }
 
 impl ControlPlane {
-    /// What a local node image is made of has them.
+    /// The artifacts that contain these binaries.
     pub const ARTIFACTS: [Artifact; 2] = [Artifact::Kubernetes, Artifact::Etcd];
 
-    /// The programs in the cache; [`ControlPlane::ARTIFACTS`] have to be made before they are used.
+    /// Returns the paths in the cache. [`ControlPlane::ARTIFACTS`] must be built before they are
+    /// used.
     pub fn in_cache(cache: &Cache) -> ControlPlane {
         let kubernetes = Artifact::Kubernetes.path(cache);
         ControlPlane {
@@ -104,7 +104,7 @@ impl ControlPlane {
         }
     }
 
-    /// Reads the variables; one that is missing is an error that says who sets it.
+    /// Reads the variables. The error for a missing one names the command that sets it.
     pub fn from_env() -> Result<ControlPlane> {
         let path = |name| set_by(name, "operator").map(PathBuf::from);
         Ok(ControlPlane {
@@ -114,7 +114,7 @@ impl ControlPlane {
         })
     }
 
-    /// The variables, for the program that runs tests.
+    /// Returns the variables for a test process.
     pub fn to_env(&self) -> Vec<(String, String)> {
         named(&[
             (ETCD, self.etcd.display().to_string()),

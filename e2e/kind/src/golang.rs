@@ -1,6 +1,5 @@
-//! The programs that come from Go modules: the Kubernetes binaries, their helpers and kind itself.
-//! Each module of `assets/go` pins one version; programs whose dependencies do not fit together are
-//! in modules of their own.
+//! Builds Kubernetes, its add-ons and kind from Go modules. Each module in `assets/go` pins one
+//! version. Binaries with incompatible dependencies have separate modules.
 
 use std::fs;
 use std::path::Path;
@@ -11,16 +10,16 @@ use crate::cache::Key;
 use crate::command::Cmd;
 use crate::versions;
 
-/// One Go module with what is built from it.
+/// A Go module and the binaries built from it.
 #[derive(Debug)]
 pub struct GoModule {
     /// The module's name, which is also the artifact's.
     pub name: &'static str,
     /// The module's files.
     pub sources: &'static [(&'static str, &'static str)],
-    /// The programs: the package and the name of the binary.
+    /// The binaries, each as its Go package and file name.
     pub programs: &'static [(&'static str, &'static str)],
-    /// How long a cold build may take on a slow machine, in seconds.
+    /// The timeout of a cold build, in seconds.
     pub deadline_s: u64,
 }
 
@@ -59,7 +58,7 @@ pub const NODE_TOOLS: GoModule = GoModule {
     deadline_s: 1800,
 };
 
-/// The store of the apiserver.
+/// etcd.
 pub const ETCD: GoModule = GoModule {
     name: "etcd",
     sources: sources!("etcd/go.mod", "etcd/main.go"),
@@ -67,7 +66,7 @@ pub const ETCD: GoModule = GoModule {
     deadline_s: 1200,
 };
 
-/// The cluster's name server.
+/// CoreDNS.
 pub const COREDNS: GoModule = GoModule {
     name: "coredns",
     sources: sources!("coredns/go.mod", "coredns/main.go"),
@@ -92,8 +91,8 @@ pub const KIND: GoModule = GoModule {
 };
 
 impl GoModule {
-    /// The key over sources, programs and flags. Not over the compiler: any that can build the
-    /// module will do.
+    /// Returns the cache key, which covers sources, binaries and flags but not the compiler
+    /// version.
     pub fn key(&self) -> Key {
         let flags = self.linker_flags();
         let files = self.sources.iter().chain(self.programs);
@@ -101,7 +100,7 @@ impl GoModule {
         Key::of(words.chain([flags.as_bytes()]))
     }
 
-    /// Builds the programs into `site`.
+    /// Builds the binaries into `out`.
     pub fn build(&self, site: &Path) -> Result<()> {
         let work = tempfile::tempdir()?;
         for (path, text) in self.sources {
@@ -118,12 +117,12 @@ impl GoModule {
                 .env("GOFLAGS", "-mod=mod")
                 .env("GOTOOLCHAIN", "local")
                 .env("GOWORK", "off")
-                // The compiler is short-lived: it is faster when it seldom collects garbage.
+                // Less frequent garbage collection makes the short-lived compiler faster.
                 .env("GOGC", 400)
                 .seconds(self.deadline_s)
         };
-        // One call for all programs with the linker flags of the module: they share their packages.
-        // Each binary gets the name of its package; where that is not the wanted one, it is named.
+        // One invocation builds all binaries, because they share packages. With several, Go names
+        // each binary after its package.
         let build = go("build -trimpath -pgo=off -gcflags=all=-dwarf=false");
         let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
         match self.programs {
@@ -135,7 +134,7 @@ impl GoModule {
         }
     }
 
-    /// The directory of a module in Go's own cache, for files that are taken from there.
+    /// Downloads a module and returns its directory in Go's module cache.
     pub fn directory_of(&self, module: &str) -> Result<String> {
         let work = tempfile::tempdir()?;
         for (path, text) in self.sources.iter().filter(|(path, _)| path.ends_with("go.mod")) {
@@ -153,7 +152,7 @@ impl GoModule {
     fn linker_flags(&self) -> String {
         let mut flags = "-s -w".to_owned();
         if self.name == KUBERNETES.name {
-            // Without a version kubeadm and kubelet take each other for v0.0.0 and refuse.
+            // Without a version, kubeadm and the kubelet report v0.0.0 and reject each other.
             let mut parts = versions::KUBERNETES.trim_start_matches('v').split('.');
             let (major, minor) = (parts.next().unwrap_or("0"), parts.next().unwrap_or("0"));
             for package in ["k8s.io/component-base/version", "k8s.io/client-go/pkg/version"] {

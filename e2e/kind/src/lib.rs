@@ -1,23 +1,20 @@
-//! A local multi-node Kubernetes for the end-to-end tests and for `cargo xtask up`.
+//! A local multi-node Kubernetes cluster for the end-to-end tests and `cargo xtask up`.
 //!
-//! It is: the stock `kind` command line, driven; and, for machines that have no docker daemon or
-//! reach no registry, everything that `kind` needs, built from Go modules and Debian packages.
-//! It is not: a Kubernetes client (tests bring their own, they get a kubeconfig from here) and not
-//! an installer of system packages (xtask does that before it calls).
+//! This crate drives the stock `kind` command. On a machine without a docker daemon or a reachable
+//! registry, it also builds everything that kind needs from Go modules, conda-forge and Debian
+//! packages. It has no Kubernetes client, and xtask installs the system packages.
 //!
 //! ```text
-//! Host::find ──> facts ──> plan::create (pure) ──> steps ──> Cluster::up runs them
+//! Host::find ──> facts ──> plan::create (pure) ──> steps ──> Host::up runs them
 //!    │                                               ├─ Make(artifact): built once, cached by content
-//!    └─ docker: a daemon that answers, or our own    └─ Run(command): kind, docker, kubectl
+//!    └─ docker: the user's daemon or a private one   └─ Run(command): kind, docker, kubectl
 //! ```
 //!
 //! Invariants:
-//! 1. What a cluster is made of is decided by [`plan`] alone, from a [`ClusterConfig`] and
-//!    [`HostFacts`], without looking at the machine.
-//! 2. A cached artifact is complete or absent: it is built beside its place and renamed.
-//! 3. Only a docker daemon that this crate started is ever stopped, by its recorded process id, and
-//!    only when no cluster is left on it.
-//! 4. Every command has a deadline; its whole process group ends with it.
+//! 1. [`plan`] alone decides the steps, from a [`ClusterConfig`] and [`HostFacts`], without I/O.
+//! 2. A cached artifact is either complete or absent.
+//! 3. Only a docker daemon that this crate started is stopped, and only when it has no cluster.
+//! 4. Every command has a timeout, after which its whole process group is killed.
 
 pub mod archive;
 pub mod artifact;

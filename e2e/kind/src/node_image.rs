@@ -1,5 +1,5 @@
-//! The node image: Debian user land, kind's files, the Kubernetes binaries, and the images of the
-//! control plane in the content store of the node's containerd.
+//! Builds the kind node image from a Debian root file system, kind's files and the Kubernetes
+//! binaries. The control plane's images are preloaded into its containerd.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -20,7 +20,7 @@ use crate::versions;
 
 /// An image with a shell, for the provisioner's helper pods and for workloads of tests.
 pub const BUSYBOX_IMAGE: &str = "localhost/crdb-busybox:1";
-/// The network agent's image; the manifest names it too.
+/// The network agent's image. The CNI manifest must use the same name.
 const KINDNETD_IMAGE: &str = "localhost/crdb-kindnetd:1";
 /// The archive inside the artifact.
 pub const ARCHIVE: &str = "node-image.tar";
@@ -29,11 +29,11 @@ const PRE_ENTRYPOINT: &str = include_str!("../assets/node/pre-entrypoint");
 const CONTAINERD_CONFIG: &str = include_str!("../assets/node/containerd.toml");
 const PRELOAD_CONFIG: &str = include_str!("../assets/node/preload.toml");
 const CNI_MANIFEST: &str = include_str!("../assets/node/default-cni.yaml");
-/// A change of the steps below that changes the image needs a new number here.
+/// The version of this build procedure. Increment it when a change affects the image.
 const RECIPE: &str = "1";
-/// The libraries of a Debian machine.
+/// Debian's library directory.
 const LIBRARIES: &str = "usr/lib/x86_64-linux-gnu";
-/// systemd in a container: no unit that wants hardware, a console or the host's kernel settings.
+/// The script that disables systemd units which need hardware, a console or host kernel settings.
 const SET_UP_SYSTEMD: &str = r"
 set -e
 rm -f /lib/systemd/system/sysinit.target.wants/systemd-tmpfiles-setup.service
@@ -48,7 +48,7 @@ systemctl mask systemd-binfmt.service systemd-timesyncd.service systemd-networkd
 rm -rf /usr/share/doc/* /usr/share/man/* /usr/share/locale/*
 ";
 
-/// What of this module goes into the image, for its key.
+/// Returns this module's inputs to the image's cache key.
 pub fn inputs() -> [&'static str; 10] {
     [
         RECIPE,
@@ -69,12 +69,12 @@ pub fn provisioner_image() -> String {
     format!("localhost/crdb-local-path-provisioner:{}", versions::LOCAL_PATH_PROVISIONER)
 }
 
-/// The name of the node image. It holds the key, so that a changed image never goes by an old name.
+/// Returns the node image's name. It includes the cache key, so a changed image gets a new name.
 pub fn image_name() -> String {
     format!("localhost/crdb-kind-node:{}-{}", versions::KUBERNETES, Artifact::NodeImage.key())
 }
 
-/// Unpacks the Debian packages of a node into `site/root`.
+/// Unpacks the Debian packages of a node into `out/root`.
 pub fn bootstrap(site: &Path) -> Result<()> {
     ensure_root("unpack the system of a node")?;
     let root = site.join("root");
@@ -100,7 +100,7 @@ fn ensure_root(what: &str) -> Result<()> {
     Ok(())
 }
 
-/// Builds the image's archive into `site`.
+/// Builds the image's archive into `out`.
 pub fn build(cache: &Cache, site: &Path, progress: &Progress) -> Result<()> {
     ensure_root("build the node image")?;
     let work = tempfile::tempdir_in(cache.root())?;
@@ -128,7 +128,7 @@ pub fn build(cache: &Cache, site: &Path, progress: &Progress) -> Result<()> {
     image.write(&site.join(ARCHIVE))
 }
 
-/// What kind expects in a node.
+/// Installs the scripts, units and binaries that kind expects in a node.
 fn install_kind_files(cache: &Cache, root: &Path) -> Result<()> {
     let kind = Artifact::Kind.path(cache);
     let base = kind.join("base-files");
@@ -174,7 +174,7 @@ fn install_kind_files(cache: &Cache, root: &Path) -> Result<()> {
     program(Artifact::NodeTools.path(cache).join("crictl"), "usr/local/bin/crictl")
 }
 
-/// kind's unit for Debian's containerd, without the limits that need CAP_SYS_RESOURCE.
+/// Adapts kind's containerd unit to Debian, and drops the limits that need CAP_SYS_RESOURCE.
 fn containerd_unit(unit: &str) -> String {
     unit.lines()
         .filter(|line| !line.starts_with("OOMScoreAdjust") && !line.starts_with("Limit"))
@@ -182,7 +182,7 @@ fn containerd_unit(unit: &str) -> String {
         .collect()
 }
 
-/// The images that a cluster starts from.
+/// The builder of the images that are preloaded into a node.
 struct Parts<'a> {
     cache: &'a Cache,
     root: &'a Path,
@@ -231,7 +231,7 @@ impl Parts<'_> {
         self.write_kube_proxy(&kubernetes)
     }
 
-    /// An image with one static program, which is also its entry point.
+    /// Writes an image whose only content and entry point is one static binary.
     fn write_program(&self, image: &str, program: &Path, place: &str) -> Result<()> {
         let dir = self.new_root(image)?;
         let inside = dir.join(place.trim_start_matches('/'));
@@ -250,7 +250,7 @@ impl Parts<'_> {
         self.write(BUSYBOX_IMAGE, &dir, &[])
     }
 
-    /// kube-proxy runs iptables, whose extensions are libraries with needs of their own.
+    /// Writes the kube-proxy image, with iptables, its extensions and their shared libraries.
     fn write_kube_proxy(&self, kubernetes: &Path) -> Result<()> {
         let image = format!("registry.k8s.io/kube-proxy:{}", versions::KUBERNETES);
         let dir = self.new_root(&image)?;
@@ -279,7 +279,7 @@ impl Parts<'_> {
         }
         copy(&kubernetes.join("kube-proxy"), &dir.join("usr/local/bin/kube-proxy"))?;
         executable(&dir.join("usr/local/bin/kube-proxy"))?;
-        // A missing library would show much later, as services that lose packets.
+        // A missing library would otherwise surface much later, as Services that drop packets.
         for extension in ["addrtype", "comment", "conntrack", "mark", "statistic"] {
             Cmd::new("chroot")
                 .path(&dir)
@@ -290,7 +290,7 @@ impl Parts<'_> {
         self.write(&image, &dir, &[])
     }
 
-    /// Copies files of the node's system, and every library that the loader wants for them.
+    /// Copies files from the node's root file system, with the shared libraries that they need.
     fn copy_with_libraries(&self, dir: &Path, files: &[&str]) -> Result<()> {
         let mut ldd = Cmd::new("chroot").path(self.root).arg("ldd");
         for file in files {
@@ -320,8 +320,8 @@ impl Parts<'_> {
     }
 }
 
-/// Puts the archives into the content store of the node's containerd. Nothing is unpacked: a node
-/// does that when it first uses an image.
+/// Imports the archives into the content store of the node's containerd. A node unpacks an image on
+/// first use.
 fn preload(root: &Path, work: &Path, images: &Path) -> Result<()> {
     let store = root.join("var/lib/containerd");
     remove_tree(&store)?;

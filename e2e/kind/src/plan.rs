@@ -1,7 +1,7 @@
-//! Which steps make a cluster, decided from facts alone.
+//! Plans the steps that create a cluster, without I/O.
 //!
-//! There are two ways. With docker and a registry, kind is used as it is: it pulls its own node
-//! image. Without a registry everything is built here. The rest is the same on both.
+//! With a reachable registry, kind pulls its stock node image. Without one, the node image is built
+//! locally. The remaining steps are the same.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -11,7 +11,7 @@ use crate::command::Cmd;
 use crate::config::ClusterConfig;
 use crate::node_image;
 
-/// Where the node image comes from.
+/// The source of the node image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageSource {
     /// kind pulls its stock node image.
@@ -20,51 +20,51 @@ pub enum ImageSource {
     Local,
 }
 
-/// What the steps depend on.
+/// The facts about this machine that planning depends on.
 #[derive(Clone, Debug)]
 pub struct HostFacts {
-    /// Where the node image comes from.
+    /// The source of the node image.
     pub source: ImageSource,
-    /// The kind program that is installed, if any.
+    /// The installed kind binary, if any.
     pub kind_in_path: Option<PathBuf>,
-    /// Where artifacts are: `kind` and `kubectl` of the cache, and the node image's archive.
+    /// The paths of the cached artifacts.
     pub artifacts: ArtifactPaths,
     /// The directory for the cluster's own files.
     pub state_dir: PathBuf,
     /// Whether the built node image is loaded in docker.
     pub node_image_loaded: bool,
-    /// Whether CAP_SYS_RESOURCE is to be had.
+    /// Whether CAP_SYS_RESOURCE is available, so that processes can lower their OOM scores.
     pub negative_oom_scores: bool,
-    /// The environment that leads to the docker daemon.
+    /// The variables that select the docker daemon.
     pub docker_env: Vec<(String, String)>,
 }
 
 /// Paths in the cache, known before anything is built.
 #[derive(Clone, Debug)]
 pub struct ArtifactPaths {
-    /// The kind program.
+    /// The kind binary.
     pub kind: PathBuf,
-    /// The kubectl program.
+    /// The kubectl binary.
     pub kubectl: PathBuf,
-    /// The helm program.
+    /// The helm binary.
     pub helm: PathBuf,
     /// The archive of the node image.
     pub node_image: PathBuf,
 }
 
-/// One step.
+/// A step in creating or deleting a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Make artifacts that are not in the cache; the lanes go side by side.
+    /// Build the artifacts that are not cached. The lanes run concurrently.
     Make(Vec<Vec<Artifact>>),
     /// Write a file.
     Write(PathBuf, String),
-    /// Run a command; the text says to people what it does.
+    /// Run a command. The string is its title in the progress output.
     Run(&'static str, Cmd),
 }
 
 impl HostFacts {
-    /// The kind program to use.
+    /// Returns the kind binary to use.
     pub fn kind(&self) -> PathBuf {
         match (self.source, &self.kind_in_path) {
             (ImageSource::Registry, Some(installed)) => installed.clone(),
@@ -72,7 +72,7 @@ impl HostFacts {
         }
     }
 
-    /// The access to a cluster.
+    /// Returns the path of a cluster's admin kubeconfig.
     pub fn kubeconfig(&self, cluster: &str) -> PathBuf {
         self.state_dir.join(format!("{cluster}.kubeconfig"))
     }
@@ -88,7 +88,7 @@ impl HostFacts {
     }
 }
 
-/// What has to be made before docker is asked for anything.
+/// Returns the steps that build the artifacts.
 pub fn prepare(facts: &HostFacts) -> Vec<Step> {
     match facts.source {
         ImageSource::Registry if facts.kind_in_path.is_some() => {
@@ -96,7 +96,7 @@ pub fn prepare(facts: &HostFacts) -> Vec<Step> {
         }
         ImageSource::Registry => vec![Step::Make(vec![vec![Artifact::Cli, Artifact::Kind]])],
         ImageSource::Local => {
-            // The longest first; packages are unpacked meanwhile.
+            // Packages are downloaded and unpacked while the Go modules compile.
             let (system, compiled): (Vec<_>, Vec<_>) = Artifact::PARTS_OF_NODE_IMAGE
                 .into_iter()
                 .partition(|part| *part == Artifact::NodeRoot);
@@ -108,7 +108,7 @@ pub fn prepare(facts: &HostFacts) -> Vec<Step> {
     }
 }
 
-/// The steps from nothing to a cluster whose nodes are ready.
+/// Returns the steps that create a cluster and wait until it is ready.
 pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     let mut steps = prepare(facts);
     let name = &config.name;
@@ -127,7 +127,7 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     if facts.source == ImageSource::Local {
         kind = kind.arg("--image").arg(node_image::image_name());
     }
-    // A stock image is pulled first; that takes as long as the network does.
+    // Pulling the stock image can take long on a slow network.
     let seconds = if facts.source == ImageSource::Local { 420 } else { 1200 };
     steps.push(Step::Run("create the cluster", kind.words("--wait 180s").seconds(seconds)));
     let wait =
@@ -147,24 +147,24 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     steps
 }
 
-/// Removes a cluster. Fine when there is none.
+/// Returns the step that deletes a cluster. It succeeds if there is none.
 pub fn delete(name: &str, facts: &HostFacts) -> Step {
     let kind = facts.kind_cmd().args_of(&["delete", "cluster", "--name", name, "--kubeconfig"]);
     Step::Run("delete the cluster", kind.path(&facts.kubeconfig(name)))
 }
 
-/// Asks for the names of the clusters.
+/// Returns the command that lists the clusters.
 pub fn list(facts: &HostFacts) -> Cmd {
     facts.kind_cmd().words("get clusters")
 }
 
-/// Puts images that docker has on every node.
+/// Returns the command that loads images from docker into every node.
 pub fn load_images(name: &str, images: &[&str], facts: &HostFacts) -> Cmd {
     let kind = facts.kind_cmd().words("load docker-image").args_of(images);
     kind.args_of(&["--name", name]).seconds(600)
 }
 
-/// Puts the images of a docker archive on every node.
+/// Returns the command that loads a docker archive into every node.
 pub fn load_archive(name: &str, archive: &std::path::Path, facts: &HostFacts) -> Cmd {
     let kind = facts.kind_cmd().words("load image-archive").path(archive);
     kind.args_of(&["--name", name]).seconds(300)
@@ -210,7 +210,7 @@ mod tests {
         }
     }
 
-    /// The key in the image's name changes with every input: it is not part of the plan's text.
+    /// Compares the plan with `expected`, masking the cache key in the image name.
     fn check(facts: &HostFacts, expected: Expect) {
         let steps = create(&ClusterConfig::three_zones("crdb"), facts);
         let text: String = steps.iter().map(|step| format!("{step}\n")).collect();

@@ -1,5 +1,4 @@
-//! What the person at the terminal sees: one line when a step begins, one when it ends, each with
-//! the time since the start.
+//! Progress output: a timestamped line at the start and end of each step.
 
 use std::fmt::Display;
 use std::io::Write as _;
@@ -8,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 
-/// Reads the monotonic clock. The only place of this crate that does.
+/// Reads the monotonic clock. No other code in this crate does.
 #[expect(clippy::disallowed_methods, reason = "a program for people at a terminal: process edge")]
 pub fn now() -> Instant {
     Instant::now()
 }
 
-/// Prints steps with their times to stderr. Clones share the start time, so steps of two threads
-/// may be reported side by side.
+/// A reporter that prints steps to stderr and records their durations. Clones share their state, so
+/// several threads can report steps.
 #[derive(Clone, Debug)]
 pub struct Progress {
     started: Arc<Instant>,
@@ -40,11 +39,11 @@ impl Progress {
 
     /// Prints a line.
     pub fn note(&self, line: impl Display) {
-        // A closed stderr must not end the work.
+        // A closed stderr must not abort the work.
         drop(writeln!(std::io::stderr().lock(), "[{:>7.1}s] {line}", self.elapsed().as_secs_f64()));
     }
 
-    /// Runs a step and says how long it took or that it failed.
+    /// Runs a step, and reports and records its duration.
     pub fn step<T>(&self, title: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
         let begun = now();
         self.note(format_args!("{title} ..."));

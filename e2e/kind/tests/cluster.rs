@@ -1,5 +1,5 @@
-//! The local Kubernetes is what the other tests rely on: nodes in their zones, names, the network
-//! between pods, volumes. Runs on the cluster that `cargo xtask test e2e` brings up.
+//! Checks what the other tests assume of the local Kubernetes cluster: zone labels, DNS, the pod
+//! network and volumes. `cargo xtask test e2e` provides the cluster.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,7 +24,7 @@ fn json(command: &Cmd) -> Value {
     serde_json::from_str(&text).expect("kubectl prints JSON")
 }
 
-/// A namespace that goes away with the test, also when it fails.
+/// A namespace that is deleted when the test ends, even on failure.
 struct Namespace(String);
 
 impl Namespace {
@@ -103,7 +103,7 @@ fn pods_keep_their_volume_and_reach_each_other_by_name() {
     assert_eq!(on.len(), 2);
     assert_ne!(on[0], on[1], "the pods are to be on different nodes, else no network is tried");
 
-    // By the name of one pod, and by the address of the Service, from the other node.
+    // From the other node, first by pod name and then through the Service.
     namespace.sh_until("web-0", "timeout 3 wget -qO- http://web-1.web:8080/name", "web-1");
     let both =
         "for i in $(seq 20); do timeout 3 wget -qO- http://any:80/name; done | sort -u | xargs";

@@ -1,4 +1,4 @@
-//! A cluster in use goes through the three types of load balancer, and no client notices.
+//! Switches a cluster between the three load balancer types without a client error.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -17,7 +17,7 @@ use crate::bench::{
 use crate::sql::{Address, RETIRED, kind};
 use crate::{installation, scaling, zones};
 
-/// Clients that keep their sessions; one more connects for each statement.
+/// The number of clients with long-lived sessions. One more client reconnects for each statement.
 const SESSIONS: usize = 6;
 const BETWEEN_STATEMENTS: Duration = Duration::from_millis(100);
 
@@ -28,7 +28,7 @@ struct Counts {
     retired: AtomicU64,
 }
 
-/// Clients that reconnect after 57P01 and give up on every other failure.
+/// Clients that reconnect after 57P01 and fail on any other error.
 struct Clients {
     tasks: JoinSet<Result<()>>,
     counts: Arc<Counts>,
@@ -46,7 +46,7 @@ impl Clients {
         Ok(Clients { tasks, counts })
     }
 
-    /// Waits for more statements, and checks that none has failed. Returns the retired sessions.
+    /// Waits for more statements and checks that none failed. Returns the number of 57P01 errors.
     fn unharmed(&mut self) -> Result<u64> {
         let done = || self.counts.statements.load(Ordering::Relaxed);
         let goal = done() + 50;

@@ -1,8 +1,8 @@
-//! What 200 connections to six nodes in three zones notice of each event, behind each type of load
-//! balancer.
+//! Measures the effect of each event on 200 connections to six nodes in three zones, for each load
+//! balancer type.
 //!
-//! Run by hand, as `docs/load-balancers.md` says. It prints a line for each event, and fails if a
-//! planned one cost a statement or a connection.
+//! Run it manually, as `docs/load-balancers.md` describes. It prints a line per event, and fails if
+//! a planned event causes a failed statement or connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -27,10 +27,10 @@ use crate::{installation, scaling, zones};
 
 const NAMESPACE: &str = "e2e-balancer-soak";
 const CONNECTIONS: u32 = 200;
-/// Each client's pause: a hundred writes a second in all.
+/// The pause between a client's writes, which gives 100 writes a second in total.
 const PACE: Duration = Duration::from_secs(2);
 
-/// What the clients saw during one event.
+/// The clients' results during one event.
 #[derive(Debug, Default)]
 struct Seen {
     /// Successful statements, by client.
@@ -78,7 +78,7 @@ impl Log {
         })
     }
 
-    /// Reports what the clients notice of `event`; returns the number of failures.
+    /// Runs `event`, reports the clients' results and returns the number of failures.
     fn watch(&self, title: &str, event: impl FnOnce() -> Result<()>) -> Result<u64> {
         *self.lock() = Seen::default();
         step(title, || event().and_then(|()| self.all_served()))?;
@@ -113,7 +113,7 @@ async fn client(address: Address, number: u32, log: Log) {
     }
 }
 
-/// Opens the connections, and reports how they spread. They end with what is returned.
+/// Opens the connections and reports their distribution. Dropping the result closes them.
 fn connect(address: &Address, log: &Log, type_: &str) -> Result<JoinSet<()>> {
     let mut clients = JoinSet::new();
     for number in 0..CONNECTIONS {
@@ -125,7 +125,7 @@ fn connect(address: &Address, log: &Log, type_: &str) -> Result<JoinSet<()>> {
     Ok(clients)
 }
 
-/// Waits until all is well; returns the members.
+/// Waits until the cluster is settled and fully replicated, and returns its active members.
 fn whole() -> Result<Vec<NodeRow>> {
     settled(NAMESPACE, "prod")?;
     let rows = until(NAMESPACE, "prod", "replicated", is_replicated)?.node_rows.into_iter();
@@ -190,7 +190,7 @@ fn planned_events_cost_no_statement_behind_any_load_balancer() -> Result<()> {
         let (address, log) = (zones::sql_of(NAMESPACE, "prod")?, Log::default());
         address.repeat("CREATE TABLE IF NOT EXISTS touched (client INT PRIMARY KEY)")?;
         let (mut failures, mut tried) = (0, Vec::new());
-        // This round takes each type to each other one.
+        // This sequence switches from each type to each other type.
         let round = ["service", "envoy", "haproxy", "service", "haproxy", "envoy", "service"];
         for (from, to) in round.into_iter().zip(round.into_iter().skip(1)) {
             let _clients = connect(&address, &log, from)?;

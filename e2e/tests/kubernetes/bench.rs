@@ -1,4 +1,4 @@
-//! What every test works with: commands, a client, waiting, namespaces, and explanations.
+//! The fixture of all tests: commands, an API client, polling, namespaces and failure diagnostics.
 
 use std::path::Path;
 use std::sync::OnceLock;
@@ -25,13 +25,13 @@ use crate::installation;
 pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
 /// Time between two looks.
 pub(crate) const POLL: Duration = Duration::from_millis(200);
-/// Marks the namespaces of these tests, so that a later run finds what an interrupted one left.
+/// The label of test namespaces, which lets a run clean up after an interrupted one.
 pub(crate) const OURS: &str = "e2e.crdb.dev/test";
 
-/// The name of the definition.
+/// The name of the CRD.
 pub(crate) const DEFINITION: &str = "crdbclusters.crdb.dev";
 
-/// Where everything is.
+/// Returns the cluster, tools and images under test.
 pub(crate) fn environment() -> Result<TestEnvironment> {
     TestEnvironment::from_env()
 }
@@ -50,9 +50,9 @@ pub(crate) fn plugin(namespace: &str) -> Result<Cmd> {
     Ok(environment.kubectl().env("PATH", path).args_of(&["crdb", "--namespace", namespace]))
 }
 
-/// What has no quoting in [`Cmd::words`].
+/// An extension of [`Cmd`] for kubectl and helm.
 pub(crate) trait In {
-    /// The command, for a namespace.
+    /// Adds the `--namespace` flag.
     fn within(self, namespace: &str) -> Cmd;
 }
 
@@ -72,7 +72,7 @@ pub(crate) fn step<T>(title: &str, work: impl FnOnce() -> Result<T>) -> Result<T
     progress().step(title, work).with_context(|| title.to_owned())
 }
 
-/// Reports something of interest.
+/// Prints a progress line.
 pub(crate) fn note(line: &str) {
     progress().note(line);
 }
@@ -82,7 +82,7 @@ struct Connection {
     client: Client,
 }
 
-/// One runtime for all tests: a client works only on the runtime it was made on.
+/// Returns the runtime and client that all tests share. A client only works on its own runtime.
 fn connection() -> Result<&'static Connection> {
     static CONNECTION: OnceLock<Result<Connection, String>> = OnceLock::new();
     let made = CONNECTION.get_or_init(|| {
@@ -106,12 +106,12 @@ async fn client(kubeconfig: &Path) -> Result<Client> {
     Ok(Client::try_from(config)?)
 }
 
-/// The runtime of everything that is not a command.
+/// Returns the shared runtime.
 pub(crate) fn runtime() -> Result<&'static Runtime> {
     Ok(&connection()?.runtime)
 }
 
-/// The objects of a kind in a namespace that carry the labels.
+/// Lists the objects of a kind in a namespace that match the label selector.
 pub(crate) fn list<K>(namespace: &str, selector: &str) -> Result<Vec<K>>
 where
     K: kube::Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -127,7 +127,7 @@ where
     Ok(found.items)
 }
 
-/// An object, if it is there.
+/// Returns an object, if it exists.
 pub(crate) fn get<K>(namespace: &str, name: &str) -> Result<Option<K>>
 where
     K: kube::Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -141,7 +141,7 @@ where
     found.with_context(|| format!("get {} {name} in {namespace}", K::plural(&())))
 }
 
-/// Looks again and again until the look succeeds; the last reason why not is the error.
+/// Polls until `check` succeeds.
 pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T>) -> Result<T> {
     let end = now() + PATIENCE;
     loop {
@@ -155,7 +155,7 @@ pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T>) -> 
     }
 }
 
-/// What a failing command said; success is an error.
+/// Runs a command that must fail, and returns its error output.
 pub(crate) fn refusal(command: &Cmd) -> Result<String> {
     match command.output() {
         Ok(output) => bail!("`{command}` was not refused: {output}"),
@@ -163,12 +163,12 @@ pub(crate) fn refusal(command: &Cmd) -> Result<String> {
     }
 }
 
-/// A cluster's object.
+/// Returns a CrdbCluster object.
 pub(crate) fn cluster(namespace: &str, name: &str) -> Result<CrdbCluster> {
     get(namespace, name)?.with_context(|| format!("there is no cluster {namespace}/{name}"))
 }
 
-/// Waits until a cluster's status speaks of its present spec and satisfies a question.
+/// Waits until a cluster's status reflects the current spec and satisfies `holds`.
 pub(crate) fn until(
     namespace: &str,
     name: &str,
@@ -188,7 +188,7 @@ pub(crate) fn until(
     })
 }
 
-/// Waits until a cluster is Available, all its nodes are ready, and nothing is under way.
+/// Waits until a cluster is Available, all its nodes are ready, and no operation is in progress.
 pub(crate) fn settled(namespace: &str, name: &str) -> Result<CrdbClusterStatus> {
     let all = [conditions::AVAILABLE, conditions::READY, conditions::STORAGE_READY];
     until(namespace, name, "settled", |status| {
@@ -204,8 +204,8 @@ pub(crate) fn is_replicated(status: &CrdbClusterStatus) -> bool {
     conditions::is_true(&status.conditions, conditions::FULLY_REPLICATED)
 }
 
-/// The manifest of a cluster `prod` that runs the images of these tests and can be reached from
-/// outside, with these fields in its spec.
+/// Returns the manifest of a cluster `prod` that uses the test images and a NodePort Service, with
+/// `fields` merged into its spec.
 pub(crate) fn dev_cluster(fields: Value) -> Result<Value> {
     let environment = environment()?;
     let (repository, version) = installation::image(&environment.node_image)?;
@@ -225,13 +225,13 @@ pub(crate) fn dev_cluster(fields: Value) -> Result<Value> {
     }))
 }
 
-/// A manifest in the given namespace, applied as users do it.
+/// Returns a `kubectl apply` command for the manifest.
 pub(crate) fn apply(namespace: &str, manifest: &Value) -> Result<Cmd> {
     let apply = kubectl("apply --filename=-")?.within(namespace);
     Ok(apply.stdin(manifest.to_string()))
 }
 
-/// Makes a namespace that a later run recognises.
+/// Creates a namespace with the test label.
 pub(crate) fn make_namespace(name: &str) -> Result<()> {
     let connection = connection()?;
     let labels = [(OURS.to_owned(), "true".to_owned())].into();
@@ -245,7 +245,7 @@ pub(crate) fn make_namespace(name: &str) -> Result<()> {
     Ok(())
 }
 
-/// The custom resource definition, if it is there.
+/// Returns the CRD, if it exists.
 pub(crate) fn definition() -> Result<Option<CustomResourceDefinition>> {
     let connection = connection()?;
     let api: Api<CustomResourceDefinition> = Api::all(connection.client.clone());
@@ -261,7 +261,7 @@ pub(crate) fn all_clusters() -> Result<Vec<CrdbCluster>> {
     Ok(found.context("list all clusters")?.items)
 }
 
-/// The namespaces of these tests that are there.
+/// Lists the namespaces that have the test label.
 pub(crate) fn our_namespaces() -> Result<Vec<String>> {
     let connection = connection()?;
     let api: Api<NamespaceObject> = Api::all(connection.client.clone());
@@ -270,7 +270,7 @@ pub(crate) fn our_namespaces() -> Result<Vec<String>> {
     Ok(found.items.into_iter().filter_map(|namespace| namespace.metadata.name).collect())
 }
 
-/// Removes a namespace with the clusters and volumes in it, protected as they are.
+/// Deletes a namespace after lifting the deletion protection of its clusters and volumes.
 pub(crate) fn remove_namespace(name: &str, wait: bool) -> Result<()> {
     let release = |kind: &str| -> Result<()> {
         let label = kubectl(&format!("label {kind} --all --overwrite crdb.dev/release=true"))?;
@@ -290,13 +290,12 @@ pub(crate) fn remove_namespace(name: &str, wait: bool) -> Result<()> {
 pub(crate) struct Namespace(&'static str);
 
 impl Namespace {
-    /// Makes it.
+    /// Creates the namespace.
     pub(crate) fn new(name: &'static str) -> Result<Namespace> {
         make_namespace(name)?;
         Ok(Namespace(name))
     }
 
-    /// Its name.
     pub(crate) fn name(&self) -> &'static str {
         self.0
     }
@@ -304,12 +303,12 @@ impl Namespace {
 
 impl Drop for Namespace {
     fn drop(&mut self) {
-        // The next run removes what could not be removed.
+        // On failure, the next run deletes it.
         remove_namespace(self.0, false).ok();
     }
 }
 
-/// Runs a test; when it fails, shows what a person would look at next.
+/// Runs a test, and prints objects, events and logs if it fails.
 pub(crate) fn explained(namespace: &str, test: impl FnOnce() -> Result<()>) -> Result<()> {
     let result = test();
     if result.is_err() {

@@ -1,4 +1,4 @@
-//! A node leaves a cluster that is in use.
+//! Decommissioning, draining and restarting nodes under load.
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::Membership;
@@ -21,7 +21,7 @@ fn four_nodes() -> Result<Value> {
     }))
 }
 
-/// A node rests and serves again, then all of them are restarted, one after the other.
+/// Drains and undrains a node, then does a rolling restart.
 fn rest_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
     let change = |args: &[&str]| -> Result<()> {
         let end = ["--yes", "--timeout", "240s"];
@@ -36,9 +36,8 @@ fn rest_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
     settled(namespace, "prod").map(drop)
 }
 
-/// `kubectl crdb decommission node-2` while a client writes: nothing that was acknowledged is lost,
-/// the node's slot is gone, its volume is kept, and no other pod was touched. Then the others rest
-/// and restart.
+/// Runs `kubectl crdb decommission node-2` under load. No acknowledged row is lost, the node's slot
+/// is deleted, its volume is kept and no other pod is touched. A drain and a restart follow.
 #[test]
 fn a_node_leaves_under_load() -> Result<()> {
     let _operator = installation::shared()?;

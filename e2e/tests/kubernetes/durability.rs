@@ -1,4 +1,4 @@
-//! Rows outlive pods, and objects.
+//! Rows survive the deletion of pods and of the CrdbCluster object.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::installation::is_ready;
 use crate::sql::Writer;
 use crate::zones::{self, NAME, NAMESPACE, PODS};
 
-/// How long pods may take to stop when all are deleted at once: without a peer to hand its leases
-/// to, a node gives up at once. They would be killed after 60 seconds.
+/// The time limit for all pods to stop when they are deleted together. A node with no peer to take
+/// its leases must exit promptly, rather than be killed after 60 seconds.
 const ALL_STOPPED: Duration = Duration::from_secs(40);
 
 type Pods = BTreeMap<String, Pod>;
@@ -23,7 +23,7 @@ fn uid(pods: &Pods, name: &str) -> Option<String> {
     pods.get(name).and_then(ResourceExt::uid)
 }
 
-/// Waits until pods of the same names, but others, are ready.
+/// Waits until the named pods have been recreated and are ready.
 fn replaced(before: &Pods, names: &[&str]) -> Result<()> {
     eventually(&format!("{names:?} are made again"), || {
         let pods = zones::pods()?;
@@ -48,7 +48,7 @@ fn rows_survive_the_deletion_of_one_pod_and_of_all_at_once() -> Result<()> {
         let (_, victim) = PODS[1];
         step("delete one pod", || {
             kubectl("delete pod --wait=false")?.arg(victim).within(NAMESPACE).run()?;
-            // While it is away, two of three nodes serve.
+            // The other two nodes serve meanwhile.
             writer.goes_on(30)?;
             replaced(&before, &[victim])?;
             writer.goes_on(30)
@@ -90,8 +90,8 @@ fn rows_survive_the_deletion_of_one_pod_and_of_all_at_once() -> Result<()> {
     })
 }
 
-/// Deleting the object of a cluster takes a decision, keeps the volumes, and declaring it again
-/// finds the rows.
+/// Deleting a CrdbCluster requires the release label and keeps the volumes. Recreating it finds the
+/// rows again.
 #[test]
 fn a_cluster_that_is_declared_again_finds_its_rows() -> Result<()> {
     zones::beside_others(|| {

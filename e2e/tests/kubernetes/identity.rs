@@ -1,4 +1,4 @@
-//! The operator changes what was asked for and nothing else.
+//! The operator changes only the objects that a spec requires it to.
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions;
@@ -11,7 +11,7 @@ use crate::bench::{Namespace, apply, environment, explained, get, list, settled,
 use crate::installation::{self, image, looked_at, scale, the_pod};
 use crate::zones::{self, NAME, NAMESPACE};
 
-/// The database does not need the operator, and a new operator finds everything as it wants it.
+/// The database serves without the operator, and a restarted operator changes nothing.
 #[test]
 fn an_operator_that_is_gone_and_comes_back_changes_no_pod() -> Result<()> {
     zones::alone(|| {
@@ -22,7 +22,7 @@ fn an_operator_that_is_gone_and_comes_back_changes_no_pod() -> Result<()> {
         let old = the_pod()?;
         step("take the operator away", || scale(0))?;
         address.repeat("UPSERT INTO alone (id) VALUES (1)")?;
-        // What users declare is taken up later; that it is checked does not depend on the operator.
+        // The API server validates and accepts the spec without the operator.
         zones::declare()?;
         step("bring the operator back", || scale(1))?;
         let new = the_pod()?;

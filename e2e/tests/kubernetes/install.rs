@@ -1,4 +1,4 @@
-//! The charts: installed in either order, tested, taken away and installed again.
+//! The Helm charts: installation in either order, `helm test`, and reinstallation.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,7 @@ use crate::installation::{
 };
 use crate::zones;
 
-/// Operator before definitions, and definitions before operator; the steps are those of
-/// [`installation::made`], which the other tests stand on.
+/// The steps are in [`installation::install_once`], because all other tests depend on them.
 #[test]
 fn the_charts_are_installed_in_either_order() -> Result<()> {
     installation::made()
@@ -35,14 +34,14 @@ fn the_test_of_the_chart_passes_and_leaves_nothing() -> Result<()> {
     })
 }
 
-/// Names of what can be left in the operator's namespace.
+/// Lists the objects in the operator's namespace that `helm test` could leave behind.
 fn everything() -> Result<BTreeSet<String>> {
     let kinds = "get --output=name crdbclusters,deployments,statefulsets,services,serviceaccounts,\
                  roles,rolebindings,configmaps,secrets,persistentvolumeclaims,networkpolicies,\
                  poddisruptionbudgets,jobs";
     let mut names = BTreeSet::new();
     let list = kubectl(kinds)?.within(NAMESPACE).output()?;
-    // Pods of the deployment may be replaced meanwhile by others.
+    // The operator's own pods are excluded, because they may be replaced meanwhile.
     let pods = kubectl("get pods --output=name --selector=app.kubernetes.io/name!=crdb-operator")?;
     for line in list.lines().chain(pods.within(NAMESPACE).output()?.lines()) {
         names.insert(line.to_owned());
@@ -50,7 +49,7 @@ fn everything() -> Result<BTreeSet<String>> {
     Ok(names)
 }
 
-/// Without its charts the database goes on; installed again, they take it over as it is.
+/// The database keeps serving without the charts, and a new installation adopts it unchanged.
 #[test]
 fn uninstalling_keeps_the_data_and_installing_again_adopts_it() -> Result<()> {
     zones::alone(|| {

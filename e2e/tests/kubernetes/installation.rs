@@ -1,5 +1,4 @@
-//! The operator's charts: installed from nothing once for all tests, and taken away by those that
-//! are about it.
+//! The installation of the operator's charts, which all tests share.
 
 use std::path::Path;
 use std::sync::{Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -42,7 +41,7 @@ pub(crate) fn alone() -> Result<RwLockWriteGuard<'static, ()>> {
     Ok(guard)
 }
 
-/// The installation that all tests share, made by the first that asks.
+/// Installs the charts from scratch on the first call.
 pub(crate) fn made() -> Result<()> {
     static MADE: OnceLock<Result<(), String>> = OnceLock::new();
     let made = MADE.get_or_init(|| {
@@ -60,7 +59,7 @@ pub(crate) fn made() -> Result<()> {
     made.as_ref().copied().map_err(|text| anyhow::anyhow!("the installation: {text}"))
 }
 
-/// Installs again what a test that failed half-way took away.
+/// Reinstalls the charts if a failed test left them uninstalled.
 fn mended() -> Result<()> {
     static MENDING: Mutex<()> = Mutex::new(());
     let _turn = MENDING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -74,13 +73,13 @@ fn mended() -> Result<()> {
     })
 }
 
-/// Removes what an earlier run of these tests left, and nothing else.
+/// Deletes the objects that an earlier run of these tests left behind, and nothing else.
 fn from_nothing() -> Result<()> {
     for namespace in our_namespaces()? {
         remove_namespace(&namespace, true)?;
     }
     if definition()?.is_some() {
-        // What an interrupted `helm test` left.
+        // An interrupted `helm test` leaves these behind.
         for line in ["delete pod crdb-operator-smoke-test", "delete crdbcluster crdb-smoke-test"] {
             kubectl(line)?.arg("--ignore-not-found").within(NAMESPACE).run()?;
         }
@@ -102,13 +101,13 @@ fn from_nothing() -> Result<()> {
     delete_definition()
 }
 
-/// The API server enforces the policy of an uninstalled chart for another moment.
+/// Deletes the CRD. Retries, because an uninstalled chart's admission policy lingers briefly.
 fn delete_definition() -> Result<()> {
     let delete = kubectl("delete crd --ignore-not-found")?.arg(crate::bench::DEFINITION);
     eventually("the definition is deleted", || delete.run())
 }
 
-/// The operator waits for the definitions: it neither ends nor says that it is ready.
+/// Installs the operator before the CRD. Until the CRD exists, it must neither exit nor be ready.
 fn operator_first() -> Result<()> {
     ensure!(definition()?.is_none(), "the definitions are there already");
     install(OPERATOR, false)?;
@@ -206,7 +205,7 @@ pub(crate) fn the_pod() -> Result<Pod> {
     }
 }
 
-/// Waits until the operator in a pod leads, and until it has looked at a cluster; its metrics.
+/// Waits until the operator in `pod` has reconciled a cluster, and returns its metrics.
 pub(crate) fn looked_at(pod: &Pod, namespace: &str, name: &str) -> Result<String> {
     let condition = format!("{{namespace=\"{namespace}\",name=\"{name}\",type=\"Ready\"}} 1");
     eventually(&format!("the operator in {} looks at {name}", pod.name_any()), || {
@@ -238,13 +237,13 @@ pub(crate) fn is_ready(pod: &Pod) -> bool {
     conditions.into_iter().any(|condition| condition.type_ == "Ready" && condition.status == "True")
 }
 
-/// How often the containers of a pod were restarted.
+/// Returns the total restart count of a pod's containers.
 pub(crate) fn restarts(pod: &Pod) -> i32 {
     let statuses = pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten());
     statuses.map(|status| status.restart_count).sum()
 }
 
-/// The operator's deployment has this many pods, and they are there or gone.
+/// Scales the operator's Deployment and waits for the result.
 pub(crate) fn scale(replicas: usize) -> Result<()> {
     let scale = kubectl(&format!("scale deployment/{OPERATOR} --replicas={replicas}"))?;
     scale.within(NAMESPACE).run()?;
@@ -256,7 +255,7 @@ pub(crate) fn scale(replicas: usize) -> Result<()> {
     })
 }
 
-/// Whether the deployment is there: `helm uninstall` took it or not.
+/// Whether the operator's Deployment exists.
 pub(crate) fn is_installed() -> Result<bool> {
     Ok(get::<k8s_openapi::api::apps::v1::Deployment>(NAMESPACE, OPERATOR)?.is_some())
 }

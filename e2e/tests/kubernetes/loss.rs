@@ -1,4 +1,4 @@
-//! A machine is lost for good, with the node that ran there.
+//! The loss of a machine that runs a database node.
 
 use std::time::Duration;
 
@@ -20,8 +20,8 @@ use crate::installation::{self, the_pod};
 use crate::sql::Writer;
 use crate::zones;
 
-/// How long clients may be led to a node whose machine stopped: the database hears nothing of it
-/// for six seconds before it says so.
+/// The time limit for removing a lost node from the SQL Service. The database needs six seconds to
+/// detect the loss.
 const LED_ASTRAY: Duration = Duration::from_secs(20);
 
 fn three_nodes() -> Result<Value> {
@@ -32,7 +32,7 @@ fn three_nodes() -> Result<Value> {
     }))
 }
 
-/// A machine of the local Kubernetes, which is a container; off when this ends, whatever happens.
+/// A stopped kind node. Dropping this starts it again.
 pub(crate) struct Machine(String);
 
 impl Machine {
@@ -48,12 +48,12 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        // Other tests need it; one that runs is left as it is.
+        // Other tests need the machine. Starting a running container has no effect.
         self.start().ok();
     }
 }
 
-/// Whether connections to the SQL Service are led to a pod.
+/// Whether the pod is a ready endpoint of the SQL Service.
 fn gets_clients(namespace: &str, pod: &str) -> Result<bool> {
     let slices: Vec<EndpointSlice> = list(namespace, "kubernetes.io/service-name=prod-sql")?;
     let mut endpoints = slices.iter().flat_map(|slice| slice.endpoints.iter().flatten());
@@ -64,7 +64,7 @@ fn gets_clients(namespace: &str, pod: &str) -> Result<bool> {
     }))
 }
 
-/// A node on another machine than the operator: its id, its pod and its machine.
+/// Returns the ID, pod and machine of a node that does not share the operator's machine.
 fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
     let operator = the_pod()?.spec.and_then(|spec| spec.node_name);
     let row = status.node_rows.iter().find(|row| row.k8s_node != operator).context("a node")?;
@@ -72,9 +72,9 @@ fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
     Ok((row.node_id.context("an id")?, row.pod.clone(), machine))
 }
 
-/// A worker stops and does not come back: clients are led elsewhere within seconds, a new node
-/// takes the place after the grace period, every range has its replicas again, no row is lost. Then
-/// the worker does come back, and ends what is left there.
+/// Stops a worker. Its node leaves the Service within seconds and is replaced after the grace
+/// period, all ranges are repaired, and no row is lost. When the worker returns, it terminates the
+/// old pod.
 #[test]
 fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
     let _operator = installation::alone()?;

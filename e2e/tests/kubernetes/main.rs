@@ -1,19 +1,17 @@
-//! The product as its users meet it: charts, operator, database and plugin on a real Kubernetes.
+//! End-to-end tests of the charts, operator, database and plugin on a real Kubernetes cluster.
 //!
-//! `cargo xtask test e2e` brings up the cluster, loads the images and says by environment variables
-//! where everything is (`crdb_kind::TestEnvironment`); with these set, any other empty Kubernetes
-//! with workers in the zones of `deploy/samples/cluster.yaml` will do. What users do is done with
-//! kubectl, helm and the plugin; waiting and comparing is done with a client in this process, which
-//! costs less than starting a program at every look.
+//! `cargo xtask test e2e` creates the cluster, loads the images and sets the variables of
+//! `crdb_kind::TestEnvironment`. With these set, any empty cluster with workers in the zones of
+//! `deploy/samples/cluster.yaml` works. Tests act through kubectl, helm and the plugin, as users
+//! do, and poll through an in-process client, which is cheaper.
 //!
-//! The tests share one installation of the operator, made from nothing by the first that asks
-//! ([`installation`]), and one three-zone database ([`zones`]); each of them can run alone and in
-//! any order. Everything else is in a namespace of the test's own. What fails is explained on
-//! stderr: descriptions, events, logs ([`bench::explained`]).
+//! The tests share one operator [`installation`] and one three-zone database ([`zones`]). Each can
+//! run alone, and [`schedule`] decides which run concurrently. A failed test prints objects, events
+//! and logs.
 //!
 //! Invariants:
-//! 1. a test that takes the operator away has the Kubernetes to itself, and brings it back;
-//! 2. nothing of somebody else is touched: clusters that these tests did not make end the run.
+//! 1. A test that removes the operator or a machine runs alone, and restores what it removed.
+//! 2. The run aborts if the Kubernetes cluster has a CrdbCluster that these tests did not create.
 
 #![expect(clippy::print_stderr, reason = "what explains a failure is shown with it")]
 

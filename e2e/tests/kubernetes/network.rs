@@ -1,4 +1,4 @@
-//! Who reaches which port of a node.
+//! The NetworkPolicy on a node's ports.
 
 use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
@@ -25,16 +25,15 @@ fn start(namespace: &str, name: &str, labels: &serde_json::Value) -> Result<()> 
     ready.within(namespace).seconds(130).run()
 }
 
-/// Whether a pod gets a connection.
+/// Whether the pod `name` can connect to the address.
 fn reaches(namespace: &str, name: &str, address: &str, port: u16) -> Result<bool> {
-    // What runs once there is a connection says so.
+    // `-e true` makes nc exit with status 0 once it has connected.
     let script = format!("nc -w 3 {address} {port} -e true");
     let exec = kubectl("exec")?.arg(name).within(namespace).args_of(&["--", "sh", "-c", &script]);
     exec.succeeds()
 }
 
-/// SQL and HTTP are for everybody, the port by which nodes are ruled for the nodes and the operator
-/// alone.
+/// The SQL and HTTP ports are open to all pods, and the RPC port only to nodes and the operator.
 #[test]
 fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
     zones::beside_others(|| {
@@ -48,7 +47,7 @@ fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
             };
             let address = address()?;
             start(namespace, "stranger", &json!({}))?;
-            // By the label alone nobody is a node: it counts in the namespace of the cluster.
+            // The node labels must grant access only within the cluster's own namespace.
             let labels = json!(crdb_api::keys::node_selector(zones::NAME));
             start(namespace, "impostor", &labels)?;
             for name in ["stranger", "impostor"] {
@@ -64,7 +63,8 @@ fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
                 })?;
             }
             note("strangers reach SQL and HTTP, and not the admin API");
-            // The operator and the nodes do: the status is fresh, and every range has its replicas.
+            // A fresh status and full replication show that the operator and the nodes do reach the
+            // port.
             let _operator = installation::the_pod()?;
             settled(zones::NAMESPACE, zones::NAME)?;
             zones::replicated()

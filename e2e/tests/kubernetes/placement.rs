@@ -1,4 +1,4 @@
-//! Data lives where the cluster's object declares it: six nodes in three regions.
+//! Replica placement and data residency, with six nodes in three regions.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::{installation, zones};
 const NAMESPACE: &str = "e2e-placement";
 const EU_PARTITION: &str = "PARTITION eu OF TABLE defaultdb.public.users";
 
-/// Declares the cluster, with so many replicas in its zones r1-a, r1-b and r1-c (which is Europe).
+/// Applies the cluster with the given replica counts for r1-a, r1-b and r1-c (Europe).
 fn declare([a, b, c]: [u32; 3]) -> Result<()> {
     let manifest = dev_cluster(json!({
         "topology": {"regions": [
@@ -45,7 +45,7 @@ fn declare([a, b, c]: [u32; 3]) -> Result<()> {
     apply(NAMESPACE, &manifest)?.run()
 }
 
-/// Waits until the database has every declared configuration and all ranges have followed.
+/// Waits until every declared zone configuration is applied and all ranges conform.
 fn conforming() -> Result<CrdbClusterStatus> {
     settled(NAMESPACE, "prod")?;
     until(NAMESPACE, "prod", "conforming", |status| {
@@ -64,7 +64,7 @@ fn european_nodes() -> Result<Vec<NodeRow>> {
     Ok(members(&conforming()?).filter(|row| row.pool == "eu").cloned().collect())
 }
 
-/// Checks the replicas in each zone by the descriptor of a range, named as SHOW names it.
+/// Checks the number of replicas per zone of a range, given in the syntax of SHOW.
 fn has_replicas(sql: &Address, range: &str, expected: [usize; 3]) -> Result<()> {
     let localities = sql.repeat(&format!("SELECT replica_localities FROM [SHOW {range}]"))?;
     let found = ["r1-a", "r1-b", "r1-c"].map(|zone| localities.concat().matches(zone).count());
@@ -72,7 +72,8 @@ fn has_replicas(sql: &Address, range: &str, expected: [usize; 3]) -> Result<()> 
     Ok(())
 }
 
-/// Checks by descriptors, and by the files of every store, that European rows are in Europe only.
+/// Checks in the range descriptors and in every store's files that European rows are only in
+/// Europe.
 fn rows_are_in_europe(sql: &Address) -> Result<()> {
     let status = conforming()?;
     has_replicas(sql, "RANGE FROM TABLE users FOR ROW ('eu', 1)", [0, 0, 3])?;
@@ -111,7 +112,7 @@ fn american_reads_stay_in_america() -> Result<()> {
         exec.words("-- /usr/local/bin/crdb sql --insecure --execute").arg(selects).run()?;
         Ok(crossed()? - before)
     };
-    // The gateway may still remember where the range was before it moved.
+    // The gateway's range cache may be stale.
     read("us")?;
     let (american, european) = (read("us")?, read("eu")?);
     note(&format!("batches to Europe: {american} for 20 American reads, {european} for European"));
@@ -119,7 +120,7 @@ fn american_reads_stay_in_america() -> Result<()> {
     Ok(())
 }
 
-/// How often the database has recorded a copy of the European partition outside Europe.
+/// Counts the recorded events in which the European partition had a replica outside Europe.
 fn excursions() -> Result<usize> {
     let ask = plugin(NAMESPACE)?.words("zones conformance --history -o json --target");
     let ask = ask.arg(EU_PARTITION);

@@ -1,4 +1,4 @@
-//! What is refused, with the reason that users read, and without an effect.
+//! Invalid specs and changes are rejected with a reason and have no effect.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};

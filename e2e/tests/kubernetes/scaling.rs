@@ -1,4 +1,4 @@
-//! A cluster that is in use shrinks and grows: nodes, pools and zones.
+//! Scaling nodes, pools and zones under load.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::bench::{
 use crate::sql::Writer;
 use crate::{installation, zones};
 
-/// A cluster with these pools, each named as its zone and of so many nodes.
+/// Returns a cluster manifest with the given pools and sizes. Each pool has its own zone.
 pub(crate) fn declared(pools: &[(&str, u32)]) -> Result<Value> {
     let zone = |name: &str| format!("r1-{name}");
     let zones: Vec<String> = pools.iter().map(|(name, _)| zone(name)).collect();
@@ -27,7 +27,7 @@ pub(crate) fn declared(pools: &[(&str, u32)]) -> Result<Value> {
     }))
 }
 
-/// The cluster is as declared, with so many nodes, and its client was served all the time.
+/// Waits until the cluster has settled at `nodes` nodes and the writer is making progress.
 fn serves(namespace: &str, nodes: u32, writer: &Writer) -> Result<()> {
     let status = settled(namespace, "prod")?;
     let found = status.nodes.map(|nodes| (nodes.desired, nodes.ready));
@@ -36,8 +36,8 @@ fn serves(namespace: &str, nodes: u32, writer: &Writer) -> Result<()> {
     writer.goes_on(50)
 }
 
-/// Six nodes become three and six again, with a change of mind; a zone is added, and a pool goes.
-/// Nothing that was acknowledged is lost, and nodes that left hold up nobody.
+/// Scales from six nodes to three and back, reverts one scale-down, adds a zone and removes a pool.
+/// No acknowledged row is lost, and decommissioned nodes block no later step.
 #[test]
 fn a_cluster_shrinks_and_grows_under_load() -> Result<()> {
     let _operator = installation::shared()?;

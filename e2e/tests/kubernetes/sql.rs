@@ -1,7 +1,7 @@
-//! SQL through the Service of a cluster, from outside the Kubernetes.
+//! SQL clients that connect through a cluster's Service from outside Kubernetes.
 //!
-//! The Service is of type NodePort, so that connections take the way that those of any client take:
-//! kube-proxy of some machine leads each to one of the ready nodes.
+//! The Service is of type NodePort, so kube-proxy routes each connection to a ready node, as it
+//! does for real clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,27 +16,27 @@ use crate::bench::{eventually, note, runtime};
 
 /// The SQLSTATE with which a node asks a client to connect again.
 pub(crate) const RETIRED: &str = "57P01";
-/// Longest wait for one answer.
+/// The timeout for one SQL response.
 const ANSWER: Duration = Duration::from_secs(10);
-/// Time between two rows of a writer: the point is what happens to rows, not how many there are.
+/// The pause between a writer's inserts, which keeps the load low.
 const BETWEEN_ROWS: Duration = Duration::from_millis(10);
 
-/// Where SQL is served.
+/// The address of a SQL endpoint.
 #[derive(Clone, Debug)]
 pub(crate) struct Address {
     pub(crate) host: String,
     pub(crate) port: u16,
 }
 
-/// A connection, which ends with this.
+/// A SQL connection that closes on drop.
 pub(crate) struct Session {
     client: Client,
     connection: JoinHandle<Result<(), tokio_postgres::Error>>,
 }
 
 impl Session {
-    /// Runs a statement. An error that came between two statements, such as 57P01, is reported by
-    /// the connection, and the statement only finds it closed.
+    /// Runs a statement. An error received between statements, such as 57P01, is taken from the
+    /// connection task, because the statement only sees a closed connection.
     pub(crate) async fn execute(&mut self, sql: &str) -> Result<()> {
         within(async {
             match self.client.batch_execute(sql).await {
@@ -68,8 +68,8 @@ impl Address {
         Ok(Session { client, connection })
     }
 
-    /// Runs statements that may be repeated, again and again until they succeed: the first column
-    /// of the rows of the last one.
+    /// Retries idempotent statements until they succeed, and returns the first column of their
+    /// rows.
     pub(crate) fn repeat(&self, sql: &str) -> Result<Vec<String>> {
         eventually(&format!("`{sql}` on {self:?}"), || self.once(sql))
     }
@@ -95,7 +95,7 @@ async fn within<T>(work: impl Future<Output = Result<T, tokio_postgres::Error>>)
     }
 }
 
-/// Inserts rows with rising numbers until it is stopped.
+/// A client that inserts rows with increasing IDs until it is stopped.
 pub(crate) struct Writer {
     stop: Stop,
     count: Arc<AtomicU64>,
@@ -104,7 +104,7 @@ pub(crate) struct Writer {
     table: &'static str,
 }
 
-/// Ends the writer, also when the test fails before it does.
+/// A guard that stops the writer on drop, even if the test fails.
 struct Stop(Arc<AtomicBool>);
 
 impl Drop for Stop {
@@ -113,11 +113,11 @@ impl Drop for Stop {
     }
 }
 
-/// What a writer knows of its rows.
+/// The outcomes of a writer's inserts.
 #[derive(Debug, Default)]
 struct Written {
     acknowledged: BTreeSet<i64>,
-    /// The answer did not come: they may be there or not.
+    /// Rows whose insert had an ambiguous result.
     unknown: BTreeSet<i64>,
     /// The longest time between two acknowledged rows.
     gap: Duration,
@@ -127,8 +127,8 @@ struct Written {
 }
 
 impl Writer {
-    /// Makes the table and begins to write. The table has no primary key of its own, so that a row
-    /// that was written twice shows.
+    /// Creates the table and starts writing. The table has no primary key, so duplicates are
+    /// visible.
     pub(crate) fn start(address: &Address, table: &'static str) -> Result<Writer> {
         address.repeat(&format!("DROP TABLE IF EXISTS {table}"))?;
         address.repeat(&format!("CREATE TABLE {table} (id INT)"))?;
@@ -139,7 +139,7 @@ impl Writer {
         Ok(Writer { stop: Stop(stop), count, task, address: address.clone(), table })
     }
 
-    /// Waits until that many more rows were acknowledged than at this moment.
+    /// Waits until `rows` more rows have been acknowledged.
     pub(crate) fn goes_on(&self, rows: u64) -> Result<()> {
         let goal = self.count.load(Ordering::Acquire) + rows;
         eventually("rows are acknowledged", || {
@@ -150,8 +150,8 @@ impl Writer {
         })
     }
 
-    /// Stops writing and compares the table with what was acknowledged. The longest time between
-    /// two acknowledged rows.
+    /// Stops writing and compares the table with the acknowledged rows. Returns the longest gap
+    /// between two acknowledgements.
     pub(crate) fn stop_and_check(self) -> Result<Duration> {
         drop(self.stop);
         let written = runtime()?.block_on(self.task).context("the writer")?;
@@ -176,7 +176,7 @@ impl Writer {
     }
 }
 
-/// The SQLSTATE of a failure, or else what happened.
+/// Returns the SQLSTATE of an error, or a short description if it has none.
 pub(crate) fn kind(error: &anyhow::Error) -> &str {
     match error.downcast_ref::<tokio_postgres::Error>() {
         Some(error) => error.code().map_or("connection closed", |state| state.code()),
@@ -213,7 +213,7 @@ async fn write(
                     count.fetch_add(1, Ordering::Release);
                 }
                 Err(error) => {
-                    // The number is not used again.
+                    // The ID is not reused.
                     written.unknown.insert(id);
                     *written.failures.entry(kind(&error).to_owned()).or_default() += 1;
                     written.last_error = Some(format!("{error:#}"));

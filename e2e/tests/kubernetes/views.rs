@@ -1,4 +1,4 @@
-//! What users see of a cluster: `kubectl get`, `describe` and `explain`, and the plugin.
+//! The output of `kubectl get`, `describe` and `explain`, and of the plugin.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,7 @@ fn ensure_has(text: &str, wanted: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// The three-zone cluster of the sample becomes Available, a node in each zone, and everything
-/// that shows clusters shows that.
+/// The sample cluster becomes Available with one node per zone, and every view shows this.
 #[test]
 fn a_cluster_of_three_zones_becomes_available_and_shows_its_zones() -> Result<()> {
     zones::beside_others(|| {
@@ -33,7 +32,7 @@ fn a_cluster_of_three_zones_becomes_available_and_shows_its_zones() -> Result<()
     })
 }
 
-/// The zone is that of the machine, not only what the database was told.
+/// Checks the zone label of each pod's machine, not just the locality given to the database.
 fn every_pod_is_in_its_zone() -> Result<()> {
     let pods = zones::pods()?;
     for (zone, pod) in PODS {
@@ -76,14 +75,14 @@ fn environment_version() -> Result<String> {
     Ok(crate::installation::image(&environment()?.node_image)?.1.to_owned())
 }
 
-/// One line says how a cluster is; the details are a `describe` away, the fields an `explain`.
+/// `kubectl get`, `describe` and `explain` show the summary, the conditions and the field docs.
 #[test]
 fn kubectl_shows_clusters_in_words() -> Result<()> {
     zones::beside_others(|| {
         let line = eventually("`kubectl get crdbclusters`", || {
             let table = kubectl("get crdbclusters")?.within(NAMESPACE).output()?;
             let (header, row) = table.split_once('\n').context("a table")?;
-            // Columns are told by where their header stands: a cell may be empty.
+            // Columns are located by the position of their header, because a cell may be empty.
             let cell = |name: &str| -> Result<String> {
                 let start = header.find(name).with_context(|| format!("no {name} in\n{table}"))?;
                 let rest = row.get(start..).unwrap_or_default();

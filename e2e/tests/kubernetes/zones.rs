@@ -1,6 +1,6 @@
-//! The three-zone database of `deploy/samples/cluster.yaml`, shared by the tests that need one.
+//! The shared three-zone database, created from `deploy/samples/cluster.yaml`.
 //!
-//! One test at a time has it, and gets it settled; what a test changes it leaves as it found it.
+//! One test uses it at a time. A test finds it settled and must leave it unchanged.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -76,7 +76,7 @@ pub(crate) fn manifest() -> Result<Value> {
     Ok(manifest)
 }
 
-/// Sets a field of an object in a manifest, there already or not.
+/// Sets or adds the field at a JSON pointer.
 pub(crate) fn set(manifest: &mut Value, pointer: &str, value: Value) -> Result<()> {
     let (parent, field) = pointer.rsplit_once('/').unwrap_or_default();
     let parent = manifest.pointer_mut(parent).and_then(Value::as_object_mut);
@@ -90,12 +90,12 @@ pub(crate) fn declare() -> Result<()> {
     apply(NAMESPACE, &manifest()?)?.run()
 }
 
-/// The address of the SQL Service outside the Kubernetes.
+/// Returns the shared database's SQL address from outside Kubernetes.
 pub(crate) fn sql() -> Result<Address> {
     sql_of(NAMESPACE, NAME)
 }
 
-/// The same of any cluster whose Service is of type NodePort.
+/// Returns the SQL address of a cluster whose Service is of type NodePort.
 pub(crate) fn sql_of(namespace: &str, name: &str) -> Result<Address> {
     let service: Service = get(namespace, &names::sql_service(name))?.context("no SQL Service")?;
     let ports = service.spec.and_then(|spec| spec.ports).unwrap_or_default();
@@ -106,7 +106,7 @@ pub(crate) fn sql_of(namespace: &str, name: &str) -> Result<Address> {
     Ok(Address { host, port: u16::try_from(port)? })
 }
 
-/// What `crdb node status` says, by column, run in a pod.
+/// Runs `crdb node status` in a pod and returns its rows, keyed by column.
 pub(crate) fn node_status(flags: &str) -> Result<Vec<BTreeMap<String, String>>> {
     let (_, pod) = PODS[0];
     let exec = kubectl("exec --container=crdb")?.arg(pod).within(NAMESPACE);
@@ -117,7 +117,7 @@ pub(crate) fn node_status(flags: &str) -> Result<Vec<BTreeMap<String, String>>> 
     Ok(lines.map(|cells| header.iter().cloned().zip(cells).collect()).collect())
 }
 
-/// Waits until no range lacks a replica and every node has as many ranges.
+/// Waits until no range is under-replicated and all nodes have the same number of ranges.
 pub(crate) fn replicated() -> Result<()> {
     eventually("every range has three replicas", || {
         let nodes = node_status("--ranges")?;
@@ -133,19 +133,19 @@ pub(crate) fn replicated() -> Result<()> {
     })
 }
 
-/// The pods of the database that are there, by name.
+/// Returns the database's pods by name.
 pub(crate) fn pods() -> Result<BTreeMap<String, Pod>> {
     let found: Vec<Pod> = list(NAMESPACE, &selector())?;
     Ok(found.into_iter().map(|pod| (pod.name_any(), pod)).collect())
 }
 
-/// The labels of everything of the database.
+/// Returns the label selector for the database's objects.
 pub(crate) fn selector() -> String {
     format!("{}={NAME}", keys::LABEL_CLUSTER)
 }
 
-/// Every object of the database but its own, without what other programs than the operator report
-/// about it: the same before and after means that nothing was changed and no pod restarted.
+/// Returns a snapshot of the database's child objects without their status. Two equal snapshots
+/// mean that nothing was changed and no pod restarted.
 pub(crate) fn objects() -> Result<BTreeMap<String, Value>> {
     let mut all = BTreeMap::new();
     add::<StatefulSet>(&mut all)?;

@@ -14,7 +14,7 @@ use crate::{machine, passed};
 
 const UNRELEASED: &str = "formats/unreleased.txt";
 
-/// The thing to freeze.
+/// The subcommands of `cargo xtask freeze`.
 #[derive(Clone, Copy, Subcommand)]
 pub(crate) enum Freeze {
     /// Rewrite the list of unreleased formats; fails if one lacks a version gate
@@ -52,7 +52,7 @@ fn store(workspace: &Workspace) -> Result<()> {
     passed(freeze.env("CRDB_BIN", programs.join("crdb").display()))
 }
 
-/// Files the unreleased formats under their version, and records the checksums of that version.
+/// Moves the unreleased formats to their version's file, and records that version's checksums.
 fn release(compat: &Path) -> Result<()> {
     let additions = fs::read_to_string(compat.join(UNRELEASED))?;
     let heading = additions.lines().next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The container images, from the repository's one Dockerfile and programs that were built here.
+//! Builds the container images from the Dockerfile and locally built binaries.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,8 +12,7 @@ use crdb_kind::{Cmd, Host, ImageSource};
 use crate::proxies;
 use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
 
-/// The names of the images that were built. Each image has two: with the version, which is what a
-/// cluster of that version asks for, and with `dev`, for people.
+/// The versioned names of the built images. Each image is also tagged `dev`.
 #[derive(Clone, Debug)]
 pub(crate) struct Images {
     /// The image of a database node, with the version.
@@ -41,18 +40,18 @@ impl Images {
     }
 }
 
-/// The name of an image that does not change with the version.
+/// Returns the `dev` name of an image.
 fn dev_name(name: &str) -> String {
     let (repository, _) = name.split_once(':').unwrap_or((name, ""));
     format!("{repository}:dev")
 }
 
-/// The programs, in the order of the Dockerfile's stages, which build all that stand above.
+/// The binaries that the Dockerfile's prebuilt stages copy.
 const PROGRAMS: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
-/// What a program linked with the C and C++ libraries needs at run time.
+/// The Debian packages that our binaries need at run time.
 const BASE_PACKAGES: &[&str] =
     &["base-files", "ca-certificates", "libc6", "libgcc-s1", "libstdc++6", "netbase", "tzdata"];
-/// The base made from them; it has the same user as the usual base images without a shell.
+/// The base image built from those packages. It has the same user as distroless images.
 const BASE_IMAGE: &str = "localhost/crdb-base:1";
 const BASE_ACCOUNTS: &[(&str, &str)] = &[
     (
@@ -64,7 +63,7 @@ const BASE_ACCOUNTS: &[(&str, &str)] = &[
     ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
-/// Builds the programs and their images.
+/// Builds the binaries and their images.
 pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
     let progress = workspace.progress();
     progress.step("build the programs", || {
@@ -93,7 +92,7 @@ pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
         ("haproxy-prebuilt", &images.haproxy),
     ] {
         progress.step(&format!("build the image {name}"), || {
-            // The classic builder is in every docker; it needs no plugin and no frontend image.
+            // The classic builder needs no plugin and no frontend image.
             let mut docker = host.docker().cmd().env("DOCKER_BUILDKIT", 0).seconds(300);
             docker = docker.args_of(&["build", "--quiet", "--target", target, "--tag", name]);
             docker = docker.arg("--tag").arg(dev_name(name));
@@ -108,7 +107,7 @@ pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
     Ok(images)
 }
 
-/// The build's context: the Dockerfile and the programs without what only a debugger reads.
+/// Creates the build context: the Dockerfile and the stripped binaries.
 fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
     let staged = tempfile::tempdir()?;
     fs::copy(workspace.root().join("Dockerfile"), staged.path().join("Dockerfile"))
@@ -122,7 +121,7 @@ fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
     Ok(staged)
 }
 
-/// Makes the base image when docker does not have it.
+/// Builds and loads the base image unless docker has it.
 fn load_base(workspace: &Workspace, docker: &Docker) -> Result<&'static str> {
     if !docker.cmd().args_of(&["image", "inspect", BASE_IMAGE]).succeeds()? {
         let archive = base_archive(workspace)?;
@@ -141,7 +140,7 @@ fn base_archive(workspace: &Workspace) -> Result<PathBuf> {
         let root = work.path().join("root");
         fs::create_dir(&packages)?;
         fs::create_dir_all(root.join("home/nonroot"))?;
-        // The name that apt drops its rights to must be able to write here; it is root's otherwise.
+        // apt's sandbox user cannot write to this directory.
         let apt = || Cmd::new("apt-get").words("-qq -o APT::Sandbox::User=root").seconds(300);
         let download = || apt().arg("download").args_of(BASE_PACKAGES).dir(&packages);
         if download().run().is_err() {
@@ -166,8 +165,7 @@ fn base_archive(workspace: &Workspace) -> Result<PathBuf> {
     Ok(dir.join("base.tar"))
 }
 
-/// Unpacks the packages without running their scripts; the one result of a script that matters is
-/// the bundle of certificates.
+/// Unpacks the packages without running their scripts, and builds the CA bundle instead.
 fn unpack(packages: &Path, root: &Path) -> Result<()> {
     for entry in fs::read_dir(packages)? {
         Cmd::new("dpkg").arg("-x").path(&entry?.path()).path(root).run()?;

@@ -1,8 +1,8 @@
-//! The static RocksDB that every build links.
+//! Builds the static RocksDB library that every profile links.
 //!
-//! The crate compiles RocksDB's 343 files one by one: 20 minutes on two processors, most of it
-//! spent on parsing the same headers, and again for every profile. Here the same files are
-//! compiled in twelve pieces that each include about thirty of them, once.
+//! The `rocksdb` crate compiles 343 files separately for each profile. That takes 20 minutes on two
+//! cores, mostly to parse the same headers. This is a cached unity build of the same files in
+//! twelve pieces.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,12 +20,12 @@ const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.
 const BYTES_PER_COMPILER: u64 = 3 << 30;
 const PIECE_S: u64 = 1800;
-/// The flags of the crate's build script on Linux, for the features that the workspace chooses, and
-/// the instruction set on which the CRC of every block is fast.
+/// The flags of the crate's build script for Linux and our features, plus the instruction set for
+/// fast CRCs.
 ///
-/// The archive only goes into executables: with `-fPIC` in place of `-fPIE` the compiler could
-/// inline no function that a shared library might replace. Nobody reads the counters of each thread
-/// (`PERF_CONTEXT`, `IOSTATS_CONTEXT`), which every step of an iterator would look at.
+/// The archive is only linked into executables, and `-fPIE` allows more inlining than `-fPIC`. The
+/// per-thread counters (`PERF_CONTEXT`, `IOSTATS_CONTEXT`) are unused and would slow every iterator
+/// step.
 const FLAGS: &str = "-O3 -std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
     -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT \
     -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT \
@@ -45,7 +45,7 @@ pub(crate) fn archive(workspace: &Workspace) -> Result<PathBuf> {
     workspace.cache().get("rocksdb", &key, workspace.progress(), |site| sources.build(site))
 }
 
-/// Where cargo unpacked the crates.
+/// The source directories of the crates that make up the library.
 struct Sources {
     rocksdb: PathBuf,
     lz4: PathBuf,
@@ -78,7 +78,7 @@ impl Sources {
 
     fn build(&self, site: &Path) -> Result<()> {
         let pieces = self.write_pieces(site)?;
-        // A queue, taken from by as many threads as there are compilers to run.
+        // A work queue shared by one thread per compiler.
         let queue = Mutex::new(pieces.clone());
         let take = || queue.lock().map_or(None, |mut left| left.pop());
         let compile = || -> Result<()> {
@@ -122,7 +122,7 @@ impl Sources {
         Ok(names)
     }
 
-    /// The crate brings its own file with the version of the build.
+    /// Returns the path of a source file. The crate supplies its own `build_version.cc`.
     fn source(&self, file: &str) -> PathBuf {
         match file {
             "util/build_version.cc" => self.rocksdb.join("build_version.cc"),
@@ -152,7 +152,7 @@ impl Sources {
     }
 }
 
-/// As many as there are processors, and memory for.
+/// Returns the number of parallel compilers that the cores and the memory allow.
 fn compilers() -> Result<u64> {
     let meminfo = fs::read_to_string("/proc/meminfo")?;
     let available = meminfo

@@ -1,4 +1,4 @@
-//! `cargo xtask soak`: long runs of the checks, with optimised programs; no part of any test run.
+//! `cargo xtask soak`: long checks with release builds and fresh seeds, outside `make test`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -9,51 +9,51 @@ use clap::Args;
 use crate::workspace::{Profile, Workspace};
 use crate::{machine, passed};
 
-/// What is soaked, and for how long.
+/// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
     /// Run all drivers and frameworks instead, also those too slow for `make test`
     #[arg(value_parser = ["clients"])]
     suite: Option<String>,
-    /// Minutes of each run of a workload under a nemesis: 1, or as many as `--transactions` need
+    /// Minutes per workload and nemesis [default: 1, or unlimited with --transactions]
     #[arg(long, value_name = "N", value_parser = minutes)]
     minutes: Option<Duration>,
     /// Workloads, comma-separated
     #[arg(long, value_name = "NAME,...", default_value = "all")]
     workload: String,
-    /// Nemeses, comma-separated; several at a time as `leases+skew`
+    /// Nemeses, comma-separated; combine several as `leases+skew`
     #[arg(long, value_name = "NAME,...", default_value = "all")]
     nemesis: String,
-    /// End a run after so many calls that succeeded
+    /// End a run after this many successful transactions
     #[arg(long, value_name = "N")]
     transactions: Option<u64>,
-    /// Where `crdb` and `crdb-workload` lie already: nothing is built. Without the feature
-    /// test-clock `all` leaves the nemeses of clocks out, without planted-bugs none can be planted
+    /// Use the `crdb` and `crdb-workload` in this directory instead of building them. Clock nemeses
+    /// need the feature test-clock, and --planted needs planted-bugs
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
-    /// Clients at once
+    /// Number of concurrent clients
     #[arg(long, value_name = "N", default_value_t = 30)]
     clients: u32,
     /// Delay all links of the last node by this many milliseconds, each way
     #[arg(long, value_name = "MS")]
     distance_ms: Option<u64>,
-    /// Where the randomness of the workloads comes from
+    /// Seed of the workloads
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// Plant each bug in turn; each has to be found
+    /// Plant each known bug in turn, and fail if one is not detected
     #[arg(long)]
     planted: bool,
-    /// Run the workloads against PostgreSQL: at SERIALIZABLE all have to be valid, at READ
-    /// COMMITTED those that can tell have to find anomalies
+    /// Run the workloads against PostgreSQL as a control: SERIALIZABLE must be valid, and READ
+    /// COMMITTED must show anomalies
     #[arg(long, conflicts_with = "planted")]
     control: bool,
-    /// Run the simulation instead
+    /// Run the simulator instead
     #[arg(long, conflicts_with_all = ["planted", "control"])]
     sim: bool,
-    /// How many seeds of the simulation
+    /// Number of simulator seeds
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     seeds: u64,
-    /// The first seed of the simulation
+    /// First simulator seed
     #[arg(long, value_name = "N", default_value_t = 0)]
     from: u64,
 }
@@ -111,13 +111,13 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     passed(workload(&format!("--workload {workloads} --nemesis {} --level any", soak.nemesis)))
 }
 
-/// Builds what the soak runs, optimised, and says where it lies.
+/// Builds the release binaries for a soak and returns their directory.
 fn build(workspace: &Workspace, soak: &Soak) -> Result<PathBuf> {
     machine::ready_to_build(workspace.progress())?;
     let workspace = workspace.with_rocksdb()?;
     passed(workspace.cargo("build --release --package crdb-workload"))?;
     if !soak.control {
-        // The features are those of the program alone; nothing else is built with it.
+        // Built separately, so that these features affect only the node.
         let features = "--features test-clock,planted-bugs";
         passed(workspace.cargo(&format!("build --release --package crdb {features}")))?;
     }

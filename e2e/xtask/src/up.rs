@@ -1,5 +1,5 @@
-//! `cargo xtask up` and `down`: from nothing to a three-zone database on a local Kubernetes that
-//! psql reaches at 127.0.0.1.
+//! `cargo xtask up` and `down`: a three-zone database on a local Kubernetes cluster, reachable with
+//! psql at 127.0.0.1.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,19 +11,19 @@ use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort};
 use crate::images::{self, Images};
 use crate::workspace::{Profile, Workspace};
 
-/// The cluster that stays until `down`.
+/// The name of the kind cluster.
 const CLUSTER: &str = "crdb";
-/// 26257 on this machine belongs to nodes that are started by hand.
+/// The SQL port on the host. 26257 is left free for nodes that are started manually.
 const SQL_PORT: HostPort = HostPort { container_port: 30257, host_port: 36257 };
 /// The namespace of the operator.
 const OPERATOR_NAMESPACE: &str = "crdb-operator";
-/// The database, as in the sample.
+/// The manifest of the database.
 const SAMPLE: &str = "deploy/samples/cluster.yaml";
 const NAMESPACE: &str = "default";
-/// From the request for a database to its availability, images being on the nodes.
+/// The timeout for each condition of the new database.
 const AVAILABLE_S: u64 = 300;
 
-/// Brings everything up; what is there already is brought up to date.
+/// Creates the cluster, the operator and the database, or updates them if they exist.
 pub(crate) fn up(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
@@ -52,7 +52,7 @@ pub(crate) fn up(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     show(workspace, &cluster, &host, &sample)
 }
 
-/// Brings only the Kubernetes cluster up.
+/// Creates only the Kubernetes cluster.
 pub(crate) fn kubernetes(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     let host = Host::find(workspace.cache(), workspace.progress())?;
     let cluster = cluster_on(&host, workers_per_zone)?;
@@ -67,7 +67,7 @@ fn cluster_on(host: &Host, workers_per_zone: u8) -> Result<Cluster> {
     host.up(&config)
 }
 
-/// Removes the cluster and, with the last one, the docker daemon that we started.
+/// Deletes the cluster, and stops the private docker daemon if no other cluster uses it.
 pub(crate) fn down(workspace: &Workspace) -> Result<()> {
     match Host::find_running(workspace.cache(), workspace.progress())? {
         Some(host) => host.down(CLUSTER),
@@ -78,7 +78,7 @@ pub(crate) fn down(workspace: &Workspace) -> Result<()> {
     }
 }
 
-/// Installs both charts, or upgrades them to what is in this checkout.
+/// Installs both charts, or upgrades them to this checkout.
 fn install(workspace: &Workspace, cluster: &Cluster, images: &Images) -> Result<()> {
     let chart = |name: &str| {
         let helm = cluster.helm().args_of(&["upgrade", "--install", name]);
@@ -97,7 +97,7 @@ fn install(workspace: &Workspace, cluster: &Cluster, images: &Images) -> Result<
         .arg(format_args!("image.tag={tag}"))
         .words("--set image.pullPolicy=IfNotPresent")
         .run()?;
-    // A new image under the same tag changes no pod by itself.
+    // A new image with the same tag does not restart the pods.
     let rollout = |what: &str| {
         cluster
             .kubectl()
@@ -143,7 +143,7 @@ impl Sample {
             .arg(format_args!("--timeout={AVAILABLE_S}s"))
             .seconds(AVAILABLE_S + 10);
         let Err(error) = wait.run() else { return Ok(()) };
-        // What a person would ask for next.
+        // Collect diagnostics for the error.
         let kubectl = || cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
         let mut report = String::new();
         for question in ["describe crdbclusters", "get pods --output=wide", "get events"] {
@@ -153,7 +153,7 @@ impl Sample {
         Err(error.context(format!("the database {} is not {condition}{report}", self.name)))
     }
 
-    /// Leads the open port to the nodes. Only `up` makes it: a real cluster has a load balancer.
+    /// Returns a NodePort Service that routes the host's SQL port to the nodes.
     fn port_service(&self) -> String {
         format!(
             "apiVersion: v1\n\
@@ -197,8 +197,7 @@ fn show(workspace: &Workspace, cluster: &Cluster, host: &Host, sample: &Sample) 
     Ok(())
 }
 
-/// Prints what a shell needs to reach the cluster and its nodes, and to find kubectl, helm and the
-/// plugin.
+/// Prints the shell exports for the cluster, kubectl, helm and the plugin.
 fn how_to_use(workspace: &Workspace, cluster: &Cluster, host: &Host) {
     let progress = workspace.progress();
     progress.note(format_args!("export KUBECONFIG={}", cluster.kubeconfig().display()));
@@ -213,7 +212,7 @@ fn how_to_use(workspace: &Workspace, cluster: &Cluster, host: &Host) {
     progress.note(format_args!("export PATH={}:$PATH", folders.join(":")));
 }
 
-/// The rows of the status that the operator wrote.
+/// Groups the live nodes in the cluster's status by zone.
 fn live_nodes_by_zone(cluster: &Cluster, sample: &Sample) -> Result<BTreeMap<String, Vec<String>>> {
     let get = cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
     let get = get.arg("get").arg(format_args!("crdbcluster/{}", sample.name)).arg("--output=json");
@@ -230,7 +229,7 @@ fn live_nodes_by_zone(cluster: &Cluster, sample: &Sample) -> Result<BTreeMap<Str
     Ok(zones)
 }
 
-/// Waits until a connection to the port is accepted and stays: kube-proxy needs a moment.
+/// Waits until the port serves SQL, because kube-proxy needs a moment to program it.
 fn port_answers(port: u16) -> Result<()> {
     let end = now() + Duration::from_secs(30);
     loop {
@@ -242,7 +241,7 @@ fn port_answers(port: u16) -> Result<()> {
     }
 }
 
-/// Sends PostgreSQL's request for encryption, which every server answers with one byte.
+/// Sends an SSLRequest, which every PostgreSQL server answers with one byte.
 fn ask_for_sql(port: u16) -> Result<()> {
     use std::io::{Read as _, Write as _};
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], port));

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::text::{none, root};
 
-/// Which crates of ours each may depend on directly. Those under `node/` stand in layers: one may
-/// use every crate below it, never one above.
+/// The layers of the crates under `node/`, from the bottom up. A crate may depend only on lower
+/// layers.
 const LAYERS: &[&[&str]] = &[
     &["crdb-keys", "crdb-proto", "crdb-settings", "crdb-text"],
     &["crdb-storage", "crdb-concurrency", "crdb-liveness", "crdb-allocator"],
@@ -24,7 +24,7 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-server"],
     &["crdb"],
 ];
-/// The crates beside the layers, with everything of ours that they may use.
+/// The crates outside the layers, each with the workspace crates that it may depend on.
 const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-shell", &["crdb-text"]),
     ("crdb-balancer", &[]),
@@ -54,9 +54,9 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-workload", &["crdb-proto", "crdb-testkit"]),
     ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-testkit", "crdb-workload"]),
 ];
-/// The binary may use these besides what is below it.
+/// The crates outside the layers that the `crdb` binary may depend on.
 const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
-/// Which crates may name a dependency of weight.
+/// Major dependencies, each with the only crates that may use it directly.
 const ONLY: &[(&str, &[&str])] = &[
     ("rocksdb", &["crdb-rocks"]),
     ("crdb-rocks", &["crdb-server"]),
@@ -67,7 +67,7 @@ const ONLY: &[(&str, &[&str])] = &[
         &["crdb-operator", "crdb-operator-core", "crdb-api", "kubectl-crdb", "crdb-e2e"],
     ),
 ];
-/// Licences that a dependency may be had under.
+/// The licences allowed for dependencies.
 const LICENCES: &[&str] = &[
     "Apache-2.0",
     "Apache-2.0 WITH LLVM-exception",
@@ -81,7 +81,7 @@ const LICENCES: &[&str] = &[
     "Unlicense",
     "Zlib",
 ];
-/// The packages of which several versions are tolerated, each with a reason; one on a line.
+/// The packages that may have several versions, one per line with a reason.
 const DUPLICATES: &str = include_str!("duplicates.txt");
 
 struct Metadata(Value);
@@ -102,13 +102,12 @@ impl Metadata {
         self.0["packages"].as_array().expect("there are packages").iter().collect()
     }
 
-    /// Ours have no source.
+    /// Returns the workspace's packages, which are those without a source.
     fn ours(&self) -> Vec<&Value> {
         self.packages().into_iter().filter(|package| package["source"].is_null()).collect()
     }
 
-    /// Packages that end up in a program of ours on Linux, by name. Those that only other systems
-    /// need are in the lock file but are never compiled.
+    /// Returns the IDs of the packages that are compiled on Linux.
     fn resolved(&self) -> BTreeSet<String> {
         let output = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()))
             .args(["metadata", "--format-version", "1", "--locked", "--offline"])
@@ -126,7 +125,7 @@ fn text(value: &Value, field: &str) -> String {
     value[field].as_str().unwrap_or_default().to_owned()
 }
 
-/// The names in a package's manifest; `dev` says whether those of its tests count.
+/// Returns a package's direct dependencies, including dev-dependencies if `dev` is set.
 fn dependencies(package: &Value, dev: bool) -> Vec<String> {
     let list = package["dependencies"].as_array().expect("a package has dependencies");
     let counts = |dependency: &&Value| dev || dependency["kind"] != "dev";

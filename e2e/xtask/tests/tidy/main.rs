@@ -1,5 +1,4 @@
-//! The rules of this repository that no compiler checks, as tests. Each failure names every
-//! offender with its file and line.
+//! The repository's conventions as tests. Each failure lists every violation with its file.
 
 #![expect(clippy::indexing_slicing, reason = "metadata of another shape shall fail the test")]
 

@@ -1,21 +1,21 @@
-//! Rules about the text of files that git tracks, or would track.
+//! Rules about the text of the repository's files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A Rust file has at most so many lines; 600 are enough for most.
+/// The hard limit on a Rust file's length. Files should be split at about 600 lines.
 const MOST_LINES: usize = 800;
-/// A Rust file of more lines opens with a description.
+/// The length above which a Rust file needs a module comment.
 const LINES_WITHOUT_DESCRIPTION: usize = 60;
 
-/// rustfmt wraps code there, and leaves comments alone.
+/// The line width of comments, which rustfmt does not wrap.
 const COMMENT_COLUMNS: usize = 100;
 const SUBJECT_COLUMNS: usize = 72;
 /// Marks of unfinished work, written so that this file does not contain them.
 const UNFINISHED: &[&str] =
     &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("unimple", "mented!(")];
-/// What belongs to the machine somebody worked on, not into the product.
+/// Paths and hosts of a development machine, which must not appear in the repository.
 const FOREIGN: &[&str] = &[
     concat!("/work", "/"),
     concat!("/ro", "ot/"),
@@ -34,7 +34,7 @@ pub(crate) fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().nth(2).expect("two levels below the root")
 }
 
-/// A file of the repository that is text.
+/// A text file in the repository.
 pub(crate) struct File {
     pub(crate) path: PathBuf,
     pub(crate) text: String,
@@ -46,7 +46,7 @@ impl File {
     }
 }
 
-/// What git tracks, and what it would track, and is there.
+/// Reads all text files that git does not ignore.
 pub(crate) fn files() -> Vec<File> {
     let list = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
@@ -57,7 +57,7 @@ pub(crate) fn files() -> Vec<File> {
     let names = String::from_utf8(list.stdout).expect("names are UTF-8");
     let mut files = Vec::new();
     for name in names.split('\0').filter(|name| !name.is_empty()) {
-        // Absent: deleted, or renamed in this moment. Not UTF-8: not text.
+        // Skips deleted files and binary files.
         if let Ok(text) = fs::read_to_string(root().join(name)) {
             files.push(File { path: name.into(), text });
         }
@@ -66,12 +66,12 @@ pub(crate) fn files() -> Vec<File> {
     files
 }
 
-/// Fails with the list of offences, if there are any.
+/// Fails with the list of violations, if there are any.
 pub(crate) fn none(rule: &str, offences: &[String]) {
     assert!(offences.is_empty(), "{rule}:\n    {}\n", offences.join("\n    "));
 }
 
-/// Every line of the chosen files that offends, as `file:line: text`.
+/// Returns the violating lines of the chosen files, as `file:line: text`.
 fn lines_that(
     files: &[File],
     chosen: impl Fn(&File) -> bool,
@@ -168,7 +168,7 @@ fn the_product_speaks_of_itself_only() {
     none("no paths and hosts of a machine that somebody worked on", &offences);
 }
 
-/// Golden scripts lie in directories named `testdata`, or `testscripts`; what they print, too.
+/// Golden scripts are the files without an extension, or with `.sql`, in the script directories.
 #[test]
 fn golden_scripts_say_what_they_are_about() {
     let offences: Vec<String> = files()
@@ -187,7 +187,7 @@ fn golden_scripts_say_what_they_are_about() {
     none("a golden script opens with a comment that says what it shows", &offences);
 }
 
-/// Objects for Kubernetes, not templates: each document has what every object has.
+/// Every YAML document under `deploy/` has an apiVersion, a kind and a name.
 #[test]
 fn samples_are_objects() {
     let mut offences = Vec::new();
@@ -255,7 +255,7 @@ fn subjects_of_recent_commits_are_short() {
         .output()
         .expect("git is there");
     let log = String::from_utf8_lossy(&log.stdout);
-    // Subjects that a tool wrote, as for a revert or a fixup, name no area and cannot be helped.
+    // Generated subjects, as for a revert or fixup, have no area and are exempt.
     let by_hand =
         |subject: &&str| subject.split(' ').next().is_some_and(|area| area.ends_with([':', ',']));
     let long =
@@ -285,7 +285,7 @@ fn no_file_is_dead() {
         if file.has_extension(&["out"]) {
             return !root().join(path).with_extension("sql").exists();
         }
-        // Cargo finds these by itself.
+        // Cargo discovers these files itself.
         let is_root = ["lib", "main", "mod", "build"].contains(&stem)
             || root().join(dir).with_file_name("Cargo.toml").exists() && !dir.ends_with("src")
             || dir.ends_with("bin");
