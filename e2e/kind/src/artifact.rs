@@ -124,18 +124,18 @@ impl Artifact {
 
     /// Builds the artifact unless it is cached. Its inputs must already be built.
     pub fn make(self, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
-        cache.get(self.name(), &self.key(), progress, |site| match self {
-            Artifact::Cli => tools::build(site),
-            Artifact::Kind => build_kind(site),
-            Artifact::Pause => build_pause(site),
-            Artifact::NodeRoot => node_image::bootstrap(site),
-            Artifact::NodeImage => node_image::build(cache, site, progress),
+        cache.get(self.name(), &self.key(), progress, |out| match self {
+            Artifact::Cli => tools::build(out),
+            Artifact::Kind => build_kind(out),
+            Artifact::Pause => build_pause(out),
+            Artifact::NodeRoot => node_image::bootstrap(out),
+            Artifact::NodeImage => node_image::build(cache, out, progress),
             Artifact::Kubernetes
             | Artifact::NodeTools
             | Artifact::Etcd
             | Artifact::CoreDns
             | Artifact::LocalPathProvisioner => {
-                self.go_module().context("not a Go module")?.build(site)
+                self.go_module().context("not a Go module")?.build(out)
             }
         })
     }
@@ -155,29 +155,29 @@ pub fn make_all(lanes: &[Vec<Artifact>], cache: &Cache, progress: &Progress) -> 
     })
 }
 
-fn build_pause(site: &Path) -> Result<()> {
-    let source = site.join("pause.c");
+fn build_pause(out: &Path) -> Result<()> {
+    let source = out.join("pause.c");
     fs::write(&source, PAUSE_SOURCE)?;
     Cmd::new("gcc")
         .words("-Os -static -s -Wall -Werror -o")
-        .path(&site.join("pause"))
+        .path(&out.join("pause"))
         .path(&source)
         .run()
 }
 
 /// Builds kind, and copies the node image files and the default storage class manifest from the
 /// source of the same version.
-fn build_kind(site: &Path) -> Result<()> {
-    golang::KIND.build(site)?;
+fn build_kind(out: &Path) -> Result<()> {
+    golang::KIND.build(out)?;
     let module = PathBuf::from(golang::KIND.directory_of("sigs.k8s.io/kind")?);
     Cmd::new("cp")
         .words("--recursive --no-preserve=mode,ownership")
         .path(&module.join(KIND_BASE_FILES))
-        .path(&site.join("base-files"))
+        .path(&out.join("base-files"))
         .run()?;
     let source = fs::read_to_string(module.join(KIND_STORAGE_SOURCE))
         .with_context(|| format!("read {KIND_STORAGE_SOURCE} of kind"))?;
-    fs::write(site.join("default-storage.yaml"), storage_manifest(&source)?)?;
+    fs::write(out.join("default-storage.yaml"), storage_manifest(&source)?)?;
     Ok(())
 }
 

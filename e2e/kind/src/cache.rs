@@ -95,12 +95,12 @@ impl Cache {
         if place.is_dir() {
             return Ok(place); // built by the process that held the lock
         }
-        let site = self.root.join(format!(".building-{name}-{key}"));
-        remove_tree(&site)?; // what an interrupted build left
-        fs::create_dir_all(&site)?;
-        progress.step(&format!("make {name}"), || build(&site))?;
-        fs::rename(&site, &place)
-            .with_context(|| format!("move {} to {}", site.display(), place.display()))?;
+        let out = self.root.join(format!(".building-{name}-{key}"));
+        remove_tree(&out)?; // what an interrupted build left
+        fs::create_dir_all(&out)?;
+        progress.step(&format!("build {name}"), || build(&out))?;
+        fs::rename(&out, &place)
+            .with_context(|| format!("move {} to {}", out.display(), place.display()))?;
         Ok(place)
     }
 
@@ -108,7 +108,7 @@ impl Cache {
         let path = self.root.join(format!(".lock-{name}"));
         let file = File::options().create(true).append(true).open(&path)?;
         if file.try_lock().is_err() {
-            progress.note(format_args!("waiting for another process that makes {name}"));
+            progress.note(format_args!("waiting for another process to build {name}"));
             file.lock().with_context(|| format!("lock {}", path.display()))?;
         }
         Ok(file)
@@ -134,8 +134,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let cache = Cache::at(dir.path().join("cache")).unwrap();
         let (key, quiet) = (Key::of([b"v1".as_slice()]), Progress::new());
-        let failed = cache.get("thing", &key, &quiet, |site| {
-            fs::write(site.join("half"), "")?;
+        let failed = cache.get("thing", &key, &quiet, |out| {
+            fs::write(out.join("half"), "")?;
             bail!("interrupted")
         });
         assert!(failed.is_err());
@@ -143,10 +143,10 @@ mod tests {
         let mut built = 0;
         for _ in 0..2 {
             let place = cache
-                .get("thing", &key, &quiet, |site| {
-                    assert!(!site.join("half").exists(), "leftovers of the failed build");
+                .get("thing", &key, &quiet, |out| {
+                    assert!(!out.join("half").exists(), "leftovers of the failed build");
                     built += 1;
-                    Ok(fs::write(site.join("whole"), "")?)
+                    Ok(fs::write(out.join("whole"), "")?)
                 })
                 .unwrap();
             assert!(place.join("whole").exists());

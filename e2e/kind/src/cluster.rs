@@ -147,7 +147,7 @@ impl Host {
         if left.is_empty() {
             return self.docker.stop_if_own(&self.progress);
         }
-        self.progress.note(format_args!("left are: {}", left.join(", ")));
+        self.progress.note(format_args!("remaining clusters: {}", left.join(", ")));
         Ok(())
     }
 
@@ -184,7 +184,7 @@ impl Host {
 /// kubelet of all nodes share the limit, and a node exits if its systemd gets no instance.
 fn raise_inotify_limit(file: &Path) -> Result<()> {
     let text = fs::read_to_string(file).with_context(|| format!("read {}", file.display()))?;
-    let limit: u64 = text.trim().parse().with_context(|| format!("{text:?} is no limit"))?;
+    let limit: u64 = text.trim().parse().with_context(|| format!("{text:?} is not a number"))?;
     if limit >= INOTIFY_INSTANCES {
         return Ok(());
     }
@@ -210,7 +210,7 @@ fn image_source(docker: &Docker, progress: &Progress) -> Result<ImageSource> {
     if present || ask.run().is_ok() {
         return Ok(ImageSource::Registry);
     }
-    progress.note("no registry answers: the node image is built here");
+    progress.note("no registry is reachable: building the node image locally");
     Ok(ImageSource::Local)
 }
 
@@ -286,6 +286,6 @@ mod tests {
         }
         fs::write(&file, "many").unwrap();
         let error = raise_inotify_limit(&file).unwrap_err();
-        assert!(error.to_string().contains("no limit"), "{error:#}");
+        assert!(error.to_string().contains("not a number"), "{error:#}");
     }
 }

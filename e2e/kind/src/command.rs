@@ -31,7 +31,7 @@ pub struct Cmd {
     env: Vec<(String, String)>,
     dir: Option<PathBuf>,
     stdin: Option<String>,
-    deadline: Duration,
+    timeout: Duration,
 }
 
 impl Cmd {
@@ -43,7 +43,7 @@ impl Cmd {
             env: Vec::new(),
             dir: None,
             stdin: None,
-            deadline: Duration::from_secs(120),
+            timeout: Duration::from_secs(120),
         }
     }
 
@@ -105,14 +105,14 @@ impl Cmd {
     /// Sets the timeout in seconds.
     #[must_use]
     pub fn seconds(mut self, seconds: u64) -> Cmd {
-        self.deadline = Duration::from_secs(seconds);
+        self.timeout = Duration::from_secs(seconds);
         self
     }
 
     /// Sets the timeout.
     #[must_use]
-    pub fn deadline(mut self, deadline: Duration) -> Cmd {
-        self.deadline = deadline;
+    pub fn timeout(mut self, timeout: Duration) -> Cmd {
+        self.timeout = timeout;
         self
     }
 
@@ -172,11 +172,11 @@ impl Cmd {
         let mut command = self.command();
         let mut child =
             command.stdin(Stdio::null()).spawn().with_context(|| format!("start `{self}`"))?;
-        wait(&mut child, self.deadline)
+        wait(&mut child, self.timeout)
     }
 
     /// Runs the command and passes each line of stdout to `on_line`. Returns `None` on timeout.
-    pub fn status_seeing(&self, mut see: impl FnMut(&str)) -> Result<Option<ExitStatus>> {
+    pub fn status_with_lines(&self, mut see: impl FnMut(&str)) -> Result<Option<ExitStatus>> {
         let mut command = self.command();
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
@@ -191,7 +191,7 @@ impl Cmd {
                 }
             }
         });
-        let end = now() + self.deadline;
+        let end = now() + self.timeout;
         let mut status = None;
         let mut quiet_since = None;
         loop {
@@ -230,18 +230,15 @@ impl Cmd {
             None => Stdio::null(),
         });
         let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
-        wait(&mut child, self.deadline)?.with_context(|| {
-            format!(
-                "`{self}` was still running after {} s, so it was ended",
-                self.deadline.as_secs()
-            )
+        wait(&mut child, self.timeout)?.with_context(|| {
+            format!("`{self}` timed out after {} s and was killed", self.timeout.as_secs())
         })
     }
 }
 
 /// Waits for a process group leader. On timeout, kills the group and returns `None`.
-pub fn wait(child: &mut Child, deadline: Duration) -> Result<Option<ExitStatus>> {
-    let end = now() + deadline;
+pub fn wait(child: &mut Child, timeout: Duration) -> Result<Option<ExitStatus>> {
+    let end = now() + timeout;
     loop {
         if let Some(status) = child.try_wait()? {
             return Ok(Some(status));
@@ -272,8 +269,8 @@ fn contents(file: &mut File) -> Result<String> {
 
 fn describe(status: ExitStatus) -> String {
     match (status.code(), status.signal()) {
-        (Some(code), _) => format!("ended with exit status {code}"),
-        (None, Some(signal)) => format!("was ended by signal {signal}"),
+        (Some(code), _) => format!("exited with status {code}"),
+        (None, Some(signal)) => format!("was killed by signal {signal}"),
         (None, None) => "ended".to_owned(),
     }
 }
@@ -315,7 +312,7 @@ mod tests {
     fn a_failure_names_the_command_the_status_and_the_output() {
         let error = Cmd::new("sh").arg("-c").arg("echo lost; exit 3").output().unwrap_err();
         let text = error.to_string();
-        assert!(text.contains("`sh -c 'echo lost; exit 3'` ended with exit status 3"), "{text}");
+        assert!(text.contains("`sh -c 'echo lost; exit 3'` exited with status 3"), "{text}");
         assert!(text.contains("    lost"), "{text}");
     }
 
@@ -324,9 +321,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let pid_file = dir.path().join("pid");
         let script = format!("sleep 600 & echo $! > {}; wait", pid_file.display());
-        let command = Cmd::new("sh").arg("-c").arg(script).deadline(Duration::from_millis(400));
+        let command = Cmd::new("sh").arg("-c").arg(script).timeout(Duration::from_millis(400));
         let error = command.run().unwrap_err().to_string();
-        assert!(error.contains("still running after"), "{error}");
+        assert!(error.contains("timed out after"), "{error}");
         let pid = std::fs::read_to_string(&pid_file).unwrap();
         let end = now() + Duration::from_secs(10);
         loop {
@@ -343,10 +340,11 @@ mod tests {
     fn lines_are_seen_until_the_end() {
         let mut lines = Vec::new();
         let command = Cmd::new("sh").arg("-c").arg("seq 3; exit 5");
-        let status = command.status_seeing(|line| lines.push(line.to_owned())).unwrap().unwrap();
+        let status =
+            command.status_with_lines(|line| lines.push(line.to_owned())).unwrap().unwrap();
         assert_eq!((status.code(), lines.join(" ").as_str()), (Some(5), "1 2 3"));
-        let slow = Cmd::new("sleep").arg("600").deadline(Duration::from_millis(100));
-        assert!(slow.status_seeing(|_| ()).unwrap().is_none());
+        let slow = Cmd::new("sleep").arg("600").timeout(Duration::from_millis(100));
+        assert!(slow.status_with_lines(|_| ()).unwrap().is_none());
     }
 
     #[test]

@@ -24,8 +24,8 @@ const RUNC_WRAPPER: &str = include_str!("../assets/runc-wrapper.py");
 const RUNC_WRAPPER_NAME: &str = "runc-without-sys-resource";
 /// The number of CAP_SYS_RESOURCE in the masks of `/proc/self/status`.
 const CAP_SYS_RESOURCE: u32 = 24;
-const START_DEADLINE: Duration = Duration::from_secs(60);
-const STOP_DEADLINE: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
+const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A running docker daemon.
 #[derive(Clone, Debug)]
@@ -50,11 +50,11 @@ impl Docker {
         // `cargo xtask up` asks the user to export the private daemon's address.
         let own = format!("unix://{}", cache.root().join(DIR).join(SOCKET).display());
         let names_own = std::env::var("DOCKER_HOST").is_ok_and(|host| host == own);
-        if !names_own && users.answers()? {
+        if !names_own && users.is_running()? {
             return Ok(Some(users));
         }
         let docker = Docker { own: Some(OwnDaemon::join(cache)?) };
-        Ok(if docker.answers()? { Some(docker) } else { None })
+        Ok(if docker.is_running()? { Some(docker) } else { None })
     }
 
     /// Like [`Docker::find`], but starts the private daemon if none is running.
@@ -84,7 +84,7 @@ impl Docker {
         Cmd::new("docker").envs(&self.env())
     }
 
-    fn answers(&self) -> Result<bool> {
+    fn is_running(&self) -> Result<bool> {
         self.cmd()
             .words("version --format {{.Server.Version}}")
             .seconds(20)
@@ -97,7 +97,7 @@ impl Docker {
     pub fn stop_if_own(&self, progress: &Progress) -> Result<()> {
         let Some(own) = &self.own else { return Ok(()) };
         if !own.leave()? {
-            progress.note("another run uses the docker daemon, so it stays");
+            progress.note("not stopping the docker daemon: another run is using it");
             return Ok(());
         }
         let stopped = progress.step("stop the docker daemon", || own.stop());
@@ -153,16 +153,16 @@ impl OwnDaemon {
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let mut child = command.spawn().context("start dockerd")?;
         let docker = Docker { own: Some(self.clone()) };
-        let end = now() + START_DEADLINE;
+        let end = now() + START_TIMEOUT;
         loop {
-            if docker.answers()? {
+            if docker.is_running()? {
                 return Ok(());
             }
             if let Some(status) = child.try_wait()? {
-                bail!("dockerd ended ({status}):\n{}", tail(&fs::read_to_string(&log)?));
+                bail!("dockerd exited ({status}):\n{}", tail(&fs::read_to_string(&log)?));
             }
             if now() > end {
-                bail!("dockerd does not answer:\n{}", tail(&fs::read_to_string(&log)?));
+                bail!("dockerd did not start in time:\n{}", tail(&fs::read_to_string(&log)?));
             }
             std::thread::sleep(Duration::from_millis(200));
         }
@@ -204,11 +204,11 @@ impl OwnDaemon {
         let Some(pid) = self.running()? else { return Ok(()) };
         kill_process(pid, Signal::TERM).context("stop dockerd")?;
         let proc = PathBuf::from(format!("/proc/{}", pid.as_raw_nonzero()));
-        let end = now() + STOP_DEADLINE;
+        let end = now() + STOP_TIMEOUT;
         while is_alive(&proc) {
             if now() > end {
                 bail!(
-                    "dockerd (process {pid:?}) does not end; its log is in {}",
+                    "dockerd (process {pid:?}) did not exit in time; its log is in {}",
                     self.dir.display()
                 );
             }

@@ -18,9 +18,9 @@ pub struct GoModule {
     /// The module's files.
     pub sources: &'static [(&'static str, &'static str)],
     /// The binaries, each as its Go package and file name.
-    pub programs: &'static [(&'static str, &'static str)],
+    pub binaries: &'static [(&'static str, &'static str)],
     /// The timeout of a cold build, in seconds.
-    pub deadline_s: u64,
+    pub timeout_s: u64,
 }
 
 macro_rules! sources {
@@ -33,7 +33,7 @@ macro_rules! sources {
 pub const KUBERNETES: GoModule = GoModule {
     name: "kubernetes",
     sources: sources!("kubernetes/go.mod"),
-    programs: &[
+    binaries: &[
         ("k8s.io/kubernetes/cmd/kube-apiserver", "kube-apiserver"),
         ("k8s.io/kubernetes/cmd/kube-controller-manager", "kube-controller-manager"),
         ("k8s.io/kubernetes/cmd/kube-scheduler", "kube-scheduler"),
@@ -42,7 +42,7 @@ pub const KUBERNETES: GoModule = GoModule {
         ("k8s.io/kubernetes/cmd/kubelet", "kubelet"),
         ("k8s.io/kubernetes/cmd/kubectl", "kubectl"),
     ],
-    deadline_s: 3600,
+    timeout_s: 3600,
 };
 
 /// The network agent and crictl.
@@ -54,40 +54,40 @@ pub const NODE_TOOLS: GoModule = GoModule {
         "node-tools/kindnetd/policy.go",
         "node-tools/crictl/main.go"
     ),
-    programs: &[("crdb/node-tools/kindnetd", "kindnetd"), ("crdb/node-tools/crictl", "crictl")],
-    deadline_s: 1800,
+    binaries: &[("crdb/node-tools/kindnetd", "kindnetd"), ("crdb/node-tools/crictl", "crictl")],
+    timeout_s: 1800,
 };
 
 /// etcd.
 pub const ETCD: GoModule = GoModule {
     name: "etcd",
     sources: sources!("etcd/go.mod", "etcd/main.go"),
-    programs: &[("crdb/etcd", "etcd")],
-    deadline_s: 1200,
+    binaries: &[("crdb/etcd", "etcd")],
+    timeout_s: 1200,
 };
 
 /// CoreDNS.
 pub const COREDNS: GoModule = GoModule {
     name: "coredns",
     sources: sources!("coredns/go.mod", "coredns/main.go"),
-    programs: &[("crdb/coredns", "coredns")],
-    deadline_s: 1200,
+    binaries: &[("crdb/coredns", "coredns")],
+    timeout_s: 1200,
 };
 
 /// The volume provisioner.
 pub const LOCAL_PATH_PROVISIONER: GoModule = GoModule {
     name: "local-path-provisioner",
     sources: sources!("local-path-provisioner/go.mod"),
-    programs: &[("github.com/rancher/local-path-provisioner", "local-path-provisioner")],
-    deadline_s: 1200,
+    binaries: &[("github.com/rancher/local-path-provisioner", "local-path-provisioner")],
+    timeout_s: 1200,
 };
 
 /// The kind command line.
 pub const KIND: GoModule = GoModule {
     name: "kind",
     sources: sources!("kind/go.mod"),
-    programs: &[("sigs.k8s.io/kind", "kind")],
-    deadline_s: 600,
+    binaries: &[("sigs.k8s.io/kind", "kind")],
+    timeout_s: 600,
 };
 
 impl GoModule {
@@ -95,13 +95,13 @@ impl GoModule {
     /// version.
     pub fn key(&self) -> Key {
         let flags = self.linker_flags();
-        let files = self.sources.iter().chain(self.programs);
+        let files = self.sources.iter().chain(self.binaries);
         let words = files.flat_map(|(a, b)| [a.as_bytes(), b.as_bytes()]);
         Key::of(words.chain([flags.as_bytes()]))
     }
 
     /// Builds the binaries into `out`.
-    pub fn build(&self, site: &Path) -> Result<()> {
+    pub fn build(&self, out: &Path) -> Result<()> {
         let work = tempfile::tempdir()?;
         for (path, text) in self.sources {
             let path = work.path().join(path);
@@ -119,17 +119,17 @@ impl GoModule {
                 .env("GOWORK", "off")
                 // Less frequent garbage collection makes the short-lived compiler faster.
                 .env("GOGC", 400)
-                .seconds(self.deadline_s)
+                .seconds(self.timeout_s)
         };
         // One invocation builds all binaries, because they share packages. With several, Go names
         // each binary after its package.
         let build = go("build -trimpath -pgo=off -gcflags=all=-dwarf=false");
         let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
-        match self.programs {
-            [(package, name)] => build.path(&site.join(name)).arg(package).run(),
-            programs => {
-                let packages: Vec<&str> = programs.iter().map(|(package, _)| *package).collect();
-                build.arg(format_args!("{}/", site.display())).args_of(&packages).run()
+        match self.binaries {
+            [(package, name)] => build.path(&out.join(name)).arg(package).run(),
+            binaries => {
+                let packages: Vec<&str> = binaries.iter().map(|(package, _)| *package).collect();
+                build.arg(format_args!("{}/", out.display())).args_of(&packages).run()
             }
         }
     }

@@ -75,9 +75,9 @@ pub fn image_name() -> String {
 }
 
 /// Unpacks the Debian packages of a node into `out/root`.
-pub fn bootstrap(site: &Path) -> Result<()> {
+pub fn bootstrap(out: &Path) -> Result<()> {
     ensure_root("unpack the system of a node")?;
-    let root = site.join("root");
+    let root = out.join("root");
     Cmd::new("debootstrap")
         .arg("--variant=minbase")
         .arg(format_args!("--include={}", versions::NODE_PACKAGES.join(",")))
@@ -101,7 +101,7 @@ fn ensure_root(what: &str) -> Result<()> {
 }
 
 /// Builds the image's archive into `out`.
-pub fn build(cache: &Cache, site: &Path, progress: &Progress) -> Result<()> {
+pub fn build(cache: &Cache, out: &Path, progress: &Progress) -> Result<()> {
     ensure_root("build the node image")?;
     let work = tempfile::tempdir_in(cache.root())?;
     let root = work.path().join("root");
@@ -113,7 +113,7 @@ pub fn build(cache: &Cache, site: &Path, progress: &Progress) -> Result<()> {
     progress.note("node image: images of the control plane");
     let images = work.path().join("images");
     fs::create_dir(&images)?;
-    let parts = Parts { cache, root: &root, work: work.path(), images: &images };
+    let parts = PreloadedImages { cache, root: &root, work: work.path(), images: &images };
     parts.write_all()?;
     preload(&root, work.path(), &images)?;
     progress.note("node image: archive");
@@ -125,7 +125,7 @@ pub fn build(cache: &Cache, site: &Path, progress: &Progress) -> Result<()> {
         stop_signal: Some("SIGRTMIN+3"),
         compress: false,
     };
-    image.write(&site.join(ARCHIVE))
+    image.write(&out.join(ARCHIVE))
 }
 
 /// Installs the scripts, units and binaries that kind expects in a node.
@@ -183,14 +183,14 @@ fn containerd_unit(unit: &str) -> String {
 }
 
 /// The builder of the images that are preloaded into a node.
-struct Parts<'a> {
+struct PreloadedImages<'a> {
     cache: &'a Cache,
     root: &'a Path,
     work: &'a Path,
     images: &'a Path,
 }
 
-impl Parts<'_> {
+impl PreloadedImages<'_> {
     fn write_all(&self) -> Result<()> {
         let kubernetes = Artifact::Kubernetes.path(self.cache);
         let version = versions::KUBERNETES;
@@ -354,7 +354,7 @@ fn import(socket: &str, images: &Path, log: &Path) -> Result<()> {
     let end = now() + Duration::from_secs(30);
     while !ctr().arg("version").succeeds()? {
         if now() > end {
-            bail!("containerd does not answer: {}", fs::read_to_string(log)?);
+            bail!("containerd did not start in time: {}", fs::read_to_string(log)?);
         }
         std::thread::sleep(Duration::from_millis(100));
     }

@@ -47,7 +47,7 @@ fn dev_name(name: &str) -> String {
 }
 
 /// The binaries that the Dockerfile's prebuilt stages copy.
-const PROGRAMS: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
+const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
 /// The Debian packages that our binaries need at run time.
 const BASE_PACKAGES: &[&str] =
     &["base-files", "ca-certificates", "libc6", "libgcc-s1", "libstdc++6", "netbase", "tzdata"];
@@ -112,7 +112,7 @@ fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
     let staged = tempfile::tempdir()?;
     fs::copy(workspace.root().join("Dockerfile"), staged.path().join("Dockerfile"))
         .context("copy the Dockerfile")?;
-    for name in PROGRAMS {
+    for name in BINARIES {
         let built = workspace.programs(profile).join(name);
         let strip = Cmd::new("strip").arg("-o").path(&staged.path().join(name)).path(&built);
         strip.run().with_context(|| format!("stage {name}"))?;
@@ -134,7 +134,7 @@ fn base_archive(workspace: &Workspace) -> Result<PathBuf> {
     let accounts = BASE_ACCOUNTS.iter().map(|(_, text)| *text);
     let inputs = BASE_PACKAGES.iter().copied().chain(accounts).chain([BASE_IMAGE]);
     let key = Key::of(inputs.map(str::as_bytes));
-    let dir = workspace.cache().get("base-image", &key, workspace.progress(), |site| {
+    let dir = workspace.cache().get("base-image", &key, workspace.progress(), |out| {
         let work = tempfile::tempdir()?;
         let packages = work.path().join("packages");
         let root = work.path().join("root");
@@ -160,7 +160,7 @@ fn base_archive(workspace: &Workspace) -> Result<PathBuf> {
             stop_signal: None,
             compress: false,
         };
-        image.write(&site.join("base.tar"))
+        image.write(&out.join("base.tar"))
     })?;
     Ok(dir.join("base.tar"))
 }

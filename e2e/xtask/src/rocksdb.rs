@@ -42,7 +42,7 @@ pub(crate) fn archive(workspace: &Workspace) -> Result<PathBuf> {
     let key = Key::of(
         [compiler, FLAGS].into_iter().chain(pieces.iter().map(String::as_str)).map(str::as_bytes),
     );
-    workspace.cache().get("rocksdb", &key, workspace.progress(), |site| sources.build(site))
+    workspace.cache().get("rocksdb", &key, workspace.progress(), |out| sources.build(out))
 }
 
 /// The source directories of the crates that make up the library.
@@ -76,14 +76,14 @@ impl Sources {
         Ok(Sources { rocksdb, lz4, zstd, versions })
     }
 
-    fn build(&self, site: &Path) -> Result<()> {
-        let pieces = self.write_pieces(site)?;
+    fn build(&self, out: &Path) -> Result<()> {
+        let pieces = self.write_pieces(out)?;
         // A work queue shared by one thread per compiler.
         let queue = Mutex::new(pieces.clone());
         let take = || queue.lock().map_or(None, |mut left| left.pop());
         let compile = || -> Result<()> {
             while let Some(piece) = take() {
-                self.compile(site, &piece)?;
+                self.compile(out, &piece)?;
             }
             Ok(())
         };
@@ -95,16 +95,16 @@ impl Sources {
             })
         })?;
         let objects = pieces.iter().map(|piece| format!("{piece}.o"));
-        objects.fold(Cmd::new("ar").words("crs librocksdb.a"), Cmd::arg).dir(site).run()?;
+        objects.fold(Cmd::new("ar").words("crs librocksdb.a"), Cmd::arg).dir(out).run()?;
         for piece in pieces {
-            fs::remove_file(site.join(format!("{piece}.o")))?;
-            fs::remove_file(site.join(format!("{piece}.cc")))?;
+            fs::remove_file(out.join(format!("{piece}.o")))?;
+            fs::remove_file(out.join(format!("{piece}.cc")))?;
         }
         Ok(())
     }
 
     /// Writes the files that include the sources, in the order of the crate's list.
-    fn write_pieces(&self, site: &Path) -> Result<Vec<String>> {
+    fn write_pieces(&self, out: &Path) -> Result<Vec<String>> {
         let list = self.rocksdb.join("rocksdb_lib_sources.txt");
         let list = fs::read_to_string(&list).with_context(|| format!("read {}", list.display()))?;
         let files: Vec<&str> = list.split_whitespace().collect();
@@ -115,7 +115,7 @@ impl Sources {
                 .map(|file| format!("#include \"{}\"\n", self.source(file).display()))
                 .collect();
             let name = format!("piece{number}");
-            fs::write(site.join(format!("{name}.cc")), text)?;
+            fs::write(out.join(format!("{name}.cc")), text)?;
             names.push(name);
         }
         names.reverse(); // the queue is taken from its end
@@ -130,7 +130,7 @@ impl Sources {
         }
     }
 
-    fn compile(&self, site: &Path, piece: &str) -> Result<()> {
+    fn compile(&self, out: &Path, piece: &str) -> Result<()> {
         let compiler = match in_path("ccache") {
             Some(ccache) => Cmd::new(ccache).arg("g++"),
             None => Cmd::new("g++"),
@@ -148,7 +148,7 @@ impl Sources {
         let compiler = include
             .iter()
             .fold(compiler.words(FLAGS), |cmd, dir| cmd.arg(format_args!("-I{}", dir.display())));
-        compiler.words(&format!("-c {piece}.cc -o {piece}.o")).dir(site).seconds(PIECE_S).run()
+        compiler.words(&format!("-c {piece}.cc -o {piece}.o")).dir(out).seconds(PIECE_S).run()
     }
 }
 

@@ -67,7 +67,7 @@ fn minutes(text: &str) -> Result<Duration, String> {
 }
 
 /// Workloads whose anomalies READ COMMITTED shows within seconds.
-const TELLING: &str = "bank,register,monotonic,long-fork,g2,list-append";
+const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     if let Some(tier) = &soak.suite {
@@ -102,7 +102,8 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     let workloads = &soak.workload;
     if soak.control {
         passed(workload(&format!("--on postgres --workload {workloads}")))?;
-        let weak = format!("--level read-committed --expect-anomalies --workload {TELLING}");
+        let weak =
+            format!("--level read-committed --expect-anomalies --workload {ANOMALY_WORKLOADS}");
         return passed(workload(&format!("--on postgres {weak}")));
     }
     if soak.planted {

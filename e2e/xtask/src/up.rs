@@ -56,7 +56,7 @@ pub(crate) fn up(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
 pub(crate) fn kubernetes(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     let host = Host::find(workspace.cache(), workspace.progress())?;
     let cluster = cluster_on(&host, workers_per_zone)?;
-    how_to_use(workspace, &cluster, &host);
+    print_exports(workspace, &cluster, &host);
     Ok(())
 }
 
@@ -191,14 +191,14 @@ fn show(workspace: &Workspace, cluster: &Cluster, host: &Host, sample: &Sample) 
         progress.note(format_args!("{zone:<12} {}", nodes.join(", ")));
     }
     ensure!(!live.is_empty(), "the database {} lists no live node", sample.name);
-    progress.step("ask for SQL on the open port", || port_answers(SQL_PORT.host_port))?;
-    how_to_use(workspace, cluster, host);
+    progress.step("ask for SQL on the open port", || wait_for_sql(SQL_PORT.host_port))?;
+    print_exports(workspace, cluster, host);
     progress.note(format_args!("psql -h 127.0.0.1 -p {} -U root defaultdb", SQL_PORT.host_port));
     Ok(())
 }
 
 /// Prints the shell exports for the cluster, kubectl, helm and the plugin.
-fn how_to_use(workspace: &Workspace, cluster: &Cluster, host: &Host) {
+fn print_exports(workspace: &Workspace, cluster: &Cluster, host: &Host) {
     let progress = workspace.progress();
     progress.note(format_args!("export KUBECONFIG={}", cluster.kubeconfig().display()));
     for (name, value) in host.docker().env() {
@@ -230,10 +230,10 @@ fn live_nodes_by_zone(cluster: &Cluster, sample: &Sample) -> Result<BTreeMap<Str
 }
 
 /// Waits until the port serves SQL, because kube-proxy needs a moment to program it.
-fn port_answers(port: u16) -> Result<()> {
+fn wait_for_sql(port: u16) -> Result<()> {
     let end = now() + Duration::from_secs(30);
     loop {
-        let attempt = ask_for_sql(port);
+        let attempt = send_ssl_request(port);
         if attempt.is_ok() || now() > end {
             return attempt.with_context(|| format!("no answer on 127.0.0.1:{port}"));
         }
@@ -242,7 +242,7 @@ fn port_answers(port: u16) -> Result<()> {
 }
 
 /// Sends an SSLRequest, which every PostgreSQL server answers with one byte.
-fn ask_for_sql(port: u16) -> Result<()> {
+fn send_ssl_request(port: u16) -> Result<()> {
     use std::io::{Read as _, Write as _};
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], port));
     let mut stream = std::net::TcpStream::connect_timeout(&address, Duration::from_secs(2))?;

@@ -101,7 +101,7 @@ pub struct RangeStatus {
     pub under_replicated: u64,
     /// Ranges without a quorum.
     pub unavailable: u64,
-    /// Ranges with a replica in a place that the zone configs do not allow.
+    /// Ranges with a replica that violates its zone configuration.
     pub constraint_violations: u64,
 }
 
