@@ -9,7 +9,7 @@ use crate::cache::{Cache, Key};
 use crate::command::Cmd;
 use crate::golang::{self, GoModule};
 use crate::progress::Progress;
-use crate::{node_image, tools, versions};
+use crate::{conda, node_image, tools, versions};
 
 /// The source of the pause container, which holds a pod's namespaces.
 const PAUSE_SOURCE: &str = include_str!("../assets/pause.c");
@@ -125,13 +125,13 @@ impl Artifact {
     /// Builds the artifact unless it is cached. Its inputs must already be built.
     pub fn make(self, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
         cache.get(self.name(), &self.key(), progress, |out| match self {
-            Artifact::Cli => tools::build(out),
+            Artifact::Cli => install_cli(out, progress),
+            Artifact::Kubernetes => install_kubernetes(out, progress),
             Artifact::Kind => build_kind(out),
             Artifact::Pause => build_pause(out),
             Artifact::NodeRoot => node_image::bootstrap(out),
             Artifact::NodeImage => node_image::build(cache, out, progress),
-            Artifact::Kubernetes
-            | Artifact::NodeTools
+            Artifact::NodeTools
             | Artifact::Etcd
             | Artifact::CoreDns
             | Artifact::LocalPathProvisioner => {
@@ -153,6 +153,28 @@ pub fn make_all(lanes: &[Vec<Artifact>], cache: &Cache, progress: &Progress) -> 
             Err(panic) => std::panic::resume_unwind(panic),
         })
     })
+}
+
+/// Returns the conda-forge package of a part of Kubernetes, such as `server`.
+fn kubernetes_package(part: &str) -> String {
+    format!("kubernetes-{part}={}", versions::KUBERNETES.trim_start_matches('v'))
+}
+
+fn install_cli(out: &Path, progress: &Progress) -> Result<()> {
+    let packages = [kubernetes_package("client"), format!("kubernetes-helm={}", versions::HELM)];
+    if conda::install(&packages, &["kubectl", "helm"], out, progress) {
+        return Ok(());
+    }
+    tools::build(out)
+}
+
+fn install_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
+    let packages = ["server", "node", "client"].map(kubernetes_package);
+    let binaries: Vec<&str> = golang::KUBERNETES.binaries.iter().map(|(_, name)| *name).collect();
+    if conda::install(&packages, &binaries, out, progress) {
+        return Ok(());
+    }
+    golang::KUBERNETES.build(out)
 }
 
 fn build_pause(out: &Path) -> Result<()> {

@@ -258,7 +258,7 @@ mod tests {
                 make node-image
                 DOCKER_HOST=unix://CACHE/docker.sock docker load --quiet --input CACHE/node-image.tar
                 write STATE/crdb.kind.yaml
-                DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.2-KEY --wait 180s
+                DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.3-KEY --wait 180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
@@ -271,7 +271,7 @@ mod tests {
                 make kubernetes, node-tools, local-path-provisioner, coredns, etcd, kind, pause | node-root, kubectl-and-helm
                 make node-image
                 write STATE/crdb.kind.yaml
-                DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.2-KEY --wait 180s
+                DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.3-KEY --wait 180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
