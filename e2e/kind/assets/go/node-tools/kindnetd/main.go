@@ -1,12 +1,12 @@
 // Command kindnetd is the network agent of a node in a local test cluster.
 //
-// It takes the place of the agent that kind ships in its own node image. It does four things, each
-// of them again whenever something changes that it rests on, and every thirty seconds:
+// It takes the place of the agent that kind ships in its own node image. It does four things,
+// whenever their inputs change and every thirty seconds:
 //
 //   - it writes the CNI configuration for this node's pod range (plugins ptp and portmap);
 //   - it keeps one route per other node: that node's pod range by way of its internal address;
 //   - it keeps the source NAT rules for traffic that leaves the pod network;
-//   - it keeps out of this node's pods whom no NetworkPolicy lets in.
+//   - it enforces the ingress rules of NetworkPolicies for this node's pods.
 package main
 
 import (
@@ -69,6 +69,8 @@ func run(ctx context.Context) error {
 	if endpoint := os.Getenv("CONTROL_PLANE_ENDPOINT"); endpoint != "" {
 		conf.Host = "https://" + endpoint
 	}
+	// Every node watches all pods, and protobuf is much cheaper to decode than JSON.
+	conf.ContentType = "application/vnd.kubernetes.protobuf"
 	client, err := kubernetes.NewForConfig(conf)
 	if err != nil {
 		return err
@@ -76,13 +78,8 @@ func run(ctx context.Context) error {
 
 	factory := informers.NewSharedInformerFactory(client, 0)
 	nodes := factory.Core().V1().Nodes()
-	changed := make(chan struct{}, 1)
-	wake := func() {
-		select {
-		case changed <- struct{}{}:
-		default: // one wake-up is pending already
-		}
-	}
+	changed, wake := newSignal()
+	policyChanged, wakePolicy := newSignal()
 	_, err = nodes.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(any) { wake() },
 		DeleteFunc: func(any) { wake() },
@@ -96,7 +93,7 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	guard, synced, err := newGuard(factory, wake)
+	guard, synced, err := newGuard(factory, wakePolicy)
 	if err != nil {
 		return err
 	}
@@ -105,22 +102,39 @@ func run(ctx context.Context) error {
 		return nil
 	}
 
-	wait := time.Duration(0)
+	resync := time.NewTimer(0)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
+		case <-policyChanged:
+			// Pods change often, and a full reconcile runs iptables several times.
+			if a.enforce(guard) == nil {
+				continue
+			}
 		case <-changed:
-		case <-time.After(wait):
+		case <-resync.C:
 		}
 		list, err := nodes.Lister().List(labels.Everything())
 		if err == nil {
 			err = errors.Join(a.reconcile(list), a.enforce(guard))
 		}
-		wait = resyncEvery
 		if err != nil {
 			log.Printf("will try again: %v", err)
-			wait = retryAfter
+			resync.Reset(retryAfter)
+		} else {
+			resync.Reset(resyncEvery)
+		}
+	}
+}
+
+// newSignal returns a channel and a function that signals it without blocking.
+func newSignal() (<-chan struct{}, func()) {
+	signals := make(chan struct{}, 1)
+	return signals, func() {
+		select {
+		case signals <- struct{}{}:
+		default: // a signal is already pending
 		}
 	}
 }
