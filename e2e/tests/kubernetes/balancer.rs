@@ -10,16 +10,17 @@ use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::bench::{
-    In as _, Namespace, apply, eventually, explained, kubectl, list, note, plugin, runtime,
-    settled, step, until,
+use crate::fixture::{
+    InNamespace as _, Namespace, apply, eventually, kubectl, list, note, plugin, runtime, settled,
+    step, until, with_diagnostics,
 };
-use crate::sql::{Address, RETIRED, kind};
+use crate::schedule::Access;
+use crate::sql::{ADMIN_SHUTDOWN, Address, kind};
 use crate::{installation, scaling, zones};
 
 /// The number of clients with long-lived sessions. One more client reconnects for each statement.
 const SESSIONS: usize = 6;
-const BETWEEN_STATEMENTS: Duration = Duration::from_millis(100);
+const STATEMENT_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -47,7 +48,7 @@ impl Clients {
     }
 
     /// Waits for more statements and checks that none failed. Returns the number of 57P01 errors.
-    fn unharmed(&mut self) -> Result<u64> {
+    fn check_no_failures(&mut self) -> Result<u64> {
         let done = || self.counts.statements.load(Ordering::Relaxed);
         let goal = done() + 50;
         let ended = eventually("statements succeed", || {
@@ -68,12 +69,12 @@ async fn client(address: Address, per_session: u64, counts: Arc<Counts>) -> Resu
         let mut session = address.connect().await.context("connect")?;
         for _ in 0..per_session {
             if let Err(error) = session.execute("SELECT 1").await {
-                ensure!(kind(&error) == RETIRED, "{error:#}");
+                ensure!(kind(&error) == ADMIN_SHUTDOWN, "{error:#}");
                 counts.retired.fetch_add(1, Ordering::Relaxed);
                 break;
             }
             counts.statements.fetch_add(1, Ordering::Relaxed);
-            tokio::time::sleep(BETWEEN_STATEMENTS).await;
+            tokio::time::sleep(STATEMENT_INTERVAL).await;
         }
     }
 }
@@ -103,14 +104,14 @@ pub(crate) fn switch(namespace: &str, from: &str, to: &str) -> Result<()> {
 
 #[test]
 fn a_cluster_in_use_switches_through_all_load_balancers() -> Result<()> {
-    let _operator = installation::shared()?;
+    let _turn = installation::acquire(Access::OwnDatabase)?;
     let namespace = Namespace::new("e2e-balancer")?;
     let namespace = namespace.name();
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         apply(namespace, &scaling::declared(&[("a", 2), ("b", 1)])?)?.run()?;
         step("three nodes are available", || settled(namespace, "prod"))?;
         let address = zones::sql_of(namespace, "prod")?;
-        address.repeat("SELECT 1")?;
+        address.retry("SELECT 1")?;
         let mut direct = Clients::start(&address)?;
         step("an image that does not start takes nothing away", || {
             let envoy = json!({"replicas": 1, "drainSeconds": 5, "image": "No/Such/Image"});
@@ -118,16 +119,16 @@ fn a_cluster_in_use_switches_through_all_load_balancers() -> Result<()> {
         })?;
         step("Envoy takes over, and direct sessions stay", || {
             declare(namespace, &json!({"envoy": {"image": null}}), "Ready")?;
-            ensure!(direct.unharmed()? == 0, "direct sessions were ended");
+            ensure!(direct.check_no_failures()? == 0, "direct sessions were ended");
             Ok(())
         })?;
         drop(direct);
         let mut clients = Clients::start(&address)?;
         for (from, to) in [("envoy", "haproxy"), ("haproxy", "service")] {
             step(&format!("{to} takes over from {from}"), || {
-                let before = clients.unharmed()?;
+                let before = clients.check_no_failures()?;
                 switch(namespace, from, to)?;
-                ensure!(clients.unharmed()? > before, "no session went through {from}");
+                ensure!(clients.check_no_failures()? > before, "no session went through {from}");
                 Ok(())
             })?;
         }
@@ -142,7 +143,7 @@ fn a_cluster_in_use_switches_through_all_load_balancers() -> Result<()> {
             );
             Ok(())
         })?;
-        let wait = address.repeat("SHOW CLUSTER SETTING server.shutdown.initial_wait")?;
+        let wait = address.retry("SHOW CLUSTER SETTING server.shutdown.initial_wait")?;
         ensure!(wait == ["00:00:05"], "the initial wait is {wait:?}");
         Ok(())
     })

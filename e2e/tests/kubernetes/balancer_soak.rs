@@ -17,22 +17,23 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use crate::balancer::{declare, switch};
-use crate::bench::{
-    In as _, Namespace, apply, eventually, explained, is_replicated, kubectl, list, note, plugin,
-    runtime, settled, step, until,
+use crate::fixture::{
+    InNamespace as _, Namespace, apply, eventually, is_replicated, kubectl, list, note, plugin,
+    runtime, settled, step, until, with_diagnostics,
 };
 use crate::loss::Machine;
-use crate::sql::{Address, RETIRED, kind};
+use crate::schedule::Access;
+use crate::sql::{ADMIN_SHUTDOWN, Address, kind};
 use crate::{installation, scaling, zones};
 
 const NAMESPACE: &str = "e2e-balancer-soak";
 const CONNECTIONS: u32 = 200;
 /// The pause between a client's writes, which gives 100 writes a second in total.
-const PACE: Duration = Duration::from_secs(2);
+const WRITE_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The clients' results during one event.
 #[derive(Debug, Default)]
-struct Seen {
+struct EventStats {
     /// Successful statements, by client.
     served: BTreeMap<u32, u64>,
     retired: u64,
@@ -45,16 +46,16 @@ struct Seen {
 }
 
 #[derive(Clone, Default)]
-struct Log(Arc<Mutex<Seen>>);
+struct Log(Arc<Mutex<EventStats>>);
 
 impl Log {
-    fn lock(&self) -> MutexGuard<'_, Seen> {
+    fn lock(&self) -> MutexGuard<'_, EventStats> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn failure(&self, during: &str, error: &anyhow::Error) {
         match kind(error) {
-            RETIRED => self.lock().retired += 1,
+            ADMIN_SHUTDOWN => self.lock().retired += 1,
             kind => *self.lock().failed.entry(format!("{during}: {kind}")).or_default() += 1,
         }
     }
@@ -80,9 +81,10 @@ impl Log {
 
     /// Runs `event`, reports the clients' results and returns the number of failures.
     fn watch(&self, title: &str, event: impl FnOnce() -> Result<()>) -> Result<u64> {
-        *self.lock() = Seen::default();
+        *self.lock() = EventStats::default();
         step(title, || event().and_then(|()| self.all_served()))?;
-        let Seen { served, retired, failed, gap, wait, .. } = std::mem::take(&mut *self.lock());
+        let EventStats { served, retired, failed, gap, wait, .. } =
+            std::mem::take(&mut *self.lock());
         note(&format!(
             "{title}: {} statements, {retired} times 57P01, failed {failed:?}, gap {gap:.1?}, \
              slowest client {wait:.1?}",
@@ -93,21 +95,21 @@ impl Log {
 }
 
 async fn client(address: Address, number: u32, log: Log) {
-    sleep(PACE * number / CONNECTIONS).await;
+    sleep(WRITE_INTERVAL * number / CONNECTIONS).await;
     let (write, mut due) = (format!("UPSERT INTO touched VALUES ({number})"), Instant::now());
     loop {
         let mut session = match address.connect().await {
             Ok(session) => session,
             Err(error) => {
                 log.failure("connect", &error);
-                sleep(PACE / 20).await;
+                sleep(WRITE_INTERVAL / 20).await;
                 continue;
             }
         };
         let failure = |error: &anyhow::Error| log.failure("statement", error);
         while session.execute(&write).await.inspect_err(failure).is_ok() {
             log.success(number, due);
-            sleep(PACE).await;
+            sleep(WRITE_INTERVAL).await;
             due = Instant::now();
         }
     }
@@ -121,12 +123,12 @@ fn connect(address: &Address, log: &Log, type_: &str) -> Result<JoinSet<()>> {
     }
     log.all_served()?;
     let sessions = "SELECT count(*) FROM crdb_internal.cluster_sessions GROUP BY node_id";
-    note(&format!("{type_}: sessions of each node: {}", address.repeat(sessions)?.join(" ")));
+    note(&format!("{type_}: sessions of each node: {}", address.retry(sessions)?.join(" ")));
     Ok(clients)
 }
 
 /// Waits until the cluster is settled and fully replicated, and returns its active members.
-fn whole() -> Result<Vec<NodeRow>> {
+fn healthy_members() -> Result<Vec<NodeRow>> {
     settled(NAMESPACE, "prod")?;
     let rows = until(NAMESPACE, "prod", "replicated", is_replicated)?.node_rows.into_iter();
     Ok(rows.filter(|row| row.membership == Some(Membership::Active)).collect())
@@ -137,7 +139,7 @@ fn run(line: &str) -> Result<()> {
 }
 
 fn delete_node_pods() -> Result<()> {
-    for NodeRow { pod, .. } in whole()? {
+    for NodeRow { pod, .. } in healthy_members()? {
         run(&format!("delete pod {pod}"))?;
         eventually("the pod is back", || run(&format!("wait --for=condition=Ready pod {pod}")))?;
     }
@@ -146,7 +148,7 @@ fn delete_node_pods() -> Result<()> {
 
 fn replace_a_node() -> Result<()> {
     // The node that restarted first has the most sessions by now, the last one none.
-    let node = whole()?.into_iter().next().context("a node")?.name;
+    let node = healthy_members()?.into_iter().next().context("a node")?.name;
     let replace = plugin(NAMESPACE)?.words("decommission --replace --yes --timeout=240s").arg(node);
     note(&replace.seconds(270).output()?);
     Ok(())
@@ -161,7 +163,7 @@ fn delete_proxy_pods(type_: &str) -> Result<()> {
 
 /// Stops the machines of a zone in which the operator does not run, until all clients are served.
 fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
-    let operator = installation::the_pod()?.spec.and_then(|spec| spec.node_name);
+    let operator = installation::operator_pod()?.spec.and_then(|spec| spec.node_name);
     let machines = |zone| -> Result<Vec<String>> {
         let ask = kubectl("get nodes --output=jsonpath={.items[*].metadata.name} --selector")?;
         let names = ask.arg(format!("topology.kubernetes.io/zone={zone}")).output()?;
@@ -169,26 +171,28 @@ fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
     };
     let mut zones = [machines("r1-a")?, machines("r1-b")?].into_iter();
     let zone = zones.find(|zone| operator.iter().all(|it| !zone.contains(it))).context("a zone")?;
-    whole()?;
+    healthy_members()?;
     let mut stopped = Vec::new();
     log.watch(&format!("{type_}: a zone is lost"), || {
         stopped = zone.into_iter().map(Machine::stop).collect::<Result<_>>()?;
         Ok(())
     })?;
     drop(stopped);
-    step("the zone is back", || whole().and_then(|_| declare(NAMESPACE, &json!({}), "Ready")))
+    step("the zone is back", || {
+        healthy_members().and_then(|_| declare(NAMESPACE, &json!({}), "Ready"))
+    })
 }
 
 #[test]
 #[ignore = "takes a quarter of an hour; run it by its name"]
 fn planned_events_cost_no_statement_behind_any_load_balancer() -> Result<()> {
-    let _operator = installation::alone()?;
+    let _turn = installation::acquire(Access::Exclusive)?;
     let _namespace = Namespace::new(NAMESPACE)?;
-    explained(NAMESPACE, || {
+    with_diagnostics(NAMESPACE, || {
         apply(NAMESPACE, &scaling::declared(&[("a", 2), ("b", 2), ("c", 2)])?)?.run()?;
-        step("six nodes are available", whole)?;
+        step("six nodes are available", healthy_members)?;
         let (address, log) = (zones::sql_of(NAMESPACE, "prod")?, Log::default());
-        address.repeat("CREATE TABLE IF NOT EXISTS touched (client INT PRIMARY KEY)")?;
+        address.retry("CREATE TABLE IF NOT EXISTS touched (client INT PRIMARY KEY)")?;
         let (mut failures, mut tried) = (0, Vec::new());
         // This sequence switches from each type to each other type.
         let round = ["service", "envoy", "haproxy", "service", "haproxy", "envoy", "service"];

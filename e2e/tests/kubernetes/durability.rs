@@ -8,14 +8,14 @@ use crdb_kind::progress::now;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
 
-use crate::bench::{In as _, eventually, kubectl, list, plugin, refusal, step};
+use crate::fixture::{InNamespace as _, eventually, kubectl, list, plugin, refusal, step};
 use crate::installation::is_ready;
 use crate::sql::Writer;
 use crate::zones::{self, NAME, NAMESPACE, PODS};
 
 /// The time limit for all pods to stop when they are deleted together. A node with no peer to take
 /// its leases must exit promptly, rather than be killed after 60 seconds.
-const ALL_STOPPED: Duration = Duration::from_secs(40);
+const STOP_LIMIT: Duration = Duration::from_secs(40);
 
 type Pods = BTreeMap<String, Pod>;
 
@@ -39,19 +39,19 @@ fn replaced(before: &Pods, names: &[&str]) -> Result<()> {
 /// A client that writes through the Service loses no acknowledged row, whatever happens to pods.
 #[test]
 fn rows_survive_the_deletion_of_one_pod_and_of_all_at_once() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let address = zones::sql()?;
         let writer = Writer::start(&address, "survivors")?;
-        writer.goes_on(30)?;
+        writer.wait_for_rows(30)?;
 
         let before = zones::pods()?;
         let (_, victim) = PODS[1];
         step("delete one pod", || {
             kubectl("delete pod --wait=false")?.arg(victim).within(NAMESPACE).run()?;
             // The other two nodes serve meanwhile.
-            writer.goes_on(30)?;
+            writer.wait_for_rows(30)?;
             replaced(&before, &[victim])?;
-            writer.goes_on(30)
+            writer.wait_for_rows(30)
         })?;
         let pods = zones::pods()?;
         for (_, other) in PODS.iter().filter(|(_, pod)| *pod != victim) {
@@ -70,13 +70,13 @@ fn rows_survive_the_deletion_of_one_pod_and_of_all_at_once() -> Result<()> {
                 Ok(())
             })?;
             let took = now().duration_since(begun);
-            ensure!(took < ALL_STOPPED, "the pods took {took:?} to stop");
+            ensure!(took < STOP_LIMIT, "the pods took {took:?} to stop");
             replaced(&pods, &PODS.map(|(_, pod)| pod))?;
-            writer.goes_on(30)
+            writer.wait_for_rows(30)
         })?;
         zones::status()?;
         let gap = writer.stop_and_check()?;
-        crate::bench::note(&format!("longest time between two acknowledged rows: {gap:?}"));
+        crate::fixture::note(&format!("longest time between two acknowledged rows: {gap:?}"));
 
         // And the plugin reads them too.
         let sql = plugin(NAMESPACE)?.args_of(&["sql", "--cluster", NAME, "--format", "tsv"]);
@@ -94,19 +94,19 @@ fn rows_survive_the_deletion_of_one_pod_and_of_all_at_once() -> Result<()> {
 /// rows again.
 #[test]
 fn a_cluster_that_is_declared_again_finds_its_rows() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let address = zones::sql()?;
-        address.repeat("DROP TABLE IF EXISTS kept")?;
-        address.repeat("CREATE TABLE kept (id INT PRIMARY KEY)")?;
-        address.repeat("UPSERT INTO kept (id) VALUES (1), (2), (3)")?;
+        address.retry("DROP TABLE IF EXISTS kept")?;
+        address.retry("CREATE TABLE kept (id INT PRIMARY KEY)")?;
+        address.retry("UPSERT INTO kept (id) VALUES (1), (2), (3)")?;
         let id = zones::status()?.cluster_id.context("a cluster id")?;
         let claims = volumes()?;
         ensure!(claims.len() == 3, "{claims:?}");
 
         let delete =
             || Ok::<_, anyhow::Error>(kubectl("delete crdbcluster")?.arg(NAME).within(NAMESPACE));
-        let told = refusal(&delete()?)?;
-        ensure!(told.contains("is protected"), "{told}");
+        let output = refusal(&delete()?)?;
+        ensure!(output.contains("is protected"), "{output}");
         let label = kubectl("label crdbcluster")?.args_of(&[NAME, "crdb.dev/release=true"]);
         label.within(NAMESPACE).run()?;
         step("delete the cluster", || {
@@ -126,7 +126,7 @@ fn a_cluster_that_is_declared_again_finds_its_rows() -> Result<()> {
             Ok(())
         })?;
         ensure!(volumes()? == claims, "volumes: {:?}, they were {claims:?}", volumes()?);
-        let rows = zones::sql()?.repeat("SELECT id FROM kept ORDER BY id")?;
+        let rows = zones::sql()?.retry("SELECT id FROM kept ORDER BY id")?;
         ensure!(rows == ["1", "2", "3"], "{rows:?}");
         Ok(())
     })

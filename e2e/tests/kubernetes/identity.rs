@@ -7,30 +7,33 @@ use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::bench::{Namespace, apply, environment, explained, get, list, settled, step, until};
-use crate::installation::{self, image, looked_at, scale, the_pod};
+use crate::fixture::{
+    Namespace, apply, environment, get, list, settled, step, until, with_diagnostics,
+};
+use crate::installation::{self, image, operator_pod, scale, wait_for_reconcile};
+use crate::schedule::Access;
 use crate::zones::{self, NAME, NAMESPACE};
 
 /// The database serves without the operator, and a restarted operator changes nothing.
 #[test]
 fn an_operator_that_is_gone_and_comes_back_changes_no_pod() -> Result<()> {
-    zones::alone(|| {
+    zones::exclusive(|| {
         let address = zones::sql()?;
-        address.repeat("DROP TABLE IF EXISTS alone")?;
-        address.repeat("CREATE TABLE alone (id INT PRIMARY KEY)")?;
+        address.retry("DROP TABLE IF EXISTS alone")?;
+        address.retry("CREATE TABLE alone (id INT PRIMARY KEY)")?;
         let before = zones::objects()?;
-        let old = the_pod()?;
-        step("take the operator away", || scale(0))?;
-        address.repeat("UPSERT INTO alone (id) VALUES (1)")?;
+        let old = operator_pod()?;
+        step("stop the operator", || scale(0))?;
+        address.retry("UPSERT INTO alone (id) VALUES (1)")?;
         // The API server validates and accepts the spec without the operator.
         zones::declare()?;
-        step("bring the operator back", || scale(1))?;
-        let new = the_pod()?;
+        step("start the operator", || scale(1))?;
+        let new = operator_pod()?;
         ensure!(new.uid() != old.uid(), "the operator's pod is the old one");
-        step("it looks at the database", || looked_at(&new, NAMESPACE, NAME))?;
+        step("it reconciles the database", || wait_for_reconcile(&new, NAMESPACE, NAME))?;
         zones::status()?;
         zones::ensure_same(&before, &zones::objects()?)?;
-        let rows = address.repeat("SELECT id FROM alone")?;
+        let rows = address.retry("SELECT id FROM alone")?;
         ensure!(rows == ["1"], "{rows:?}");
         Ok(())
     })
@@ -57,10 +60,10 @@ fn one_node(name: &str, pool: &str) -> Result<Value> {
 /// so and touches nothing, and the first goes on.
 #[test]
 fn two_clusters_whose_names_collide_do_not_touch_each_other() -> Result<()> {
-    let _operator = installation::shared()?;
+    let _turn = installation::acquire(Access::OwnDatabase)?;
     let namespace = Namespace::new("e2e-collision")?;
     let namespace = namespace.name();
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         apply(namespace, &one_node("prod", "east-a")?)?.run()?;
         step("the first of two colliding clusters is available", || settled(namespace, "prod"))?;
         let state = || -> Result<_> {

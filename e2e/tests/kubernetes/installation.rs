@@ -1,17 +1,19 @@
 //! The installation of the operator's charts, which all tests share.
 
 use std::path::Path;
-use std::sync::{Mutex, OnceLock, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::OnceLock;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use crdb_kind::Cmd;
+use crdb_testkit::Timeout;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
-use crate::bench::{
-    In as _, OURS, PATIENCE, all_clusters, definition, environment, eventually, explained, get,
-    kubectl, list, our_namespaces, remove_namespace, step,
+use crate::fixture::{
+    InNamespace as _, TEST_LABEL, all_clusters, definition, environment, eventually, get, kubectl,
+    list, our_namespaces, remove_namespace, step, with_diagnostics,
 };
+use crate::schedule::{self, Access, Turn};
 
 /// The operator's namespace.
 pub(crate) const NAMESPACE: &str = "crdb-operator";
@@ -22,31 +24,24 @@ pub(crate) const OPERATOR: &str = "crdb-operator";
 
 const SELECTOR: &str = "app.kubernetes.io/name=crdb-operator";
 
-/// Taken shared by tests that need the operator, alone by those that take it away.
-static PRESENCE: RwLock<()> = RwLock::new(());
-
-/// Lets a test use the operator beside others.
-pub(crate) fn shared() -> Result<RwLockReadGuard<'static, ()>> {
-    made()?;
-    let guard = PRESENCE.read().unwrap_or_else(PoisonError::into_inner);
-    mended()?;
-    Ok(guard)
-}
-
-/// Lets a test take the operator away.
-pub(crate) fn alone() -> Result<RwLockWriteGuard<'static, ()>> {
-    made()?;
-    let guard = PRESENCE.write().unwrap_or_else(PoisonError::into_inner);
-    mended()?;
-    Ok(guard)
+/// Waits for a test's turn, and makes sure that the operator is installed.
+pub(crate) fn acquire(access: Access) -> Result<Turn> {
+    let waiting = schedule::enqueue(access);
+    install_once()?;
+    let turn = waiting.wait();
+    // A concurrent test may be restarting the operator on purpose.
+    if turn.is_first() {
+        reinstall_if_missing()?;
+    }
+    Ok(turn)
 }
 
 /// Installs the charts from scratch on the first call.
-pub(crate) fn made() -> Result<()> {
-    static MADE: OnceLock<Result<(), String>> = OnceLock::new();
-    let made = MADE.get_or_init(|| {
-        let result = explained(NAMESPACE, || {
-            step("clean up what an earlier run left", from_nothing)?;
+pub(crate) fn install_once() -> Result<()> {
+    static INSTALLED: OnceLock<Result<(), String>> = OnceLock::new();
+    let result = INSTALLED.get_or_init(|| {
+        let result = with_diagnostics(NAMESPACE, || {
+            step("clean up what an earlier run left", clean_up)?;
             step("install the operator before the definitions", operator_first)?;
             step("uninstall both charts", || {
                 uninstall()?;
@@ -56,13 +51,11 @@ pub(crate) fn made() -> Result<()> {
         });
         result.map_err(|error| format!("{error:#}"))
     });
-    made.as_ref().copied().map_err(|text| anyhow::anyhow!("the installation: {text}"))
+    result.as_ref().copied().map_err(|text| anyhow::anyhow!("the installation: {text}"))
 }
 
 /// Reinstalls the charts if a failed test left them uninstalled.
-fn mended() -> Result<()> {
-    static MENDING: Mutex<()> = Mutex::new(());
-    let _turn = MENDING.lock().unwrap_or_else(PoisonError::into_inner);
+fn reinstall_if_missing() -> Result<()> {
     if pods()?.iter().any(is_ready) {
         return Ok(());
     }
@@ -74,7 +67,7 @@ fn mended() -> Result<()> {
 }
 
 /// Deletes the objects that an earlier run of these tests left behind, and nothing else.
-fn from_nothing() -> Result<()> {
+fn clean_up() -> Result<()> {
     for namespace in our_namespaces()? {
         remove_namespace(&namespace, true)?;
     }
@@ -93,7 +86,7 @@ fn from_nothing() -> Result<()> {
         ensure!(
             names.is_empty(),
             "these tests need a Kubernetes of their own, this one has clusters in namespaces \
-             without the label {OURS}: {}",
+             without the label {TEST_LABEL}: {}",
             names.join(", ")
         );
     }
@@ -103,7 +96,7 @@ fn from_nothing() -> Result<()> {
 
 /// Deletes the CRD. Retries, because an uninstalled chart's admission policy lingers briefly.
 fn delete_definition() -> Result<()> {
-    let delete = kubectl("delete crd --ignore-not-found")?.arg(crate::bench::DEFINITION);
+    let delete = kubectl("delete crd --ignore-not-found")?.arg(crate::fixture::CRD_NAME);
     eventually("the definition is deleted", || delete.run())
 }
 
@@ -112,19 +105,19 @@ fn operator_first() -> Result<()> {
     ensure!(definition()?.is_none(), "the definitions are there already");
     install(OPERATOR, false)?;
     let waiting = eventually("the operator waits", || {
-        let pod = the_pod()?;
+        let pod = operator_pod()?;
         let log = kubectl("logs")?.arg(pod.name_any()).within(NAMESPACE).output()?;
         ensure!(log.contains("waiting for the custom resource definitions"), "its log: {log}");
         ensure!(!log.contains("does not answer"), "nothing is wrong with the API server: {log}");
         Ok(pod)
     })?;
     let path = proxy_path(&waiting, "readyz");
-    let told = crate::bench::refusal(&kubectl("get --raw")?.arg(path))?;
-    ensure!(told.contains("ServiceUnavailable"), "readyz: {told}");
+    let output = crate::fixture::refusal(&kubectl("get --raw")?.arg(path))?;
+    ensure!(output.contains("ServiceUnavailable"), "readyz: {output}");
     ensure!(!is_ready(&waiting), "ready without definitions");
     install(CRDS, true)?;
     let ready = eventually("the operator is ready", || {
-        let pod = the_pod()?;
+        let pod = operator_pod()?;
         ensure!(is_ready(&pod), "not ready");
         Ok(pod)
     })?;
@@ -137,7 +130,7 @@ fn definitions_first() -> Result<()> {
     ensure!(definition()?.is_none(), "the definitions are there still");
     install(CRDS, true)?;
     install(OPERATOR, true)?;
-    let pod = the_pod()?;
+    let pod = operator_pod()?;
     ensure!(restarts(&pod) == 0, "the operator restarted {} times", restarts(&pod));
     leading(&pod).map(drop)
 }
@@ -182,7 +175,7 @@ pub(crate) fn uninstall() -> Result<()> {
 /// A helm command for the operator's namespace.
 pub(crate) fn helm(line: &str) -> Result<Cmd> {
     let helm = environment()?.helm().words(line).within(NAMESPACE);
-    Ok(helm.args_of(&["--timeout", "240s"]).seconds(PATIENCE.as_secs() + 120))
+    Ok(helm.args_of(&["--timeout", "240s"]).timeout(Timeout::Long.duration()))
 }
 
 /// Repository and tag of an image.
@@ -196,7 +189,7 @@ pub(crate) fn pods() -> Result<Vec<Pod>> {
 }
 
 /// The operator's only pod.
-pub(crate) fn the_pod() -> Result<Pod> {
+pub(crate) fn operator_pod() -> Result<Pod> {
     let mut pods = pods()?;
     match (pods.pop(), pods.len()) {
         (Some(pod), 0) => Ok(pod),
@@ -206,9 +199,9 @@ pub(crate) fn the_pod() -> Result<Pod> {
 }
 
 /// Waits until the operator in `pod` has reconciled a cluster, and returns its metrics.
-pub(crate) fn looked_at(pod: &Pod, namespace: &str, name: &str) -> Result<String> {
+pub(crate) fn wait_for_reconcile(pod: &Pod, namespace: &str, name: &str) -> Result<String> {
     let condition = format!("{{namespace=\"{namespace}\",name=\"{name}\",type=\"Ready\"}} 1");
-    eventually(&format!("the operator in {} looks at {name}", pod.name_any()), || {
+    eventually(&format!("the operator in {} has reconciled {name}", pod.name_any()), || {
         let metrics = metrics(pod)?;
         ensure!(metrics.contains(&condition), "no `{condition}` in:\n{metrics}");
         Ok(metrics)

@@ -12,17 +12,18 @@ use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::bench::{
-    Namespace, apply, dev_cluster, eventually, explained, get, is_replicated, kubectl, list, note,
-    settled, step, until,
+use crate::fixture::{
+    Namespace, apply, dev_cluster, eventually, get, is_replicated, kubectl, list, note, settled,
+    step, until, with_diagnostics,
 };
-use crate::installation::{self, the_pod};
+use crate::installation::{self, operator_pod};
+use crate::schedule::Access;
 use crate::sql::Writer;
 use crate::zones;
 
 /// The time limit for removing a lost node from the SQL Service. The database needs six seconds to
 /// detect the loss.
-const LED_ASTRAY: Duration = Duration::from_secs(20);
+const ENDPOINT_REMOVAL_LIMIT: Duration = Duration::from_secs(20);
 
 fn three_nodes() -> Result<Value> {
     dev_cluster(json!({
@@ -54,7 +55,7 @@ impl Drop for Machine {
 }
 
 /// Whether the pod is a ready endpoint of the SQL Service.
-fn gets_clients(namespace: &str, pod: &str) -> Result<bool> {
+fn is_endpoint(namespace: &str, pod: &str) -> Result<bool> {
     let slices: Vec<EndpointSlice> = list(namespace, "kubernetes.io/service-name=prod-sql")?;
     let mut endpoints = slices.iter().flat_map(|slice| slice.endpoints.iter().flatten());
     Ok(endpoints.any(|endpoint| {
@@ -66,7 +67,7 @@ fn gets_clients(namespace: &str, pod: &str) -> Result<bool> {
 
 /// Returns the ID, pod and machine of a node that does not share the operator's machine.
 fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
-    let operator = the_pod()?.spec.and_then(|spec| spec.node_name);
+    let operator = operator_pod()?.spec.and_then(|spec| spec.node_name);
     let row = status.node_rows.iter().find(|row| row.k8s_node != operator).context("a node")?;
     let machine = row.k8s_node.clone().context("a machine")?;
     Ok((row.node_id.context("an id")?, row.pod.clone(), machine))
@@ -77,10 +78,10 @@ fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
 /// old pod.
 #[test]
 fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
-    let _operator = installation::alone()?;
+    let _turn = installation::acquire(Access::Exclusive)?;
     let namespace = Namespace::new("e2e-loss")?;
     let namespace = namespace.name();
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         apply(namespace, &three_nodes()?)?.run()?;
         step("three nodes are available", || settled(namespace, "prod"))?;
         let status = step("every range has its replicas", || {
@@ -88,18 +89,18 @@ fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
         })?;
         let (node, pod, name) = victim(&status)?;
         let writer = Writer::start(&zones::sql_of(namespace, "prod")?, "kept")?;
-        writer.goes_on(50)?;
+        writer.wait_for_rows(50)?;
 
         let begun = now();
         let machine = step(&format!("stop {name}, where {pod} runs"), || Machine::stop(name))?;
-        eventually("clients are led elsewhere", || {
-            ensure!(!gets_clients(namespace, &pod)?, "{pod} is an endpoint");
+        eventually("the pod leaves the SQL Service", || {
+            ensure!(!is_endpoint(namespace, &pod)?, "{pod} is an endpoint");
             Ok(())
         })?;
-        let astray = now().duration_since(begun);
-        note(&format!("{pod} gets no clients any more after {astray:?}"));
-        ensure!(astray < LED_ASTRAY, "that took {astray:?}");
-        writer.goes_on(50)?;
+        let took = now().duration_since(begun);
+        note(&format!("{pod} left the SQL Service after {took:?}"));
+        ensure!(took < ENDPOINT_REMOVAL_LIMIT, "that took {took:?}");
+        writer.wait_for_rows(50)?;
         let left = |status: &CrdbClusterStatus| {
             let row = status.node_rows.iter().find(|row| row.node_id == Some(node));
             row.is_some_and(|row| row.membership == Some(Membership::Decommissioned))
@@ -110,7 +111,7 @@ fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
             until(namespace, "prod", "replicated", is_replicated)
         })?;
         note(&format!("all is as declared {:?} after the loss", now().duration_since(begun)));
-        writer.goes_on(50)?;
+        writer.wait_for_rows(50)?;
 
         step("the machine comes back", || {
             machine.start()?;

@@ -17,9 +17,9 @@
 
 mod balancer;
 mod balancer_soak;
-mod bench;
-mod departure;
+mod decommission;
 mod durability;
+mod fixture;
 mod identity;
 mod install;
 mod installation;
@@ -28,6 +28,7 @@ mod network;
 mod placement;
 mod refusals;
 mod scaling;
+mod schedule;
 mod sql;
 mod views;
 mod zones;

@@ -4,10 +4,11 @@ use anyhow::{Result, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::json;
 
-use crate::bench::{
-    In as _, Namespace, apply, environment, eventually, explained, get, kubectl, note, settled,
+use crate::fixture::{
+    InNamespace as _, Namespace, apply, environment, eventually, get, kubectl, note, settled,
+    with_diagnostics,
 };
-use crate::{installation, zones};
+use crate::zones;
 
 /// Starts a pod with a shell.
 fn start(namespace: &str, name: &str, labels: &serde_json::Value) -> Result<()> {
@@ -36,10 +37,10 @@ fn reaches(namespace: &str, name: &str, address: &str, port: u16) -> Result<bool
 /// The SQL and HTTP ports are open to all pods, and the RPC port only to nodes and the operator.
 #[test]
 fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let namespace = Namespace::new("e2e-network")?;
         let namespace = namespace.name();
-        explained(namespace, || {
+        with_diagnostics(namespace, || {
             let (_, node) = zones::PODS[0];
             let address = || -> Result<String> {
                 let pod: Option<Pod> = get(zones::NAMESPACE, node)?;
@@ -65,7 +66,6 @@ fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
             note("strangers reach SQL and HTTP, and not the admin API");
             // A fresh status and full replication show that the operator and the nodes do reach the
             // port.
-            let _operator = installation::the_pod()?;
             settled(zones::NAMESPACE, zones::NAME)?;
             zones::replicated()
         })

@@ -8,10 +8,11 @@ use crdb_api::names::HTTP_PORT;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Membership, NodeRow, ZoneState};
 use serde_json::{Value, json};
 
-use crate::bench::{
-    In as _, Namespace, apply, dev_cluster, eventually, explained, is_replicated, kubectl, note,
-    plugin, refusal, settled, step, until,
+use crate::fixture::{
+    InNamespace as _, Namespace, apply, dev_cluster, eventually, is_replicated, kubectl, note,
+    plugin, refusal, settled, step, until, with_diagnostics,
 };
+use crate::schedule::Access;
 use crate::sql::{Address, Writer};
 use crate::{installation, zones};
 
@@ -66,7 +67,7 @@ fn european_nodes() -> Result<Vec<NodeRow>> {
 
 /// Checks the number of replicas per zone of a range, given in the syntax of SHOW.
 fn has_replicas(sql: &Address, range: &str, expected: [usize; 3]) -> Result<()> {
-    let localities = sql.repeat(&format!("SELECT replica_localities FROM [SHOW {range}]"))?;
+    let localities = sql.retry(&format!("SELECT replica_localities FROM [SHOW {range}]"))?;
     let found = ["r1-a", "r1-b", "r1-c"].map(|zone| localities.concat().matches(zone).count());
     ensure!(found == expected, "{range} is on {localities:?}");
     Ok(())
@@ -152,12 +153,12 @@ fn replicas_follow_the_spec(sql: &Address) -> Result<()> {
 }
 
 fn sql_and_the_operator_share_the_zones(sql: &Address) -> Result<()> {
-    sql.repeat("ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 777")?;
-    sql.repeat("ALTER RANGE meta CONFIGURE ZONE USING gc.ttlseconds = 888")?;
+    sql.retry("ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 777")?;
+    sql.retry("ALTER RANGE meta CONFIGURE ZONE USING gc.ttlseconds = 888")?;
     let zones = || Ok::<_, anyhow::Error>(plugin(NAMESPACE)?.arg("zones"));
     let set = zones()?.words("set -y --gc-ttl-seconds=999").arg("RANGE meta");
-    let told = refusal(&set)?;
-    ensure!(told.contains("set by SQL"), "{told}");
+    let output = refusal(&set)?;
+    ensure!(output.contains("set by SQL"), "{output}");
     note(&set.arg("--take-over").output()?);
     let rows = conforming()?.zone_configs.into_iter();
     let ttls: BTreeMap<String, String> =
@@ -197,18 +198,18 @@ fn european_nodes_come_and_go(sql: &Address) -> Result<()> {
 
 #[test]
 fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
-    let _operator = installation::alone()?;
+    let _turn = installation::acquire(Access::OwnDatabaseLong)?;
     let _namespace = Namespace::new(NAMESPACE)?;
-    explained(NAMESPACE, || {
+    with_diagnostics(NAMESPACE, || {
         declare([1, 1, 1])?;
         step("six nodes are available", || settled(NAMESPACE, "prod"))?;
         let sql = zones::sql_of(NAMESPACE, "prod")?;
-        sql.repeat(
+        sql.retry(
             "CREATE TABLE IF NOT EXISTS users (region STRING, id INT, PRIMARY KEY (region, id))
              PARTITION BY LIST (region)
              (PARTITION eu VALUES IN ('eu'), PARTITION us VALUES IN ('us'))",
         )?;
-        sql.repeat("UPSERT INTO users VALUES ('eu', 1), ('us', 2)")?;
+        sql.retry("UPSERT INTO users VALUES ('eu', 1), ('us', 2)")?;
         step("European rows move to Europe", || rows_are_in_europe(&sql))?;
         step("American reads stay in America", american_reads_stay_in_america)?;
         let writer = Writer::start(&sql, "kept")?;

@@ -3,13 +3,16 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::bench::{In as _, Namespace, all_clusters, apply, explained, kubectl, refusal};
+use crate::fixture::{
+    InNamespace as _, Namespace, all_clusters, apply, kubectl, refusal, with_diagnostics,
+};
 use crate::installation;
+use crate::schedule::Access;
 use crate::zones::{self, NAME, NAMESPACE};
 
 fn ensure_refused(command: &crdb_kind::Cmd, reason: &str) -> Result<()> {
-    let told = refusal(command)?;
-    ensure!(told.contains(reason), "refused, but not with `{reason}`:\n{told}");
+    let output = refusal(command)?;
+    ensure!(output.contains(reason), "refused, but not with `{reason}`:\n{output}");
     Ok(())
 }
 
@@ -23,10 +26,10 @@ fn changed(pointer: &str, value: Value) -> Result<Value> {
 /// Each rule says what is wrong, and nothing is made.
 #[test]
 fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
-    let _operator = installation::shared()?;
+    let _turn = installation::acquire(Access::OwnDatabase)?;
     let namespace = Namespace::new("e2e-refusals")?;
     let namespace = namespace.name();
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         let cases = [
             ("/spec/profile", json!("Production"), "only profile Dev is accepted"),
             ("/spec/tls", json!({"mode": "OperatorCA"}), "only tls.mode Disabled is accepted"),
@@ -53,8 +56,8 @@ fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
             ensure_refused(&apply(namespace, &changed(pointer, value)?)?, reason)?;
         }
         let clusters = all_clusters()?;
-        let made = clusters.iter().find(|c| c.metadata.namespace.as_deref() == Some(namespace));
-        ensure!(made.is_none(), "a refused cluster is there: {made:?}");
+        let created = clusters.iter().find(|c| c.metadata.namespace.as_deref() == Some(namespace));
+        ensure!(created.is_none(), "a refused cluster is there: {created:?}");
         Ok(())
     })
 }
@@ -62,7 +65,7 @@ fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
 /// A running cluster refuses what cannot be done yet, and goes on as it is.
 #[test]
 fn a_change_that_is_not_possible_is_refused_and_changes_nothing() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let before = zones::objects()?;
         let mut two = zones::manifest()?;
         if let Some(pools) = two.pointer_mut("/spec/pools").and_then(Value::as_array_mut) {

@@ -3,9 +3,11 @@
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
 
-use crate::bench::{
-    Namespace, apply, dev_cluster, explained, is_replicated, note, plugin, settled, step, until,
+use crate::fixture::{
+    Namespace, apply, dev_cluster, is_replicated, note, plugin, settled, step, until,
+    with_diagnostics,
 };
+use crate::schedule::Access;
 use crate::sql::Writer;
 use crate::{installation, zones};
 
@@ -33,14 +35,14 @@ fn serves(namespace: &str, nodes: u32, writer: &Writer) -> Result<()> {
     let found = status.nodes.map(|nodes| (nodes.desired, nodes.ready));
     ensure!(found == Some((nodes, nodes)), "{found:?} nodes, not {nodes}");
     until(namespace, "prod", "replicated", is_replicated)?;
-    writer.goes_on(50)
+    writer.wait_for_rows(50)
 }
 
 /// Scales from six nodes to three and back, reverts one scale-down, adds a zone and removes a pool.
 /// No acknowledged row is lost, and decommissioned nodes block no later step.
 #[test]
 fn a_cluster_shrinks_and_grows_under_load() -> Result<()> {
-    let _operator = installation::shared()?;
+    let _turn = installation::acquire(Access::OwnDatabaseLong)?;
     let namespace = Namespace::new("e2e-scaling")?;
     let namespace = namespace.name();
     let scale = |sizes: &[&str], more: &[&str]| -> Result<()> {
@@ -48,14 +50,14 @@ fn a_cluster_shrinks_and_grows_under_load() -> Result<()> {
         note(&scale.args_of(&["--yes", "--timeout", "240s"]).seconds(270).output()?);
         Ok(())
     };
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         apply(namespace, &declared(&[("a", 3), ("b", 3)])?)?.run()?;
         step("six nodes are available", || settled(namespace, "prod"))?;
         step("every range has its replicas", || {
             until(namespace, "prod", "replicated", is_replicated)
         })?;
         let writer = Writer::start(&zones::sql_of(namespace, "prod")?, "kept")?;
-        writer.goes_on(50)?;
+        writer.wait_for_rows(50)?;
         step("six become five after a change of mind", || {
             scale(&["a=1", "b=2"], &["--wait=false"])?;
             until(namespace, "prod", "leaving", |status| {

@@ -12,14 +12,14 @@ use anyhow::{Context as _, Result, bail, ensure};
 use tokio::task::JoinHandle;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-use crate::bench::{eventually, note, runtime};
+use crate::fixture::{eventually, note, runtime};
 
 /// The SQLSTATE with which a node asks a client to connect again.
-pub(crate) const RETIRED: &str = "57P01";
+pub(crate) const ADMIN_SHUTDOWN: &str = "57P01";
 /// The timeout for one SQL response.
-const ANSWER: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between a writer's inserts, which keeps the load low.
-const BETWEEN_ROWS: Duration = Duration::from_millis(10);
+const INSERT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The address of a SQL endpoint.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl Address {
 
     /// Retries idempotent statements until they succeed, and returns the first column of their
     /// rows.
-    pub(crate) fn repeat(&self, sql: &str) -> Result<Vec<String>> {
+    pub(crate) fn retry(&self, sql: &str) -> Result<Vec<String>> {
         eventually(&format!("`{sql}` on {self:?}"), || self.once(sql))
     }
 
@@ -89,25 +89,25 @@ impl Address {
 }
 
 async fn within<T>(work: impl Future<Output = Result<T, tokio_postgres::Error>>) -> Result<T> {
-    match tokio::time::timeout(ANSWER, work).await {
+    match tokio::time::timeout(RESPONSE_TIMEOUT, work).await {
         Ok(outcome) => Ok(outcome?),
-        Err(_) => bail!("no answer in {ANSWER:?}"),
+        Err(_) => bail!("no answer in {RESPONSE_TIMEOUT:?}"),
     }
 }
 
 /// A client that inserts rows with increasing IDs until it is stopped.
 pub(crate) struct Writer {
-    stop: Stop,
+    stop: StopGuard,
     count: Arc<AtomicU64>,
-    task: JoinHandle<Written>,
+    task: JoinHandle<WriteOutcomes>,
     address: Address,
     table: &'static str,
 }
 
 /// A guard that stops the writer on drop, even if the test fails.
-struct Stop(Arc<AtomicBool>);
+struct StopGuard(Arc<AtomicBool>);
 
-impl Drop for Stop {
+impl Drop for StopGuard {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Release);
     }
@@ -115,7 +115,7 @@ impl Drop for Stop {
 
 /// The outcomes of a writer's inserts.
 #[derive(Debug, Default)]
-struct Written {
+struct WriteOutcomes {
     acknowledged: BTreeSet<i64>,
     /// Rows whose insert had an ambiguous result.
     unknown: BTreeSet<i64>,
@@ -130,17 +130,17 @@ impl Writer {
     /// Creates the table and starts writing. The table has no primary key, so duplicates are
     /// visible.
     pub(crate) fn start(address: &Address, table: &'static str) -> Result<Writer> {
-        address.repeat(&format!("DROP TABLE IF EXISTS {table}"))?;
-        address.repeat(&format!("CREATE TABLE {table} (id INT)"))?;
+        address.retry(&format!("DROP TABLE IF EXISTS {table}"))?;
+        address.retry(&format!("CREATE TABLE {table} (id INT)"))?;
         let stop = Arc::new(AtomicBool::new(false));
         let count = Arc::new(AtomicU64::new(0));
         let work = write(address.clone(), table, Arc::clone(&stop), Arc::clone(&count));
         let task = runtime()?.spawn(work);
-        Ok(Writer { stop: Stop(stop), count, task, address: address.clone(), table })
+        Ok(Writer { stop: StopGuard(stop), count, task, address: address.clone(), table })
     }
 
     /// Waits until `rows` more rows have been acknowledged.
-    pub(crate) fn goes_on(&self, rows: u64) -> Result<()> {
+    pub(crate) fn wait_for_rows(&self, rows: u64) -> Result<()> {
         let goal = self.count.load(Ordering::Acquire) + rows;
         eventually("rows are acknowledged", || {
             let count = self.count.load(Ordering::Acquire);
@@ -155,7 +155,7 @@ impl Writer {
     pub(crate) fn stop_and_check(self) -> Result<Duration> {
         drop(self.stop);
         let written = runtime()?.block_on(self.task).context("the writer")?;
-        let rows = self.address.repeat(&format!("SELECT id FROM {}", self.table))?;
+        let rows = self.address.retry(&format!("SELECT id FROM {}", self.table))?;
         let mut seen = BTreeSet::new();
         for row in rows {
             let id: i64 = row.parse().with_context(|| format!("a row is {row:?}"))?;
@@ -170,7 +170,7 @@ impl Writer {
         );
         let known = |id: &&i64| !written.acknowledged.contains(id) && !written.unknown.contains(id);
         let invented: Vec<_> = seen.iter().filter(known).take(10).collect();
-        ensure!(invented.is_empty(), "nobody wrote {invented:?}");
+        ensure!(invented.is_empty(), "no client wrote {invented:?}");
         note(&format!("{} rows; failed statements: {:?}", seen.len(), written.failures));
         Ok(written.gap)
     }
@@ -189,8 +189,8 @@ async fn write(
     table: &'static str,
     stop: Arc<AtomicBool>,
     count: Arc<AtomicU64>,
-) -> Written {
-    let mut written = Written::default();
+) -> WriteOutcomes {
+    let mut written = WriteOutcomes::default();
     let mut id = 0;
     let mut last = tokio::time::Instant::now();
     while !stop.load(Ordering::Acquire) {
@@ -198,7 +198,7 @@ async fn write(
             Ok(session) => session,
             Err(error) => {
                 written.last_error = Some(format!("{error:#}"));
-                tokio::time::sleep(BETWEEN_ROWS).await;
+                tokio::time::sleep(INSERT_INTERVAL).await;
                 continue;
             }
         };
@@ -220,7 +220,7 @@ async fn write(
                     break;
                 }
             }
-            tokio::time::sleep(BETWEEN_ROWS).await;
+            tokio::time::sleep(INSERT_INTERVAL).await;
         }
     }
     written

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::Liveness;
 
-use crate::bench::{In as _, environment, eventually, kubectl, plugin};
+use crate::fixture::{InNamespace as _, environment, eventually, kubectl, plugin};
 use crate::zones::{self, NAME, NAMESPACE, PODS};
 
 fn ensure_has(text: &str, wanted: &[&str]) -> Result<()> {
@@ -17,7 +17,7 @@ fn ensure_has(text: &str, wanted: &[&str]) -> Result<()> {
 /// The sample cluster becomes Available with one node per zone, and every view shows this.
 #[test]
 fn a_cluster_of_three_zones_becomes_available_and_shows_its_zones() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let status = zones::status()?;
         let nodes = status.nodes.context("counts")?;
         ensure!((nodes.desired, nodes.ready, nodes.live) == (3, 3, 3), "{nodes:?}");
@@ -78,7 +78,7 @@ fn environment_version() -> Result<String> {
 /// `kubectl get`, `describe` and `explain` show the summary, the conditions and the field docs.
 #[test]
 fn kubectl_shows_clusters_in_words() -> Result<()> {
-    zones::beside_others(|| {
+    zones::shared(|| {
         let line = eventually("`kubectl get crdbclusters`", || {
             let table = kubectl("get crdbclusters")?.within(NAMESPACE).output()?;
             let (header, row) = table.split_once('\n').context("a table")?;
@@ -110,17 +110,17 @@ fn kubectl_shows_clusters_in_words() -> Result<()> {
         let (_, events) = described.split_once("\nEvents:").context("no events are described")?;
         ensure_has(events, &["Bootstrapped", "AllNodesReady", "QuorumHealthy"])?;
 
-        let explained = kubectl("explain crdbcluster.spec.pools")?.output()?;
-        ensure_has(&explained, &["GROUP:      crdb.dev", "FIELD: pools", "DESCRIPTION:"])?;
+        let with_diagnostics = kubectl("explain crdbcluster.spec.pools")?.output()?;
+        ensure_has(&with_diagnostics, &["GROUP:      crdb.dev", "FIELD: pools", "DESCRIPTION:"])?;
         for field in ["name", "nodes", "region", "zone"] {
-            let mut lines = explained.lines().skip_while(|line| {
+            let mut lines = with_diagnostics.lines().skip_while(|line| {
                 line.strip_prefix("  ").and_then(|line| line.split('\t').next()) != Some(field)
             });
-            ensure!(lines.next().is_some(), "no field {field}:\n{explained}");
+            ensure!(lines.next().is_some(), "no field {field}:\n{with_diagnostics}");
             let text = lines.next().unwrap_or_default().trim();
             ensure!(
                 text.ends_with('.') || text.len() > 20,
-                "{field} is not explained:\n{explained}"
+                "{field} is not explained:\n{with_diagnostics}"
             );
         }
         Ok(())

@@ -3,7 +3,7 @@
 //! One test uses it at a time. A test finds it settled and must leave it unchanged.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::CrdbClusterStatus;
@@ -17,11 +17,12 @@ use kube::ResourceExt as _;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::bench::{
-    In as _, apply, environment, eventually, explained, get, kubectl, list, make_namespace,
-    settled, step,
+use crate::fixture::{
+    InNamespace as _, apply, environment, eventually, get, kubectl, list, make_namespace, settled,
+    step, with_diagnostics,
 };
 use crate::installation::{self, image};
+use crate::schedule::Access;
 use crate::sql::Address;
 
 /// The name of the database.
@@ -34,28 +35,24 @@ pub(crate) const PODS: [(&str, &str); 3] =
 
 const SAMPLE: &str = include_str!("../../../deploy/samples/cluster.yaml");
 
-/// Whose turn it is; true once the database was declared.
-static TURN: Mutex<bool> = Mutex::new(false);
+/// Whether a test has created the database.
+static CREATED: AtomicBool = AtomicBool::new(false);
 
-/// Runs a test on the database, beside tests of other things.
-pub(crate) fn beside_others(test: impl FnOnce() -> Result<()>) -> Result<()> {
-    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let _operator = installation::shared()?;
-    run(turn, test)
+/// Runs a test on the database, concurrently with tests that have their own.
+pub(crate) fn shared(test: impl FnOnce() -> Result<()>) -> Result<()> {
+    run(Access::SharedDatabase, test)
 }
 
-/// Runs a test that takes the operator away.
-pub(crate) fn alone(test: impl FnOnce() -> Result<()>) -> Result<()> {
-    let turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
-    let _operator = installation::alone()?;
-    run(turn, test)
+/// Runs a test on the database with no other test running, so that it may remove the operator.
+pub(crate) fn exclusive(test: impl FnOnce() -> Result<()>) -> Result<()> {
+    run(Access::Exclusive, test)
 }
 
-fn run(mut declared: MutexGuard<'_, bool>, test: impl FnOnce() -> Result<()>) -> Result<()> {
-    explained(NAMESPACE, || {
-        if !*declared {
+fn run(access: Access, test: impl FnOnce() -> Result<()>) -> Result<()> {
+    let _turn = installation::acquire(access)?;
+    with_diagnostics(NAMESPACE, || {
+        if !CREATED.swap(true, Ordering::Relaxed) {
             make_namespace(NAMESPACE)?;
-            *declared = true;
             declare()?;
         }
         step("the three-zone database is available", || settled(NAMESPACE, NAME))?;
@@ -100,9 +97,9 @@ pub(crate) fn sql_of(namespace: &str, name: &str) -> Result<Address> {
     let service: Service = get(namespace, &names::sql_service(name))?.context("no SQL Service")?;
     let ports = service.spec.and_then(|spec| spec.ports).unwrap_or_default();
     let port = ports.first().and_then(|port| port.node_port).context("no node port")?;
-    let question = "get nodes --selector=node-role.kubernetes.io/control-plane \
+    let query = "get nodes --selector=node-role.kubernetes.io/control-plane \
                     --output=jsonpath={.items[0].status.addresses[?(@.type==\"InternalIP\")].address}";
-    let host = kubectl(question)?.output()?.trim().to_owned();
+    let host = kubectl(query)?.output()?.trim().to_owned();
     Ok(Address { host, port: u16::try_from(port)? })
 }
 

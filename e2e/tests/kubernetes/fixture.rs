@@ -2,13 +2,12 @@
 
 use std::path::Path;
 use std::sync::OnceLock;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus};
-use crdb_kind::progress::now;
 use crdb_kind::{Cmd, Progress, TestEnvironment};
+use crdb_testkit::Timeout;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::Namespace as NamespaceObject;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -21,15 +20,11 @@ use tokio::runtime::Runtime;
 
 use crate::installation;
 
-/// Longest wait for anything that should come about, on a machine that is busy with other things.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(180);
-/// Time between two looks.
-pub(crate) const POLL: Duration = Duration::from_millis(200);
 /// The label of test namespaces, which lets a run clean up after an interrupted one.
-pub(crate) const OURS: &str = "e2e.crdb.dev/test";
+pub(crate) const TEST_LABEL: &str = "e2e.crdb.dev/test";
 
 /// The name of the CRD.
-pub(crate) const DEFINITION: &str = "crdbclusters.crdb.dev";
+pub(crate) const CRD_NAME: &str = "crdbclusters.crdb.dev";
 
 /// Returns the cluster, tools and images under test.
 pub(crate) fn environment() -> Result<TestEnvironment> {
@@ -51,12 +46,12 @@ pub(crate) fn plugin(namespace: &str) -> Result<Cmd> {
 }
 
 /// An extension of [`Cmd`] for kubectl and helm.
-pub(crate) trait In {
+pub(crate) trait InNamespace {
     /// Adds the `--namespace` flag.
     fn within(self, namespace: &str) -> Cmd;
 }
 
-impl In for Cmd {
+impl InNamespace for Cmd {
     fn within(self, namespace: &str) -> Cmd {
         self.args_of(&["--namespace", namespace])
     }
@@ -85,7 +80,7 @@ struct Connection {
 /// Returns the runtime and client that all tests share. A client only works on its own runtime.
 fn connection() -> Result<&'static Connection> {
     static CONNECTION: OnceLock<Result<Connection, String>> = OnceLock::new();
-    let made = CONNECTION.get_or_init(|| {
+    let created = CONNECTION.get_or_init(|| {
         let make = || -> Result<Connection> {
             let runtime = tokio::runtime::Builder::new_multi_thread()
                 .worker_threads(2)
@@ -97,7 +92,7 @@ fn connection() -> Result<&'static Connection> {
         };
         make().map_err(|error| format!("{error:#}"))
     });
-    made.as_ref().map_err(|text| anyhow::anyhow!("{text}"))
+    created.as_ref().map_err(|text| anyhow::anyhow!("{text}"))
 }
 
 async fn client(kubeconfig: &Path) -> Result<Client> {
@@ -142,17 +137,8 @@ where
 }
 
 /// Polls until `check` succeeds.
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T>) -> Result<T> {
-    let end = now() + PATIENCE;
-    loop {
-        match look() {
-            Ok(found) => return Ok(found),
-            Err(error) if now() > end => {
-                return Err(error.context(format!("{what}: not within {PATIENCE:?}")));
-            }
-            Err(_) => std::thread::sleep(POLL),
-        }
-    }
+pub(crate) fn eventually<T>(condition: &str, check: impl FnMut() -> Result<T>) -> Result<T> {
+    Ok(Timeout::Medium.poll(condition).until(check)?)
 }
 
 /// Runs a command that must fail, and returns its error output.
@@ -182,9 +168,10 @@ pub(crate) fn until(
         if current && holds(&status) {
             return Ok(status);
         }
-        let told = status.conditions.iter();
-        let told = told.map(|c| format!("{}={} {}: {}", c.type_, c.status, c.reason, c.message));
-        bail!("{}", told.collect::<Vec<_>>().join("; "))
+        let output = status.conditions.iter();
+        let output =
+            output.map(|c| format!("{}={} {}: {}", c.type_, c.status, c.reason, c.message));
+        bail!("{}", output.collect::<Vec<_>>().join("; "))
     })
 }
 
@@ -234,14 +221,14 @@ pub(crate) fn apply(namespace: &str, manifest: &Value) -> Result<Cmd> {
 /// Creates a namespace with the test label.
 pub(crate) fn make_namespace(name: &str) -> Result<()> {
     let connection = connection()?;
-    let labels = [(OURS.to_owned(), "true".to_owned())].into();
+    let labels = [(TEST_LABEL.to_owned(), "true".to_owned())].into();
     let metadata =
         ObjectMeta { name: Some(name.to_owned()), labels: Some(labels), ..ObjectMeta::default() };
     let object = NamespaceObject { metadata, ..NamespaceObject::default() };
     let api: Api<NamespaceObject> = Api::all(connection.client.clone());
-    let made =
+    let created =
         connection.runtime.block_on(async { api.create(&PostParams::default(), &object).await });
-    made.with_context(|| format!("make the namespace {name}"))?;
+    created.with_context(|| format!("make the namespace {name}"))?;
     Ok(())
 }
 
@@ -249,7 +236,7 @@ pub(crate) fn make_namespace(name: &str) -> Result<()> {
 pub(crate) fn definition() -> Result<Option<CustomResourceDefinition>> {
     let connection = connection()?;
     let api: Api<CustomResourceDefinition> = Api::all(connection.client.clone());
-    let found = connection.runtime.block_on(async { api.get_opt(DEFINITION).await });
+    let found = connection.runtime.block_on(async { api.get_opt(CRD_NAME).await });
     found.context("get the definition")
 }
 
@@ -265,7 +252,7 @@ pub(crate) fn all_clusters() -> Result<Vec<CrdbCluster>> {
 pub(crate) fn our_namespaces() -> Result<Vec<String>> {
     let connection = connection()?;
     let api: Api<NamespaceObject> = Api::all(connection.client.clone());
-    let params = ListParams::default().labels(OURS);
+    let params = ListParams::default().labels(TEST_LABEL);
     let found = connection.runtime.block_on(async { api.list(&params).await })?;
     Ok(found.items.into_iter().filter_map(|namespace| namespace.metadata.name).collect())
 }
@@ -281,7 +268,7 @@ pub(crate) fn remove_namespace(name: &str, wait: bool) -> Result<()> {
     }
     release("persistentvolumeclaims")?;
     let delete = kubectl(&format!("delete namespace {name} --wait={wait}"))?;
-    let delete = delete.arg("--ignore-not-found").seconds(PATIENCE.as_secs());
+    let delete = delete.arg("--ignore-not-found").timeout(Timeout::Medium.duration());
     // The admission policy reads the labels from a cache.
     eventually("the namespace is deleted", || delete.run())
 }
@@ -309,17 +296,17 @@ impl Drop for Namespace {
 }
 
 /// Runs a test, and prints objects, events and logs if it fails.
-pub(crate) fn explained(namespace: &str, test: impl FnOnce() -> Result<()>) -> Result<()> {
+pub(crate) fn with_diagnostics(namespace: &str, test: impl FnOnce() -> Result<()>) -> Result<()> {
     let result = test();
     if result.is_err() {
-        eprintln!("{}", explanation(namespace));
+        eprintln!("{}", diagnostics(namespace));
     }
     result
 }
 
-fn explanation(namespace: &str) -> String {
+fn diagnostics(namespace: &str) -> String {
     let mut text = format!("--- namespace {namespace}, when the test failed");
-    let questions = [
+    let queries = [
         "describe crdbclusters",
         "get pods,statefulsets,persistentvolumeclaims,services --output=wide",
         "get events --sort-by=.metadata.creationTimestamp",
@@ -330,11 +317,11 @@ fn explanation(namespace: &str) -> String {
         "get pods,events --output=wide",
         "logs --selector=app.kubernetes.io/name=crdb-operator --prefix --tail=100",
     ];
-    let questions = questions.map(|question| (namespace, question));
-    let of_operator = of_operator.map(|question| (installation::NAMESPACE, question));
-    for (namespace, question) in questions.into_iter().chain(of_operator) {
-        text.push_str(&format!("\n$ kubectl --namespace {namespace} {question}\n"));
-        let answer = kubectl(question).and_then(|command| command.within(namespace).output());
+    let queries = queries.map(|query| (namespace, query));
+    let of_operator = of_operator.map(|query| (installation::NAMESPACE, query));
+    for (namespace, query) in queries.into_iter().chain(of_operator) {
+        text.push_str(&format!("\n$ kubectl --namespace {namespace} {query}\n"));
+        let answer = kubectl(query).and_then(|command| command.within(namespace).output());
         text.push_str(&answer.unwrap_or_else(|error| format!("{error:#}")));
     }
     text

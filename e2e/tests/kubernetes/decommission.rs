@@ -7,10 +7,11 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::bench::{
-    Namespace, apply, dev_cluster, explained, get, is_replicated, list, note, plugin, settled,
-    step, until,
+use crate::fixture::{
+    Namespace, apply, dev_cluster, get, is_replicated, list, note, plugin, settled, step, until,
+    with_diagnostics,
 };
+use crate::schedule::Access;
 use crate::sql::Writer;
 use crate::{installation, zones};
 
@@ -22,15 +23,15 @@ fn four_nodes() -> Result<Value> {
 }
 
 /// Drains and undrains a node, then does a rolling restart.
-fn rest_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
+fn drain_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
     let change = |args: &[&str]| -> Result<()> {
         let end = ["--yes", "--timeout", "240s"];
         let shown = plugin(namespace)?.args_of(args).args_of(&end).seconds(270).output()?;
         note(&shown);
-        writer.goes_on(50)
+        writer.wait_for_rows(50)
     };
-    step("node-3 rests", || change(&["drain", "node-3"]))?;
-    step("node-3 serves again", || change(&["undrain", "node-3"]))?;
+    step("drain node-3", || change(&["drain", "node-3"]))?;
+    step("undrain node-3", || change(&["undrain", "node-3"]))?;
     step("three nodes are settled", || settled(namespace, "prod"))?;
     step("every node is restarted", || change(&["restart"]))?;
     settled(namespace, "prod").map(drop)
@@ -39,11 +40,11 @@ fn rest_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
 /// Runs `kubectl crdb decommission node-2` under load. No acknowledged row is lost, the node's slot
 /// is deleted, its volume is kept and no other pod is touched. A drain and a restart follow.
 #[test]
-fn a_node_leaves_under_load() -> Result<()> {
-    let _operator = installation::shared()?;
-    let namespace = Namespace::new("e2e-departure")?;
+fn a_node_is_decommissioned_under_load() -> Result<()> {
+    let _turn = installation::acquire(Access::OwnDatabase)?;
+    let namespace = Namespace::new("e2e-decommission")?;
     let namespace = namespace.name();
-    explained(namespace, || {
+    with_diagnostics(namespace, || {
         apply(namespace, &four_nodes()?)?.run()?;
         step("four nodes are available", || settled(namespace, "prod"))?;
         let status = step("every range has its replicas", || {
@@ -59,14 +60,14 @@ fn a_node_leaves_under_load() -> Result<()> {
         let before = uids()?;
 
         let writer = Writer::start(&zones::sql_of(namespace, "prod")?, "kept")?;
-        writer.goes_on(50)?;
-        let shown = step("node-2 leaves", || {
+        writer.wait_for_rows(50)?;
+        let shown = step("decommission node-2", || {
             let leave = ["decommission", "node-2", "--yes", "--timeout", "150s"];
             plugin(namespace)?.args_of(&leave).seconds(180).output()
         })?;
         note(&shown);
         ensure!(shown.contains("Decommissioned") && shown.contains("kept"), "it printed {shown}");
-        writer.goes_on(50)?;
+        writer.wait_for_rows(50)?;
 
         let status = step("three nodes are settled", || settled(namespace, "prod"))?;
         let row = status.node_rows.iter().find(|row| row.node_id == Some(2)).context("n2")?;
@@ -81,7 +82,7 @@ fn a_node_leaves_under_load() -> Result<()> {
             until(namespace, "prod", "replicated", is_replicated)
         })?;
         ensure!(uids()? == before, "other pods were replaced: {before:?}, {:?}", uids()?);
-        rest_and_restart(namespace, &writer)?;
+        drain_and_restart(namespace, &writer)?;
         let after = uids()?;
         ensure!(
             after.iter().all(|pod| !before.contains(pod)),

@@ -1,0 +1,112 @@
+//! Decides which tests run concurrently.
+//!
+//! The harness starts all tests at once, and each waits here for its turn. Tests that can share
+//! the Kubernetes cluster run first, a few at a time. The exclusive ones follow, one by one.
+
+use std::io::Write as _;
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+
+/// The limit on concurrent tests that run a database of their own, which bounds the CPU load.
+const OWN_DATABASES: usize = 2;
+
+/// The resources that a test needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Access {
+    /// A database of its own, for several minutes. These tests start first.
+    OwnDatabaseLong,
+    /// A database of its own.
+    OwnDatabase,
+    /// The shared three-zone database.
+    SharedDatabase,
+    /// The whole Kubernetes cluster.
+    Exclusive,
+}
+
+impl Access {
+    fn has_own_database(self) -> bool {
+        matches!(self, Access::OwnDatabaseLong | Access::OwnDatabase)
+    }
+}
+
+struct State {
+    waiting: Vec<Access>,
+    running: Vec<Access>,
+}
+
+impl State {
+    fn admits(&self, access: Access) -> bool {
+        let own_databases = self.running.iter().filter(|it| it.has_own_database()).count();
+        let is_next = self.waiting.iter().all(|other| *other >= access);
+        !self.running.contains(&Access::Exclusive)
+            && match access {
+                Access::OwnDatabaseLong | Access::OwnDatabase => {
+                    is_next && own_databases < OWN_DATABASES
+                }
+                Access::SharedDatabase => !self.running.contains(&access),
+                Access::Exclusive => is_next && self.running.is_empty(),
+            }
+    }
+}
+
+static STATE: Mutex<State> = Mutex::new(State { waiting: Vec::new(), running: Vec::new() });
+static CHANGED: Condvar = Condvar::new();
+
+fn state() -> MutexGuard<'static, State> {
+    STATE.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn remove(list: &mut Vec<Access>, access: Access) {
+    if let Some(position) = list.iter().position(|entry| *entry == access) {
+        list.remove(position);
+    }
+    CHANGED.notify_all();
+}
+
+/// A test's place in the queue. Dropping it leaves the queue.
+pub(crate) struct Waiting(Access);
+
+/// Adds a test to the queue.
+pub(crate) fn enqueue(access: Access) -> Waiting {
+    state().waiting.push(access);
+    Waiting(access)
+}
+
+impl Waiting {
+    /// Blocks until the test may run.
+    pub(crate) fn wait(self) -> Turn {
+        let admitted = CHANGED.wait_while(state(), |state| !state.admits(self.0));
+        let mut state = admitted.unwrap_or_else(PoisonError::into_inner);
+        let turn = Turn { access: self.0, is_first: state.running.is_empty() };
+        state.running.push(self.0);
+        drop(state);
+        // Lets the test runner exclude the wait from the test's duration.
+        let name = std::thread::current().name().unwrap_or_default().to_owned();
+        writeln!(std::io::stdout(), "test {name} has started").ok();
+        turn
+    }
+}
+
+impl Drop for Waiting {
+    fn drop(&mut self) {
+        remove(&mut state().waiting, self.0);
+    }
+}
+
+/// A running test's hold on its resources.
+pub(crate) struct Turn {
+    access: Access,
+    is_first: bool,
+}
+
+impl Turn {
+    /// Whether no other test was running when this one started.
+    pub(crate) fn is_first(&self) -> bool {
+        self.is_first
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        remove(&mut state().running, self.access);
+    }
+}
