@@ -8,7 +8,10 @@ fn main() -> Result<(), Box<dyn Error>> {
         "proto/crdb/peer/v1/peer.proto",
         "proto/crdb/admin/v1/admin.proto",
     ];
-    println!("cargo:rerun-if-changed=proto");
+    // Not the directory, whose modification time is new in every clone.
+    for file in files {
+        println!("cargo:rerun-if-changed={file}");
+    }
     let descriptors = protox::compile(files, ["proto"])?;
     tonic_prost_build::configure()
         .bytes(".")

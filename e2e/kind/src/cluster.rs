@@ -248,18 +248,30 @@ impl Cluster {
         [&artifacts.kubectl, &artifacts.helm].into_iter().filter_map(|tool| tool.parent()).collect()
     }
 
-    /// Loads images from docker into every node.
+    /// Loads images from docker into every worker. The control plane node runs none of our pods.
     pub fn load_images(&self, images: &[&str]) -> Result<()> {
-        let title = format!("load {} into {}", images.join(", "), self.name);
-        let load = plan::load_images(&self.name, images, &self.host.facts);
-        self.host.progress.step(&title, || load.run())
-    }
-
-    /// Loads the images of a docker archive into every node.
-    pub fn load_archive(&self, archive: &Path) -> Result<()> {
-        let title = format!("load {} into {}", archive.display(), self.name);
-        let load = plan::load_archive(&self.name, archive, &self.host.facts);
-        self.host.progress.step(&title, || load.run())
+        let Host { docker, facts, progress, .. } = &self.host;
+        progress.step(&format!("load the images into {}", self.name), || {
+            let dir = tempfile::tempdir()?;
+            let archive = dir.path().join("images.tar");
+            docker
+                .cmd()
+                .words("save --output")
+                .path(&archive)
+                .args_of(images)
+                .seconds(600)
+                .run()?;
+            let nodes = plan::list_nodes(&self.name, facts).output()?;
+            let workers = nodes.lines().filter(|node| !node.ends_with("-control-plane"));
+            std::thread::scope(|scope| {
+                let import = |node| plan::import_archive(node, &archive, facts);
+                let imports: Vec<_> =
+                    workers.map(import).map(|import| scope.spawn(move || import.run())).collect();
+                imports.into_iter().try_for_each(|thread| {
+                    thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+                })
+            })
+        })
     }
 
     /// An image with a shell that every node has, or can pull.

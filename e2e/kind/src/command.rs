@@ -23,12 +23,22 @@ const LINES_IN_FLIGHT: usize = 256;
 /// The number of output lines quoted in the error of a failed command.
 const LINES_IN_ERROR: usize = 40;
 
+/// The destination of a command's stderr in [`Cmd::status_with_lines`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stderr {
+    /// This process's stderr.
+    Inherit,
+    /// The same pipe as stdout.
+    Merge,
+}
+
 /// A command line with its environment, directory, input and timeout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cmd {
     program: String,
     args: Vec<String>,
     env: Vec<(String, String)>,
+    unset: Vec<String>,
     dir: Option<PathBuf>,
     stdin: Option<String>,
     timeout: Duration,
@@ -41,6 +51,7 @@ impl Cmd {
             program: program.as_ref().display().to_string(),
             args: Vec::new(),
             env: Vec::new(),
+            unset: Vec::new(),
             dir: None,
             stdin: None,
             timeout: Duration::from_secs(120),
@@ -88,6 +99,21 @@ impl Cmd {
         self
     }
 
+    /// Removes a variable from the inherited environment.
+    #[must_use]
+    pub fn unset(mut self, name: impl Into<String>) -> Cmd {
+        self.unset.push(name.into());
+        self
+    }
+
+    /// Runs the command at the lowest CPU priority.
+    #[must_use]
+    pub fn low_priority(mut self) -> Cmd {
+        let program = std::mem::replace(&mut self.program, "nice".to_owned());
+        self.args.splice(..0, ["-n".to_owned(), "19".to_owned(), program]);
+        self
+    }
+
     /// Sets the working directory.
     #[must_use]
     pub fn dir(mut self, dir: &Path) -> Cmd {
@@ -118,6 +144,9 @@ impl Cmd {
 
     fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
+        for name in &self.unset {
+            command.env_remove(name);
+        }
         command.args(&self.args).envs(self.env.iter().map(|(k, v)| (k, v))).process_group(0);
         if let Some(dir) = &self.dir {
             command.current_dir(dir);
@@ -150,23 +179,6 @@ impl Cmd {
         Ok(self.spawn_and_wait(sink()?, sink()?)?.success())
     }
 
-    /// Runs the command with its output in a log file. On failure, the error quotes the log's end.
-    pub fn log_to(&self, log: &Path) -> Result<()> {
-        let mut file = File::options()
-            .create(true)
-            .truncate(true)
-            .read(true)
-            .write(true)
-            .open(log)
-            .with_context(|| format!("create {}", log.display()))?;
-        let status = self.spawn_and_wait(file.try_clone()?, file.try_clone()?)?;
-        if !status.success() {
-            let text = contents(&mut file)?;
-            bail!("`{self}` {}; {} ends with:\n{}", describe(status), log.display(), tail(&text));
-        }
-        Ok(())
-    }
-
     /// Runs the command with inherited stdout and stderr. Returns `None` on timeout.
     pub fn status(&self) -> Result<Option<ExitStatus>> {
         let mut command = self.command();
@@ -176,11 +188,19 @@ impl Cmd {
     }
 
     /// Runs the command and passes each line of stdout to `on_line`. Returns `None` on timeout.
-    pub fn status_with_lines(&self, mut see: impl FnMut(&str)) -> Result<Option<ExitStatus>> {
+    pub fn status_with_lines(
+        &self,
+        stderr: Stderr,
+        mut on_line: impl FnMut(&str),
+    ) -> Result<Option<ExitStatus>> {
+        let (stdout, writer) = std::io::pipe()?;
         let mut command = self.command();
-        command.stdin(Stdio::null()).stdout(Stdio::piped());
+        if stderr == Stderr::Merge {
+            command.stderr(writer.try_clone()?);
+        }
+        command.stdin(Stdio::null()).stdout(writer);
         let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
-        let stdout = child.stdout.take().context("the child's stdout is a pipe")?;
+        drop(command); // closes our write ends, so that the reader sees the end of the output
         let (lines, seen) = mpsc::sync_channel(LINES_IN_FLIGHT);
         // Not joined, because a process that left the group may hold the pipe for ever. The thread
         // ends when the pipe closes or the receiver is dropped.
@@ -197,10 +217,10 @@ impl Cmd {
         loop {
             match seen.recv_timeout(POLL) {
                 Ok(line) => {
-                    let line = String::from_utf8_lossy(&line);
-                    writeln!(std::io::stdout().lock(), "{line}").ok();
-                    see(&line);
-                    continue;
+                    on_line(&String::from_utf8_lossy(&line));
+                    if now() < end {
+                        continue;
+                    }
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     let left = end.saturating_duration_since(now());
@@ -306,6 +326,8 @@ fn quoted(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use crdb_testkit::Timeout;
+
     use super::*;
 
     #[test]
@@ -317,34 +339,38 @@ mod tests {
     }
 
     #[test]
-    fn the_deadline_ends_the_children_of_the_command_too() {
-        let dir = tempfile::tempdir().unwrap();
-        let pid_file = dir.path().join("pid");
-        let script = format!("sleep 600 & echo $! > {}; wait", pid_file.display());
-        let command = Cmd::new("sh").arg("-c").arg(script).timeout(Duration::from_millis(400));
-        let error = command.run().unwrap_err().to_string();
+    fn a_timeout_kills_the_whole_process_group() {
+        let (stdout, writer) = std::io::pipe().unwrap();
+        let mut command = Cmd::new("sh").arg("-c").arg("sleep 600 & echo $!; wait").command();
+        let mut child = command.stdout(writer).spawn().unwrap();
+        let pid = BufReader::new(stdout).lines().next().unwrap().unwrap();
+        assert!(wait(&mut child, Duration::ZERO).unwrap().is_none());
+        let exited = || match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
+            Ok(stat) if !stat.contains(") Z ") => Err(stat),
+            _ => Ok(()),
+        };
+        Timeout::Short.poll("the grandchild has exited").until(exited).unwrap();
+
+        let slow = Cmd::new("sleep").arg("600").timeout(Duration::ZERO);
+        let error = slow.run().unwrap_err().to_string();
         assert!(error.contains("timed out after"), "{error}");
-        let pid = std::fs::read_to_string(&pid_file).unwrap();
-        let end = now() + Duration::from_secs(10);
-        loop {
-            let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.trim()));
-            if stat.map_or(true, |stat| stat.contains(") Z ")) {
-                break;
-            }
-            assert!(now() < end, "the grandchild {pid} outlived its group");
-            std::thread::yield_now();
-        }
     }
 
     #[test]
-    fn lines_are_seen_until_the_end() {
+    fn every_output_line_is_passed_on() {
         let mut lines = Vec::new();
-        let command = Cmd::new("sh").arg("-c").arg("seq 3; exit 5");
-        let status =
-            command.status_with_lines(|line| lines.push(line.to_owned())).unwrap().unwrap();
-        assert_eq!((status.code(), lines.join(" ").as_str()), (Some(5), "1 2 3"));
-        let slow = Cmd::new("sleep").arg("600").timeout(Duration::from_millis(100));
-        assert!(slow.status_with_lines(|_| ()).unwrap().is_none());
+        let command = Cmd::new("sh").arg("-c").arg("seq 3; echo 4 >&2; exit 5").low_priority();
+        let status = command.status_with_lines(Stderr::Merge, |line| lines.push(line.to_owned()));
+        let code = status.unwrap().unwrap().code();
+        assert_eq!((code, lines.join(" ").as_str()), (Some(5), "1 2 3 4"));
+    }
+
+    #[test]
+    fn a_command_times_out_whether_it_is_silent_or_not() {
+        for command in [Cmd::new("sleep").arg("600"), Cmd::new("yes")] {
+            let command = command.timeout(Duration::from_millis(100));
+            assert!(command.status_with_lines(Stderr::Inherit, |_| ()).unwrap().is_none());
+        }
     }
 
     #[test]

@@ -33,7 +33,7 @@ pub mod tools;
 pub mod versions;
 
 pub use cluster::{Cluster, Host};
-pub use command::Cmd;
+pub use command::{Cmd, Stderr};
 pub use config::{ClusterConfig, HostPort};
 pub use environment::{ControlPlane, TestEnvironment};
 pub use plan::{HostFacts, ImageSource};

@@ -158,16 +158,20 @@ pub fn list(facts: &HostFacts) -> Cmd {
     facts.kind_cmd().words("get clusters")
 }
 
-/// Returns the command that loads images from docker into every node.
-pub fn load_images(name: &str, images: &[&str], facts: &HostFacts) -> Cmd {
-    let kind = facts.kind_cmd().words("load docker-image").args_of(images);
-    kind.args_of(&["--name", name]).seconds(600)
+/// Returns the command that lists a cluster's nodes.
+pub fn list_nodes(name: &str, facts: &HostFacts) -> Cmd {
+    facts.kind_cmd().args_of(&["get", "nodes", "--name", name])
 }
 
-/// Returns the command that loads a docker archive into every node.
-pub fn load_archive(name: &str, archive: &std::path::Path, facts: &HostFacts) -> Cmd {
-    let kind = facts.kind_cmd().words("load image-archive").path(archive);
-    kind.args_of(&["--name", name]).seconds(300)
+/// Returns the command that imports a docker archive into one node.
+///
+/// Unlike `kind load`, it leaves the unpacking to the first use, which most nodes never make of
+/// most images.
+pub fn import_archive(node: &str, archive: &std::path::Path, facts: &HostFacts) -> Cmd {
+    let import = "docker exec --interactive \"$0\" ctr --namespace=k8s.io images import \
+                  --all-platforms --digests --no-unpack - < \"$1\"";
+    let shell = Cmd::new("sh").envs(&facts.docker_env);
+    shell.args_of(&["-c", import, node]).path(archive).seconds(600)
 }
 
 impl fmt::Display for Step {
@@ -286,14 +290,14 @@ mod tests {
             "{}\n{}\n{}\n{}\n",
             delete("crdb", &facts),
             list(&facts),
-            load_images("crdb", &["crdb-node:dev"], &facts),
-            load_archive("crdb", "node.tar".as_ref(), &facts)
+            list_nodes("crdb", &facts),
+            import_archive("crdb-worker", "node.tar".as_ref(), &facts)
         );
         expect![[r#"
             CACHE/kind delete cluster --name crdb --kubeconfig STATE/crdb.kubeconfig
             CACHE/kind get clusters
-            CACHE/kind load docker-image crdb-node:dev --name crdb
-            CACHE/kind load image-archive node.tar --name crdb
+            CACHE/kind get nodes --name crdb
+            sh -c 'docker exec --interactive "$0" ctr --namespace=k8s.io images import --all-platforms --digests --no-unpack - < "$1"' crdb-worker node.tar
         "#]]
         .assert_eq(&text);
     }

@@ -2,7 +2,7 @@
 
 use std::fmt::Display;
 use std::io::Write as _;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -17,7 +17,8 @@ pub fn now() -> Instant {
 /// several threads can report steps.
 #[derive(Clone, Debug)]
 pub struct Progress {
-    started: Arc<Instant>,
+    started: Instant,
+    steps: Arc<Mutex<Vec<(String, Duration)>>>,
 }
 
 impl Default for Progress {
@@ -29,12 +30,12 @@ impl Default for Progress {
 impl Progress {
     /// Starts the clock.
     pub fn new() -> Self {
-        Progress { started: Arc::new(now()) }
+        Progress { started: now(), steps: Arc::default() }
     }
 
     /// The time since the start.
     pub fn elapsed(&self) -> Duration {
-        now().duration_since(*self.started)
+        now().duration_since(self.started)
     }
 
     /// Prints a line.
@@ -48,11 +49,22 @@ impl Progress {
         let begun = now();
         self.note(format_args!("{title} ..."));
         let outcome = work();
-        let took = now().duration_since(begun).as_secs_f64();
+        let took = now().duration_since(begun);
+        let seconds = took.as_secs_f64();
         match &outcome {
-            Ok(_) => self.note(format_args!("{title}: done in {took:.1} s")),
-            Err(_) => self.note(format_args!("{title}: FAILED after {took:.1} s")),
+            Ok(_) => self.note(format_args!("{title}: done in {seconds:.1} s")),
+            Err(_) => self.note(format_args!("{title}: FAILED after {seconds:.1} s")),
         }
+        self.lock_steps().push((title.to_owned(), took));
         outcome
+    }
+
+    /// Returns the title and duration of each finished step, in the order in which they finished.
+    pub fn steps(&self) -> Vec<(String, Duration)> {
+        self.lock_steps().clone()
+    }
+
+    fn lock_steps(&self) -> MutexGuard<'_, Vec<(String, Duration)>> {
+        self.steps.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

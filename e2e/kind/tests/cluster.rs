@@ -2,14 +2,10 @@
 //! network and volumes. `cargo xtask test e2e` provides the cluster.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use crdb_kind::progress::now;
 use crdb_kind::{Cmd, TestEnvironment};
+use crdb_testkit::Timeout;
 use serde_json::Value;
-
-/// How long a pod may take to start or to answer on a loaded machine.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 fn environment() -> TestEnvironment {
     TestEnvironment::from_env().expect("this runs on a cluster")
@@ -46,14 +42,12 @@ impl Namespace {
 
     /// Repeats a script until its output is as expected.
     fn sh_until(&self, pod: &str, script: &str, expected: &str) {
-        let end = now() + PATIENCE;
-        loop {
-            let outcome = self.sh(pod, script);
-            if outcome.as_deref().map(str::trim) == Ok(expected) {
-                return;
-            }
-            assert!(now() < end, "`{script}` in {pod}: {outcome:?}, not {expected:?}");
-        }
+        let poll = Timeout::Medium.poll(format_args!("`{script}` in {pod} prints {expected:?}"));
+        let check = || match self.sh(pod, script)? {
+            output if output.trim() == expected => Ok(()),
+            output => Err(output),
+        };
+        poll.until(check).expect("the script's output is as expected");
     }
 }
 
@@ -114,10 +108,11 @@ fn pods_keep_their_volume_and_reach_each_other_by_name() {
     let uid = namespace.kubectl().words("get pod web-0 --output=jsonpath={.metadata.uid}");
     let before = uid.output().unwrap();
     namespace.kubectl().words("delete pod web-0 --wait=true").run().unwrap();
-    let end = now() + PATIENCE;
-    while uid.output().map_or(true, |now| now == before) {
-        assert!(now() < end, "web-0 does not come back");
-    }
+    let recreated = || {
+        anyhow::ensure!(uid.output()? != before, "it is still the old pod");
+        Ok(())
+    };
+    Timeout::Medium.poll("web-0 is recreated").until(recreated).unwrap();
     namespace.kubectl().words("wait --for=condition=Ready pod/web-0 --timeout=110s").run().unwrap();
     assert_eq!(namespace.sh("web-0", "cat /data/kept").unwrap().trim(), "kept");
 }

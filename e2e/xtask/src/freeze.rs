@@ -9,8 +9,8 @@ use anyhow::{Context as _, Result, ensure};
 use clap::Subcommand;
 use crdb_kind::Cmd;
 
-use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
-use crate::{machine, passed};
+use crate::machine;
+use crate::workspace::{Profile, TEST_SELECTION, Workspace, run_interactive};
 
 const UNRELEASED: &str = "formats/unreleased.txt";
 
@@ -40,16 +40,17 @@ pub(crate) fn run(workspace: &Workspace, what: Freeze) -> Result<()> {
 }
 
 fn formats(workspace: &Workspace) -> Result<()> {
-    passed(workspace.cargo("test --workspace --test it formats::").env("CRDB_FREEZE_FORMATS", 1))
+    let test = workspace.cargo(&format!("test {TEST_SELECTION} --test it formats::"));
+    run_interactive(test.env("CRDB_FREEZE_FORMATS", 1))
 }
 
 fn store(workspace: &Workspace) -> Result<()> {
     machine::ready_for_frozen_stores(workspace.progress())?;
-    passed(workspace.cargo(BUILD_FOR_TESTS))?;
-    let programs = workspace.programs(Profile::Dev);
+    run_interactive(workspace.build_binaries(Profile::Dev))?;
+    let programs = workspace.bin_dir(Profile::Dev);
     let freeze =
         Cmd::new(programs.join("crdb-freeze-store")).path(&workspace.root().join("compat"));
-    passed(freeze.env("CRDB_BIN", programs.join("crdb").display()))
+    run_interactive(freeze.env("CRDB_BIN", programs.join("crdb").display()))
 }
 
 /// Moves the unreleased formats to their version's file, and records that version's checksums.

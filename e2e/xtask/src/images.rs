@@ -3,14 +3,14 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use crdb_kind::archive::Image;
 use crdb_kind::cache::Key;
 use crdb_kind::docker::Docker;
 use crdb_kind::{Cmd, Host, ImageSource};
 
 use crate::proxies;
-use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
+use crate::workspace::{Profile, Workspace, run_interactive};
 
 /// The versioned names of the built images. Each image is also tagged `dev`.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ fn dev_name(name: &str) -> String {
 }
 
 /// The binaries that the Dockerfile's prebuilt stages copy.
-const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
+pub(crate) const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
 /// The Debian packages that our binaries need at run time.
 const BASE_PACKAGES: &[&str] =
     &["base-files", "ca-certificates", "libc6", "libgcc-s1", "libstdc++6", "netbase", "tzdata"];
@@ -66,18 +66,7 @@ const BASE_ACCOUNTS: &[(&str, &str)] = &[
 /// Builds the binaries and their images.
 pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
     let progress = workspace.progress();
-    progress.step("build the programs", || {
-        // Tests share one set of features; what people run is built without those of the tests.
-        let cargo = workspace.cargo(match profile {
-            Profile::Dev => BUILD_FOR_TESTS,
-            Profile::Release => {
-                "build --release --package crdb --package crdb-operator --package kubectl-crdb"
-            }
-        });
-        let status = cargo.status()?;
-        ensure!(status.is_some_and(|status| status.success()), "`{cargo}` failed");
-        Ok(())
-    })?;
+    progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))?;
     let host = Host::find(workspace.cache(), progress)?;
     let staged = stage(workspace, profile)?;
     let base = match host.facts().source {
@@ -113,7 +102,7 @@ fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
     fs::copy(workspace.root().join("Dockerfile"), staged.path().join("Dockerfile"))
         .context("copy the Dockerfile")?;
     for name in BINARIES {
-        let built = workspace.programs(profile).join(name);
+        let built = workspace.bin_dir(profile).join(name);
         let strip = Cmd::new("strip").arg("-o").path(&staged.path().join(name)).path(&built);
         strip.run().with_context(|| format!("stage {name}"))?;
     }

@@ -1,39 +1,38 @@
-//! `cargo xtask <verb>`: every chore of this repository by one program.
+//! `cargo xtask`: builds, tests and runs this repository. `make` and CI call nothing else.
 //!
-//! It is the only thing that a fresh machine and the continuous integration call; `make` forwards
-//! to it. It installs what is missing, builds the slow outside things once into a cache, runs the
-//! other programs with one environment and gives each stage a deadline. It holds no product code.
+//! It installs missing prerequisites, caches slow third-party builds and gives every command a
+//! timeout. It contains no product code.
 //!
-//! Exit status: 0 done, 1 something failed, 2 wrong usage, 4 system packages are missing and cannot
-//! be installed by this user.
+//! Exit status: 0 success, 1 failure, 2 wrong usage, 4 missing system packages that this user
+//! cannot install.
 
+mod checkout;
 mod freeze;
 mod images;
 mod machine;
 mod proxies;
-mod results;
 mod rocksdb;
 mod soak;
-mod tiers;
+mod test;
 mod up;
 mod workspace;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::{Parser, Subcommand};
 use crdb_kind::{Cmd, Progress};
 
+use crate::checkout::Claim;
 use crate::machine::PackagesMissing;
-use crate::workspace::{Profile, Workspace};
+use crate::test::Tier;
+use crate::workspace::{Profile, TEST_SELECTION, Workspace, run_interactive};
 
 /// The exit status for missing packages.
 const EXIT_PACKAGES: u8 = 4;
-/// What a person runs by hand may take a day.
-const BY_HAND_S: u64 = 24 * 3600;
 
 #[derive(Parser)]
-#[command(name = "cargo xtask", about = "The chores of this repository")]
+#[command(name = "cargo xtask", about = "Build, test and run this repository")]
 struct Args {
     #[command(subcommand)]
     verb: Verb,
@@ -41,19 +40,28 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Bring up a local Kubernetes with the operator and a three-zone cluster
+    /// Create a local Kubernetes cluster with the operator and a three-zone database
     Up {
         /// Worker nodes in each of the three zones
         #[arg(long, env = "CRDB_KIND_WORKERS_PER_ZONE", default_value_t = 2,
               value_parser = clap::value_parser!(u8).range(1..=8))]
         workers_per_zone: u8,
-        /// Only the Kubernetes cluster, with neither operator nor database
+        /// Create only the Kubernetes cluster, without operator or database
         #[arg(long)]
         kubernetes_only: bool,
+        /// Use fully optimised binaries, which take much longer to build
+        #[arg(long)]
+        release: bool,
     },
-    /// Remove what `up` made
+    /// Delete the clusters of `up` and `test --keep`
     Down,
-    /// Run a cluster of the database in one process, without Kubernetes
+    /// Build crdb, crdb-operator and kubectl-crdb into `target/bin`
+    Build {
+        /// Optimise fully, which takes much longer
+        #[arg(long)]
+        release: bool,
+    },
+    /// Run a database cluster in one process, without Kubernetes
     Demo {
         /// Arguments for `crdb demo`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
@@ -62,26 +70,21 @@ enum Verb {
     /// Check formatting, lints, tidiness and documentation
     Check,
     /// Run the tests: all tiers, or one
-    Test {
-        /// One tier: check, unit, sim, process, lab, clients, operator or e2e
-        tier: Option<String>,
-        /// Only tests whose name contains this
-        name: Option<String>,
-    },
-    /// Run the simulation under seeds
+    Test(test::Options),
+    /// Run the deterministic simulator
     Sim {
-        /// How many seeds
+        /// Number of seeds
         #[arg(long, default_value_t = 500)]
         seeds: u64,
         /// The first seed
         #[arg(long, default_value_t = 0)]
         from: u64,
     },
-    /// Run workloads under faults and check what clients saw, optimised; not part of any test run
+    /// Run long workloads under injected faults and check their histories
     Soak(soak::Soak),
-    /// Measure three nodes on this machine, optimised; not part of any test run
+    /// Benchmark a release build of three nodes on this machine
     Bench {
-        /// Run pgbench beside PostgreSQL instead, with these arguments: see `--pgbench -- --help`
+        /// Compare with PostgreSQL using pgbench instead: see `--pgbench -- --help`
         #[arg(long)]
         pgbench: bool,
         /// Run the benchmarks of size, load and failure instead: see `--scale -- --help`
@@ -102,7 +105,7 @@ enum Verb {
     Manifests,
     /// Build the container images crdb-node, crdb-operator, crdb-envoy and crdb-haproxy
     Image {
-        /// Optimised programs instead of those of the tests
+        /// Use release binaries instead of the test build
         #[arg(long)]
         release: bool,
     },
@@ -110,7 +113,7 @@ enum Verb {
 
 fn main() -> ExitCode {
     let progress = Progress::new();
-    match run(&Args::parse().verb, &progress) {
+    match run_in_checkout(&Args::parse().verb, &progress) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             progress.note(format_args!("error: {error:#}"));
@@ -120,25 +123,37 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(verb: &Verb, progress: &Progress) -> Result<()> {
+fn run_in_checkout(verb: &Verb, progress: &Progress) -> Result<()> {
     let workspace = Workspace::find(progress)?;
+    let claim = Claim::acquire(workspace.target(), workspace.root())?;
+    let result = run(verb, workspace);
+    result.and(claim.release())
+}
+
+fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
+    let progress = workspace.progress();
     match verb {
-        Verb::Up { workers_per_zone, kubernetes_only } => {
+        Verb::Up { workers_per_zone, kubernetes_only, release } => {
             machine::ready_for_kubernetes(progress)?;
             if *kubernetes_only {
                 return up::kubernetes(&workspace, *workers_per_zone);
             }
-            up::up(&workspace.with_rocksdb()?, *workers_per_zone)
+            let profile = if *release { Profile::Release } else { Profile::Quick };
+            up::up(&workspace, profile, *workers_per_zone)
         }
         Verb::Down => up::down(&workspace),
+        Verb::Build { release } => {
+            build(&workspace, if *release { Profile::Release } else { Profile::Quick })
+        }
         Verb::Demo { args } => {
             machine::ready_to_build(progress)?;
-            let demo = workspace.with_rocksdb()?.cargo("run --release --package crdb -- demo");
-            passed(args.iter().fold(demo, |demo, arg| demo.arg(arg)))
+            let demo =
+                workspace.with_rocksdb()?.cargo("run --profile quick --package crdb -- demo");
+            run_interactive(args.iter().fold(demo, |demo, arg| demo.arg(arg)))
         }
-        Verb::Check => tiers::test(&workspace, Some("check"), None),
-        Verb::Test { tier, name } => tiers::test(&workspace, tier.as_deref(), name.as_deref()),
-        Verb::Sim { seeds, from } => sim(&workspace, Profile::Dev, *seeds, *from),
+        Verb::Check => test::run(&workspace, &test::Options::for_tier(Tier::Check)),
+        Verb::Test(options) => test::run(&workspace, options),
+        Verb::Sim { seeds, from } => soak::sim(&workspace, Profile::Dev, *seeds, *from),
         Verb::Soak(soak) => soak::run(&workspace, soak),
         Verb::Bench { pgbench, scale, args } => {
             let (package, name) = match (pgbench, scale) {
@@ -151,8 +166,8 @@ fn run(verb: &Verb, progress: &Progress) -> Result<()> {
         Verb::Golden => {
             machine::ready_to_build(progress)?;
             let workspace = workspace.with_rocksdb()?;
-            passed(rewriting(workspace.cargo("test --workspace --lib --bins --no-fail-fast")))?;
-            crds(&workspace)?;
+            let test = format!("test {TEST_SELECTION} --lib --bins --test it --no-fail-fast");
+            run_interactive(rewriting(workspace.cargo(&test)))?;
             manifests(&workspace)
         }
         Verb::Freeze(what) => freeze::run(&workspace, *what),
@@ -166,43 +181,41 @@ fn run(verb: &Verb, progress: &Progress) -> Result<()> {
     }
 }
 
-fn sim(workspace: &Workspace, profile: Profile, seeds: u64, from: u64) -> Result<()> {
+fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    let cargo = workspace.with_rocksdb()?.cargo("run --package crdb-sim");
-    let cargo = if profile == Profile::Release { cargo.arg("--release") } else { cargo };
-    passed(cargo.words(&format!("-- --seeds {seeds} --from {from}")))
+    run_interactive(workspace.with_rocksdb()?.build_binaries(profile))?;
+    let bin = workspace.root().join("target/bin");
+    for name in images::BINARIES {
+        // Unlike a copy, `install` can replace a binary that is running.
+        let built = workspace.bin_dir(profile).join(name);
+        Cmd::new("install").arg("-D").path(&built).path(&bin.join(name)).run()?;
+    }
+    workspace.progress().note(format_args!("the binaries are in {}", bin.display()));
+    Ok(())
 }
 
 fn bench(workspace: &Workspace, package: &str, name: &str, args: &[String]) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
     let workspace = workspace.with_rocksdb()?;
-    // On its own, so that the node is built without the features of the tests.
-    passed(workspace.cargo("build --release --package crdb"))?;
-    let node = workspace.programs(Profile::Release).join("crdb");
+    // Built separately, so that the node is built without the features of the tests.
+    run_interactive(workspace.cargo("build --release --package crdb"))?;
+    let node = workspace.bin_dir(Profile::Release).join("crdb");
     let bench = workspace.cargo("bench").args_of(&["--package", package, "--bench", name]);
     let bench = bench.env("CRDB_BIN", node.display()).arg("--");
-    passed(args.iter().fold(bench, |bench, arg| bench.arg(arg)))
+    run_interactive(args.iter().fold(bench, |bench, arg| bench.arg(arg)))
 }
 
 fn crds(workspace: &Workspace) -> Result<()> {
-    passed(rewriting(workspace.cargo("test --package crdb-api --test crd_files")))
+    run_interactive(rewriting(workspace.cargo("test --package crdb-api --test it crd_files")))
 }
 
 fn manifests(workspace: &Workspace) -> Result<()> {
     let tools = crdb_kind::artifact::Artifact::Cli.make(workspace.cache(), workspace.progress())?;
     let cargo = workspace.cargo("test --package crdb-operator --test manifests");
-    passed(rewriting(cargo.env("CRDB_E2E_HELM", tools.join("helm").display())))
+    run_interactive(rewriting(cargo.env("CRDB_E2E_HELM", tools.join("helm").display())))
 }
 
-/// The two test libraries that keep expected output rewrite it when these are set.
+/// Makes both golden test libraries rewrite their expected output.
 fn rewriting(cargo: Cmd) -> Cmd {
     cargo.env("UPDATE_EXPECT", 1).env("UPDATE_GOLDENFILES", 1)
-}
-
-/// Runs a command on the terminal; an exit status other than 0 is an error.
-fn passed(command: Cmd) -> Result<()> {
-    let command = command.seconds(BY_HAND_S);
-    let status = command.status()?;
-    ensure!(status.is_some_and(|status| status.success()), "`{command}` failed");
-    Ok(())
 }

@@ -9,12 +9,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 use anyhow::{Context as _, Result};
-use crdb_kind::Cmd;
-use crdb_kind::cache::Key;
+use crdb_kind::cache::{Cache, Key};
 use crdb_kind::tools::in_path;
+use crdb_kind::{Cmd, Progress};
 use serde_json::Value;
-
-use crate::workspace::Workspace;
 
 const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.
@@ -33,16 +31,17 @@ const FLAGS: &str = "-O3 -std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_
     -include cstdint -DLZ4=1 -DZSTD=1 -march=x86-64-v2 -mpclmul \
     -DNPERF_CONTEXT -DNIOSTATS_CONTEXT";
 
-/// The directory that holds `librocksdb.a`, built when it is not cached.
-pub(crate) fn archive(workspace: &Workspace) -> Result<PathBuf> {
-    let sources = Sources::find(workspace)?;
+/// Returns the directory of `librocksdb.a`, which is built unless it is cached. `metadata` is the
+/// output of `cargo metadata`.
+pub(crate) fn archive(metadata: &str, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
+    let sources = Sources::find(metadata)?;
     let compiler = Cmd::new("g++").arg("--version").output()?;
     let compiler = compiler.lines().next().unwrap_or_default();
     let pieces = [PIECES.to_string(), sources.versions.join(" ")];
     let key = Key::of(
         [compiler, FLAGS].into_iter().chain(pieces.iter().map(String::as_str)).map(str::as_bytes),
     );
-    workspace.cache().get("rocksdb", &key, workspace.progress(), |out| sources.build(out))
+    cache.get("rocksdb", &key, progress, |out| sources.build(out))
 }
 
 /// The source directories of the crates that make up the library.
@@ -54,9 +53,8 @@ struct Sources {
 }
 
 impl Sources {
-    fn find(workspace: &Workspace) -> Result<Sources> {
-        let text = workspace.cargo("metadata --format-version 1 --locked").output()?;
-        let metadata: Value = serde_json::from_str(&text)?;
+    fn find(metadata: &str) -> Result<Sources> {
+        let metadata: Value = serde_json::from_str(metadata)?;
         let mut versions = Vec::new();
         let mut directory = |name: &str| -> Result<PathBuf> {
             let packages = metadata.get("packages").and_then(Value::as_array);

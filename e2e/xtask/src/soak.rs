@@ -1,13 +1,15 @@
 //! `cargo xtask soak`: long checks with release builds and fresh seeds, outside `make test`.
 
+use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
 
-use crate::workspace::{Profile, Workspace};
-use crate::{machine, passed};
+use crate::machine;
+use crate::test::{self, Tier};
+use crate::workspace::{Profile, Workspace, run_interactive};
 
 /// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
@@ -53,9 +55,9 @@ pub(crate) struct Soak {
     /// Number of simulator seeds
     #[arg(long, value_name = "N", default_value_t = 20_000)]
     seeds: u64,
-    /// First simulator seed
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    from: u64,
+    /// First simulator seed [default: random]
+    #[arg(long, value_name = "N")]
+    from: Option<u64>,
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -70,12 +72,16 @@ fn minutes(text: &str) -> Result<Duration, String> {
 const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
-    if let Some(tier) = &soak.suite {
-        // The empty name selects every test, the ignored ones too.
-        return crate::tiers::test(workspace, Some(tier), Some(""));
+    if soak.suite.is_some() {
+        // The empty name selects every test, including the ignored ones.
+        let (name, seed) = (Some(String::new()), Some(soak.seed.unwrap_or_else(fresh_seed)));
+        return test::run(
+            workspace,
+            &test::Options { name, seed, ..test::Options::for_tier(Tier::Clients) },
+        );
     }
     if soak.sim {
-        return crate::sim(workspace, Profile::Release, soak.seeds, soak.from);
+        return sim(workspace, Profile::Release, soak.seeds, soak.from.unwrap_or_else(fresh_seed));
     }
     let programs = match &soak.programs {
         Some(programs) => programs.clone(),
@@ -101,26 +107,40 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     };
     let workloads = &soak.workload;
     if soak.control {
-        passed(workload(&format!("--on postgres --workload {workloads}")))?;
+        run_interactive(workload(&format!("--on postgres --workload {workloads}")))?;
         let weak =
             format!("--level read-committed --expect-anomalies --workload {ANOMALY_WORKLOADS}");
-        return passed(workload(&format!("--on postgres {weak}")));
+        return run_interactive(workload(&format!("--on postgres {weak}")));
     }
     if soak.planted {
-        return passed(workload("--find-planted"));
+        return run_interactive(workload("--find-planted"));
     }
-    passed(workload(&format!("--workload {workloads} --nemesis {} --level any", soak.nemesis)))
+    run_interactive(workload(&format!(
+        "--workload {workloads} --nemesis {} --level any",
+        soak.nemesis
+    )))
 }
 
 /// Builds the release binaries for a soak and returns their directory.
 fn build(workspace: &Workspace, soak: &Soak) -> Result<PathBuf> {
     machine::ready_to_build(workspace.progress())?;
     let workspace = workspace.with_rocksdb()?;
-    passed(workspace.cargo("build --release --package crdb-workload"))?;
+    run_interactive(workspace.cargo("build --release --package crdb-workload"))?;
     if !soak.control {
         // Built separately, so that these features affect only the node.
         let features = "--features test-clock,planted-bugs";
-        passed(workspace.cargo(&format!("build --release --package crdb {features}")))?;
+        run_interactive(workspace.cargo(&format!("build --release --package crdb {features}")))?;
     }
-    Ok(workspace.programs(Profile::Release))
+    Ok(workspace.bin_dir(Profile::Release))
+}
+
+/// Runs the simulator, which needs no RocksDB.
+pub(crate) fn sim(workspace: &Workspace, profile: Profile, seeds: u64, from: u64) -> Result<()> {
+    let cargo = workspace.cargo("run --package crdb-sim");
+    let cargo = if profile == Profile::Release { cargo.arg("--release") } else { cargo };
+    run_interactive(cargo.words(&format!("-- --seeds {seeds} --from {from}")))
+}
+
+fn fresh_seed() -> u64 {
+    RandomState::new().hash_one(()) >> 32
 }

@@ -9,6 +9,7 @@ use crdb_kind::progress::now;
 use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort};
 
 use crate::images::{self, Images};
+use crate::test;
 use crate::workspace::{Profile, Workspace};
 
 /// The name of the kind cluster.
@@ -24,39 +25,35 @@ const NAMESPACE: &str = "default";
 const AVAILABLE_S: u64 = 300;
 
 /// Creates the cluster, the operator and the database, or updates them if they exist.
-pub(crate) fn up(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
+pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) -> Result<()> {
     let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
-    // Compiling for Kubernetes and compiling ours side by side: neither keeps both processors busy.
-    let images = std::thread::scope(|scope| -> Result<Images> {
-        let parts = scope.spawn(|| host.prepare());
-        let images = images::build(workspace, Profile::Release);
-        match parts.join() {
-            Ok(made) => made?,
-            Err(panic) => std::panic::resume_unwind(panic),
-        }
-        images
-    })?;
-    let cluster = cluster_on(&host, workers_per_zone)?;
+    // Creating the cluster mostly waits, so it overlaps with the build.
+    let (cluster, images) = std::thread::scope(|scope| {
+        let cluster = scope.spawn(|| cluster_on(&host, workers_per_zone));
+        let images = workspace.with_rocksdb().and_then(|built| images::build(&built, profile));
+        (cluster.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), images)
+    });
+    let (cluster, images) = (cluster?, images?);
     cluster.load_images(&images.all())?;
     progress.step("install the operator", || install(workspace, &cluster, &images))?;
     let sample = Sample::read(workspace)?;
-    progress.step("make the database", || sample.apply(workspace, &cluster))?;
-    for condition in ["Available", "FullyReplicated"] {
+    progress.step("create the database", || sample.apply(workspace, &cluster))?;
+    for condition in ["Available", "FullyReplicated", "Ready"] {
         let what = format!("wait until the database is {condition}");
         progress.step(&what, || sample.wait(&cluster, condition))?;
     }
     progress.step("open the port", || {
         cluster.kubectl().words("apply --filename=-").stdin(sample.port_service()).run()
     })?;
-    show(workspace, &cluster, &host, &sample)
+    show(workspace, profile, &cluster, &host, &sample)
 }
 
 /// Creates only the Kubernetes cluster.
 pub(crate) fn kubernetes(workspace: &Workspace, workers_per_zone: u8) -> Result<()> {
     let host = Host::find(workspace.cache(), workspace.progress())?;
     let cluster = cluster_on(&host, workers_per_zone)?;
-    print_exports(workspace, &cluster, &host);
+    print_exports(workspace, None, &cluster, &host);
     Ok(())
 }
 
@@ -67,10 +64,15 @@ fn cluster_on(host: &Host, workers_per_zone: u8) -> Result<Cluster> {
     host.up(&config)
 }
 
-/// Deletes the cluster, and stops the private docker daemon if no other cluster uses it.
+/// Deletes this cluster and a kept test cluster, then the private docker daemon if it is unused.
 pub(crate) fn down(workspace: &Workspace) -> Result<()> {
     match Host::find_running(workspace.cache(), workspace.progress())? {
-        Some(host) => host.down(CLUSTER),
+        Some(host) => {
+            if host.clusters()?.iter().any(|name| name == test::CLUSTER) {
+                host.delete(test::CLUSTER)?;
+            }
+            host.down(CLUSTER)
+        }
         None => {
             workspace.progress().note("no docker daemon runs, so there is nothing to remove");
             Ok(())
@@ -179,9 +181,15 @@ impl Sample {
 }
 
 /// Prints the status, the nodes by zone, and how to connect.
-fn show(workspace: &Workspace, cluster: &Cluster, host: &Host, sample: &Sample) -> Result<()> {
+fn show(
+    workspace: &Workspace,
+    profile: Profile,
+    cluster: &Cluster,
+    host: &Host,
+    sample: &Sample,
+) -> Result<()> {
     let progress = workspace.progress();
-    let plugin = Cmd::new(workspace.programs(Profile::Release).join("kubectl-crdb"))
+    let plugin = Cmd::new(workspace.bin_dir(profile).join("kubectl-crdb"))
         .env("KUBECONFIG", cluster.kubeconfig().display())
         .args_of(&["--namespace", NAMESPACE]);
     progress.note(plugin.clone().args_of(&["status", &sample.name]).output()?);
@@ -191,22 +199,21 @@ fn show(workspace: &Workspace, cluster: &Cluster, host: &Host, sample: &Sample) 
         progress.note(format_args!("{zone:<12} {}", nodes.join(", ")));
     }
     ensure!(!live.is_empty(), "the database {} lists no live node", sample.name);
-    progress.step("ask for SQL on the open port", || wait_for_sql(SQL_PORT.host_port))?;
-    print_exports(workspace, cluster, host);
+    progress.step("check SQL on the open port", || wait_for_sql(SQL_PORT.host_port))?;
+    print_exports(workspace, Some(profile), cluster, host);
     progress.note(format_args!("psql -h 127.0.0.1 -p {} -U root defaultdb", SQL_PORT.host_port));
     Ok(())
 }
 
 /// Prints the shell exports for the cluster, kubectl, helm and the plugin.
-fn print_exports(workspace: &Workspace, cluster: &Cluster, host: &Host) {
+fn print_exports(workspace: &Workspace, profile: Option<Profile>, cluster: &Cluster, host: &Host) {
     let progress = workspace.progress();
     progress.note(format_args!("export KUBECONFIG={}", cluster.kubeconfig().display()));
     for (name, value) in host.docker().env() {
         progress.note(format_args!("export {name}={value}"));
     }
     // kubectl finds its plugin on the path.
-    let own = workspace.programs(Profile::Release);
-    let own = own.join("kubectl-crdb").exists().then_some(own);
+    let own = profile.map(|profile| workspace.bin_dir(profile));
     let folders = cluster.tool_folders().into_iter().chain(own.as_deref());
     let folders: Vec<String> = folders.map(|folder| folder.display().to_string()).collect();
     progress.note(format_args!("export PATH={}:$PATH", folders.join(":")));

@@ -1,52 +1,45 @@
-//! The repository, the cache, and the one environment in which cargo is called.
+//! The repository, the cache, and the environment in which cargo runs.
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use crdb_kind::cache::Cache;
 use crdb_kind::{Cmd, Progress};
 
 use crate::rocksdb;
 
-/// How long one call of cargo may take unless its caller says otherwise: a cold build.
-const CARGO_S: u64 = 5400;
+/// The default timeout of a cargo command, which allows for a cold build.
+const CARGO_TIMEOUT_S: u64 = 5400;
+/// The timeout of a command that a person started and can interrupt.
+const INTERACTIVE_TIMEOUT_S: u64 = 24 * 3600;
+/// The prefixes of variables that `cargo run` sets for xtask itself. Some build scripts watch
+/// them, so passing them on would rebuild those dependencies in every other checkout.
+const OWN_VARIABLES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 
-/// Builds the programs that tests run. Naming one test makes cargo resolve features as it does for
-/// tests; without it, tokio and every crate above tokio would be compiled a second time.
-pub(crate) const BUILD_FOR_TESTS: &str = "build --workspace --bins --test tidy";
+/// The package and feature selection of every test build. One selection means one build of each
+/// crate. The test clock does nothing unless a test sets its variable.
+pub(crate) const TEST_SELECTION: &str = "--workspace --features crdb/test-clock";
 
-/// A Cargo profile that is used here.
+/// A Cargo profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
-    /// Tests, and the images that tests run.
+    /// For tests and their images.
     Dev,
-    /// What people run, and benchmarks.
+    /// For `cargo xtask up`: lightly optimised, and much faster to build than `Release`.
+    Quick,
+    /// For production and benchmarks.
     Release,
 }
 
 impl Profile {
-    /// The directory below the target directory.
+    /// Returns the profile's directory in the target directory.
     pub(crate) fn dir(self) -> &'static str {
         match self {
             Profile::Dev => "debug",
+            Profile::Quick => "quick",
             Profile::Release => "release",
         }
     }
-}
-
-/// Makes cargo look at what is in this checkout when another one used the target directory last.
-/// All checkouts share it, cargo names their crates alike and goes by the times of files: a file
-/// that was cloned before the other checkout was built would count as built.
-fn claim(target: &Path, root: &Path) -> Result<()> {
-    let stamp = target.join(".checkout");
-    let own = root.display().to_string();
-    if std::fs::read_to_string(&stamp).is_ok_and(|last| last == own) {
-        return Ok(());
-    }
-    let touch = Cmd::new("find").path(root).words("-name .git -prune -o -name target -prune");
-    touch.words("-o -type f -exec touch {} +").run()?;
-    std::fs::create_dir_all(target)?;
-    std::fs::write(&stamp, own).with_context(|| format!("write {}", stamp.display()))
 }
 
 /// The repository on this machine.
@@ -60,7 +53,7 @@ pub(crate) struct Workspace {
 }
 
 impl Workspace {
-    /// The repository that this program was built from.
+    /// Returns the repository that xtask was built from.
     pub(crate) fn find(progress: &Progress) -> Result<Workspace> {
         let here = Path::new(env!("CARGO_MANIFEST_DIR"));
         let root = here.ancestors().nth(2).context("xtask is two levels below the root")?;
@@ -69,48 +62,77 @@ impl Workspace {
             Some(dir) => std::path::absolute(PathBuf::from(dir))?,
             None => cache.root().join("target"),
         };
-        claim(&target, root)?;
         let (root, progress) = (root.to_owned(), progress.clone());
         Ok(Workspace { root, target, cache, progress, rocksdb: None })
     }
 
-    /// The same, with the static RocksDB that everything links; it is built when it is not cached.
+    /// Returns a workspace whose builds link the cached RocksDB, which is built if necessary.
     pub(crate) fn with_rocksdb(&self) -> Result<Workspace> {
-        let rocksdb = rocksdb::archive(self)?;
+        let metadata = self.cargo("metadata --format-version 1 --locked").output()?;
+        let rocksdb = rocksdb::archive(&metadata, &self.cache, &self.progress)?;
         Ok(Workspace { rocksdb: Some(rocksdb), ..self.clone() })
     }
 
-    /// The top directory.
+    /// Returns the top directory.
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
-    /// The cache of slow things.
+    /// Returns cargo's target directory.
+    pub(crate) fn target(&self) -> &Path {
+        &self.target
+    }
+
+    /// Returns the artifact cache.
     pub(crate) fn cache(&self) -> &Cache {
         &self.cache
     }
 
-    /// Where steps are reported.
+    /// Returns the progress reporter.
     pub(crate) fn progress(&self) -> &Progress {
         &self.progress
     }
 
-    /// Where cargo leaves the programs of a profile.
-    pub(crate) fn programs(&self, profile: Profile) -> PathBuf {
+    /// Returns the directory of a profile's binaries.
+    pub(crate) fn bin_dir(&self, profile: Profile) -> PathBuf {
         self.target.join(profile.dir())
     }
 
-    /// A cargo command; `line` are its words.
+    /// Returns a cargo command with the arguments in `line`.
     pub(crate) fn cargo(&self, line: &str) -> Cmd {
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-        let cargo = Cmd::new(cargo)
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        let own = names.filter(|name| OWN_VARIABLES.iter().any(|prefix| name.starts_with(prefix)));
+        let cargo = own
+            .fold(Cmd::new(cargo), Cmd::unset)
             .words(line)
             .dir(&self.root)
             .env("CARGO_TARGET_DIR", self.target.display())
-            .seconds(CARGO_S);
+            .seconds(CARGO_TIMEOUT_S);
         match &self.rocksdb {
             Some(dir) => cargo.env("ROCKSDB_LIB_DIR", dir.display()).env("ROCKSDB_STATIC", 1),
             None => cargo,
         }
     }
+
+    /// Returns the command that builds the node, the operator and the plugin.
+    pub(crate) fn build_binaries(&self, profile: Profile) -> Cmd {
+        let product = "--package crdb --package crdb-operator --package kubectl-crdb";
+        self.cargo(&match profile {
+            // Naming a test makes cargo resolve features as it does for tests. Otherwise tokio and
+            // every crate above it would be compiled a second time.
+            Profile::Dev => format!("build {TEST_SELECTION} --bins --test tidy"),
+            Profile::Quick | Profile::Release => {
+                format!("build --profile {} {product}", profile.dir())
+            }
+        })
+    }
+}
+
+/// Runs a command on the terminal. A non-zero exit status is an error.
+pub(crate) fn run_interactive(command: Cmd) -> Result<()> {
+    let command = command.seconds(INTERACTIVE_TIMEOUT_S);
+    let status = command.status()?;
+    ensure!(status.is_some_and(|status| status.success()), "`{command}` failed");
+    Ok(())
 }

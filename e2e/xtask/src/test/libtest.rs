@@ -1,0 +1,127 @@
+//! Parses the output of Rust's test harness, and times each test.
+//!
+//! The stable harness prints no start times. It starts tests in the order of `--list` and keeps
+//! all its threads busy, so each test starts when an earlier one ends. A test that first waits for
+//! its turn can correct its start time by printing `test NAME has started`.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use super::results::Results;
+
+/// The parser for one run of a test binary. Times are measured from the start of that run.
+pub(super) struct Parser {
+    binary: String,
+    queued: VecDeque<String>,
+    /// The start time of each running test.
+    running: BTreeMap<String, Duration>,
+    results: Results,
+}
+
+impl Parser {
+    /// Creates a parser from the output of `--list` and the number of test threads.
+    pub(super) fn new(binary: &str, list: &str, threads: usize) -> Parser {
+        let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
+        let mut queued: VecDeque<String> = names.map(str::to_owned).collect();
+        let first = queued.drain(..threads.min(queued.len()));
+        let running = first.map(|name| (name, Duration::ZERO)).collect();
+        Parser { binary: binary.to_owned(), queued, running, results: Results::default() }
+    }
+
+    /// Whether the binary has no test to run.
+    pub(super) fn is_empty(&self) -> bool {
+        self.running.is_empty()
+    }
+
+    /// Parses a line that was printed at time `at`.
+    pub(super) fn line(&mut self, line: &str, at: Duration) {
+        if let Some((_, counts)) = line.split_once("test result: ") {
+            self.add_counts(counts);
+        }
+        let Some(event) = line.strip_prefix("test ") else { return };
+        if let Some(start) =
+            event.strip_suffix(" has started").and_then(|n| self.running.get_mut(n))
+        {
+            *start = at;
+        } else if let Some((name, outcome)) = event.split_once(" ... ") {
+            let name = name.trim_end_matches(" - should panic");
+            let qualified = format!("{}: {name}", self.binary);
+            if outcome.starts_with("FAILED") {
+                self.results.problems.push(format!("failed: {qualified}"));
+            }
+            if let Some(start) = self.running.remove(name) {
+                self.results.durations.push((at.saturating_sub(start), qualified));
+                self.running.extend(self.queued.pop_front().map(|next| (next, at)));
+            }
+        }
+    }
+
+    fn add_counts(&mut self, counts: &str) {
+        let count = |label: &str| {
+            let mut fields = counts.split([';', '.']);
+            fields.find_map(|field| field.trim().strip_suffix(label)?.parse().ok()).unwrap_or(0_u64)
+        };
+        self.results.passed += count(" passed");
+        self.results.failed += count(" failed");
+    }
+
+    /// Returns the results. A binary that failed without a failed test counts as one failure.
+    pub(super) fn finish(self, succeeded: bool) -> Results {
+        let Parser { binary, running, mut results, .. } = self;
+        if !succeeded && results.failed == 0 {
+            results += Results::of_step(&format!("{binary} crashed or timed out"), false);
+            let unfinished = running.keys().map(|name| format!("did not finish: {binary}: {name}"));
+            results.problems.extend(unfinished);
+        }
+        results
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(lines: &[(u64, &str)], succeeded: bool) -> Results {
+        let mut parser = Parser::new("bin", "a: test\nb: test\nc: test\n\n3 tests\n", 2);
+        for (second, line) in lines {
+            parser.line(line, Duration::from_secs(*second));
+        }
+        parser.finish(succeeded)
+    }
+
+    #[test]
+    fn a_test_starts_when_a_thread_becomes_free_or_when_it_says_so() {
+        let results = parse(
+            &[
+                (2, "test b - should panic ... ok"),
+                (5, "test a has started"),
+                (6, "test a ... ok"),
+                (9, "test c ... FAILED"),
+                (9, "test result: FAILED. 2 passed; 1 failed; 0 ignored; finished in 9.1s"),
+            ],
+            false,
+        );
+        let seconds = results.durations.iter().map(|(took, name)| (took.as_secs(), name.as_str()));
+        assert_eq!(seconds.collect::<Vec<_>>(), [(2, "bin: b"), (1, "bin: a"), (7, "bin: c")]);
+        assert_eq!(results.to_string(), "2 passed, 1 failed");
+        assert_eq!(results.problems, ["failed: bin: c"]);
+    }
+
+    #[test]
+    fn a_binary_that_crashes_fails_and_its_running_tests_are_named() {
+        let results = parse(&[(1, "test a ... ok")], false);
+        assert_eq!(results.failed, 1);
+        let expected = [
+            "failed: bin crashed or timed out",
+            "did not finish: bin: b",
+            "did not finish: bin: c",
+        ];
+        assert_eq!(results.problems, expected);
+    }
+
+    #[test]
+    fn a_successful_binary_has_no_problems() {
+        let results = parse(&[(1, "test result: ok. 12 passed; 0 failed; 1 ignored")], true);
+        assert_eq!((results.passed, results.failed, results.problems.len()), (12, 0, 0));
+    }
+}

@@ -1,0 +1,162 @@
+//! Runs one tier's commands and test binaries.
+
+use std::io::Write as _;
+use std::time::Duration;
+
+use anyhow::Result;
+use crdb_kind::{Cmd, Stderr};
+
+use super::build::TestBinary;
+use super::libtest::Parser;
+use super::results::{Results, TierRun};
+use super::tiers::{Env, Tier};
+use crate::workspace::{Profile, TEST_SELECTION, Workspace};
+
+/// The number of simulator seeds in a run.
+const SIM_SEEDS: u64 = 500;
+/// The number of unit test binaries that run concurrently, so that one long test idles no core.
+const UNIT_BINARIES: usize = 2;
+
+/// The settings with which one tier runs.
+#[derive(Clone, Copy)]
+pub(super) struct Runner<'a> {
+    pub(super) workspace: &'a Workspace,
+    pub(super) tier: Tier,
+    pub(super) binaries: &'a [TestBinary],
+    pub(super) env: &'a Env,
+    pub(super) filter: Option<&'a str>,
+    pub(super) seed: u64,
+    /// The deadline, as time since xtask started.
+    pub(super) deadline: Duration,
+    /// Whether the tier runs at low priority, concurrently with other tiers.
+    pub(super) in_background: bool,
+}
+
+impl Runner<'_> {
+    /// Runs the tier once.
+    pub(super) fn run(&self) -> TierRun {
+        let (tier, progress) = (self.tier, self.workspace.progress());
+        let started = progress.elapsed();
+        progress.note(format_args!("tier {} with CRDB_SEED={} ...", tier.name(), self.seed));
+        let mut results = Results::default();
+        for (name, command) in self.commands() {
+            let passed = progress.step(name, || {
+                anyhow::ensure!(self.execute(command, |_| ())?, "{name} failed");
+                Ok(())
+            });
+            results += self.or_failure(name, passed.map(|()| Results::of_step(name, true)));
+        }
+        results += self.run_binaries();
+        progress.note(format_args!("tier {}: {results}", tier.name()));
+        TierRun { tier, seed: self.seed, took: progress.elapsed().saturating_sub(started), results }
+    }
+
+    /// Returns the tier's commands that pass or fail as a whole.
+    fn commands(&self) -> Vec<(&'static str, Cmd)> {
+        let cargo = |line: &str| self.workspace.cargo(line);
+        let sim = || Cmd::new(self.workspace.bin_dir(Profile::Dev).join("crdb-sim"));
+        match self.tier {
+            Tier::Check => {
+                let clippy = format!("clippy {TEST_SELECTION} --all-targets -- -D warnings");
+                // Selecting examples enables the features of dev-dependencies, so rustdoc reuses
+                // the dependencies that clippy checked.
+                let doc = format!("doc {TEST_SELECTION} --no-deps --lib --bins --examples");
+                vec![
+                    ("rustfmt", cargo("fmt --all --check")),
+                    ("clippy", cargo(&clippy)),
+                    ("rustdoc", cargo(&doc).env("RUSTDOCFLAGS", "-D warnings")),
+                ]
+            }
+            Tier::Sim => {
+                let from = self.seed % (1 << 32);
+                vec![
+                    ("simulator", sim().words(&format!("--seeds {SIM_SEEDS} --from {from}"))),
+                    ("planted bugs", sim().words(&format!("--planted --seeds {SIM_SEEDS}"))),
+                ]
+            }
+            _ => Vec::new(),
+        }
+    }
+
+    fn run_binaries(&self) -> Results {
+        let queue = std::sync::Mutex::new(self.binaries.iter().filter(|b| b.tier == self.tier));
+        let next = || queue.lock().ok()?.next();
+        let worker = || {
+            let mut results = Results::default();
+            while let Some(binary) = next() {
+                results += self.or_failure(&binary.name, self.run_binary(binary));
+            }
+            results
+        };
+        let workers = if self.tier == Tier::Unit { UNIT_BINARIES } else { 1 };
+        let mut results = Results::default();
+        std::thread::scope(|scope| {
+            for thread in (0..workers).map(|_| scope.spawn(worker)).collect::<Vec<_>>() {
+                results += thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+            }
+        });
+        results
+    }
+
+    fn run_binary(&self, binary: &TestBinary) -> Result<Results> {
+        let mut command = Cmd::new(&binary.path)
+            .dir(&binary.package_dir)
+            .env(concat!("CARGO_MANIFEST", "_DIR"), binary.package_dir.display())
+            .env("CRDB_SEED", self.seed)
+            .env("PROPTEST_RNG_SEED", self.seed)
+            .envs(self.env);
+        if let Some(name) = self.filter {
+            // Tests that are too long for a whole tier run when they are named.
+            command = command.arg("--include-ignored").arg(name);
+        }
+        let threads = self.tier.threads(std::thread::available_parallelism()?.get());
+        let mut parser =
+            Parser::new(&binary.name, &command.clone().arg("--list").output()?, threads);
+        if parser.is_empty() {
+            return Ok(Results::default());
+        }
+        let progress = self.workspace.progress();
+        let started = progress.elapsed();
+        let command = command.arg(format_args!("--test-threads={threads}"));
+        let succeeded = self.execute(command, |line| {
+            parser.line(line, progress.elapsed().saturating_sub(started));
+        })?;
+        Ok(parser.finish(succeeded))
+    }
+
+    /// Runs a command and returns whether it succeeded. If other commands run concurrently, its
+    /// output is printed in one piece at the end.
+    fn execute(&self, command: Cmd, mut on_line: impl FnMut(&str)) -> Result<bool> {
+        let progress = self.workspace.progress();
+        let left = self.deadline.saturating_sub(progress.elapsed());
+        let command = command.timeout(left.min(self.tier.timeout()));
+        let command = if self.in_background { command.low_priority() } else { command };
+        let buffered = self.in_background || self.tier == Tier::Unit;
+        let mut output = format!("$ {command}\n");
+        let flush = |output: &mut String| {
+            // A closed stdout must not abort the run: the exit status still reports the result.
+            std::io::stdout().write_all(std::mem::take(output).as_bytes()).ok();
+        };
+        let stderr = if buffered { Stderr::Merge } else { Stderr::Inherit };
+        let status = command.status_with_lines(stderr, |line| {
+            on_line(line);
+            output.extend([line, "\n"]);
+            if !buffered {
+                flush(&mut output);
+            }
+        })?;
+        flush(&mut output);
+        if status.is_none() {
+            progress.note(format_args!("timed out and killed: {command}"));
+        }
+        Ok(status.is_some_and(|status| status.success()))
+    }
+
+    /// Reports an error and counts it as one failed test.
+    fn or_failure(&self, name: &str, results: Result<Results>) -> Results {
+        results.unwrap_or_else(|error| {
+            self.workspace.progress().note(format_args!("error: {error:#}"));
+            Results::of_step(name, false)
+        })
+    }
+}

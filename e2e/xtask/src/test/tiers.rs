@@ -1,0 +1,112 @@
+//! The test tiers: their test targets, concurrency and prerequisites.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use clap::ValueEnum;
+use crdb_kind::artifact::{Artifact, make_all};
+use crdb_kind::{ControlPlane, Host};
+
+use crate::workspace::{Profile, Workspace};
+use crate::{machine, proxies};
+
+/// Environment variables, as names and values.
+pub(super) type Env = Vec<(String, String)>;
+
+/// A group of tests with the same prerequisites. Tiers run in this order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Tier {
+    /// rustfmt, clippy, rustdoc and the tidy rules
+    Check,
+    /// Unit, golden and property tests
+    Unit,
+    /// The deterministic simulator
+    Sim,
+    /// Real node processes
+    Process,
+    /// The high-availability lab, in network namespaces
+    Lab,
+    /// Drivers of other languages
+    Clients,
+    /// The operator against a real API server
+    Operator,
+    /// The whole product on kind
+    E2e,
+}
+
+impl Tier {
+    /// Returns the tier's name on the command line.
+    pub(super) fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+
+    /// Returns the integration test targets of the tier. `Unit` runs all that no tier names.
+    pub(super) fn targets(self) -> &'static [&'static str] {
+        match self {
+            Tier::Check => &["tidy"],
+            Tier::Unit | Tier::Sim => &[],
+            Tier::Process => &["process"],
+            Tier::Lab => &["lab"],
+            Tier::Clients => &["clients"],
+            Tier::Operator => &["operator", "manifests"],
+            Tier::E2e => &["cluster", "kubernetes"],
+        }
+    }
+
+    /// Returns the tier that runs an integration test target.
+    pub(super) fn of_target(name: &str) -> Tier {
+        let mut tiers = Tier::value_variants().iter().copied();
+        tiers.find(|tier| tier.targets().contains(&name)).unwrap_or(Tier::Unit)
+    }
+
+    /// Returns the number of test threads for each binary. Tests of real processes mostly wait, so
+    /// they get more threads than there are cores.
+    pub(super) fn threads(self, cores: usize) -> usize {
+        match self {
+            Tier::Check | Tier::Unit | Tier::Sim | Tier::Lab => cores,
+            Tier::Process | Tier::Clients => 4,
+            Tier::Operator => 6,
+            // All of them start at once and then schedule themselves.
+            Tier::E2e => 32,
+        }
+    }
+
+    /// Returns the timeout for one test binary or other command, several times its usual duration.
+    pub(super) fn timeout(self) -> Duration {
+        let minutes = if self == Tier::Unit { 10 } else { 40 };
+        Duration::from_secs(minutes * 60)
+    }
+
+    /// Whether the tier needs only CPU time, so that it can use what the waiting tiers leave idle.
+    pub(super) fn is_cpu_bound(self) -> bool {
+        matches!(self, Tier::Check | Tier::Sim)
+    }
+
+    /// Installs the tier's prerequisites and returns the environment of its tests.
+    pub(super) fn prepare(self, workspace: &Workspace) -> Result<Env> {
+        let (cache, progress) = (workspace.cache(), workspace.progress());
+        let bin_dir = workspace.bin_dir(Profile::Dev);
+        let mut env = Env::new();
+        let mut set = |name: &str, value: String| env.push((name.to_owned(), value));
+        set("CRDB_BIN", bin_dir.join("crdb").display().to_string());
+        set("CRDB_E2E_BIN_DIR", bin_dir.display().to_string());
+        match self {
+            Tier::Check | Tier::Unit | Tier::Sim => {}
+            Tier::Process => {
+                machine::ready_for_frozen_stores(progress)?;
+                set("PATH", proxies::search_path(workspace)?);
+            }
+            Tier::Lab => machine::ready_for_lab(progress)?,
+            Tier::Clients => machine::ready_for_clients(progress)?,
+            Tier::Operator => {
+                let mut lanes = ControlPlane::ARTIFACTS.map(|artifact| vec![artifact]).to_vec();
+                lanes.push(vec![Artifact::Cli]);
+                make_all(&lanes, cache, progress)?;
+                set("CRDB_E2E_HELM", Artifact::Cli.path(cache).join("helm").display().to_string());
+                env.extend(ControlPlane::in_cache(cache).to_env());
+            }
+            Tier::E2e => Host::find(cache, progress)?.prepare()?,
+        }
+        Ok(env)
+    }
+}
