@@ -171,7 +171,7 @@ fn our_crates_depend_one_way() {
 }
 
 #[test]
-fn dependencies_of_weight_have_one_home() {
+fn major_dependencies_are_confined_to_their_crates() {
     let metadata = Metadata::read();
     let mut offences = Vec::new();
     for package in metadata.ours() {
@@ -284,7 +284,7 @@ fn licences_are_permissive() {
         .filter(|package| !licence_is_fine(&text(package, "license")))
         .map(|package| format!("{}: {:?}", text(package, "name"), text(package, "license")))
         .collect();
-    none("every dependency can be had under a licence of the list", &offences);
+    none("every dependency is available under an allowed licence", &offences);
 }
 
 #[test]
@@ -312,7 +312,7 @@ fn there_is_one_version_of_each_dependency() {
         }
     }
     for name in tolerated.keys().filter(|name| !versions.contains_key(**name)) {
-        offences.push(format!("{name} has one version by now: strike it from duplicates.txt"));
+        offences.push(format!("{name} has one version now: remove it from duplicates.txt"));
     }
     none("one major version of each dependency, or a reason in duplicates.txt", &offences);
 }

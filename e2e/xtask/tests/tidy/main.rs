@@ -3,5 +3,7 @@
 #![expect(clippy::indexing_slicing, reason = "metadata of another shape shall fail the test")]
 
 mod dependencies;
-mod floors;
+mod imports;
+mod layers;
 mod text;
+mod wording;

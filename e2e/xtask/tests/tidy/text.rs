@@ -41,7 +41,7 @@ pub(crate) struct File {
 }
 
 impl File {
-    fn has_extension(&self, extensions: &[&str]) -> bool {
+    pub(crate) fn has_extension(&self, extensions: &[&str]) -> bool {
         self.path.extension().is_some_and(|ext| extensions.iter().any(|wanted| ext == *wanted))
     }
 }
@@ -72,7 +72,7 @@ pub(crate) fn none(rule: &str, offences: &[String]) {
 }
 
 /// Returns the violating lines of the chosen files, as `file:line: text`.
-fn lines_that(
+pub(crate) fn lines_that(
     files: &[File],
     chosen: impl Fn(&File) -> bool,
     offends: impl Fn(&str) -> bool,
@@ -89,7 +89,7 @@ fn lines_that(
 }
 
 #[test]
-fn rust_files_are_not_giants() {
+fn rust_files_are_short() {
     let offences: Vec<String> = files()
         .iter()
         .filter(|file| file.has_extension(&["rs"]))
@@ -101,7 +101,7 @@ fn rust_files_are_not_giants() {
 }
 
 #[test]
-fn modules_of_weight_open_with_a_description() {
+fn long_modules_open_with_a_description() {
     let offences: Vec<String> = files()
         .iter()
         .filter(|file| file.has_extension(&["rs"]))
@@ -113,7 +113,7 @@ fn modules_of_weight_open_with_a_description() {
         .filter(|file| !file.text.starts_with("//! "))
         .map(|file| file.path.display().to_string())
         .collect();
-    none("a module of weight opens with `//! `", &offences);
+    none("a long module opens with `//! `", &offences);
 }
 
 #[test]
@@ -125,8 +125,8 @@ fn no_tabs_and_no_trailing_spaces() {
     none("no tabs, no spaces at the end of a line", &offences);
 }
 
-/// Where the `resume` of an answer may be named: in the code that makes it, continues from it, or
-/// wraps it in a type that has to be looked at.
+/// The only files that may read the `resume` field of a response: those that set it, continue from
+/// it, or wrap it in a type that forces callers to handle it.
 const GOES_ON: &[&str] = &[
     "node/storage/",
     "node/kv/src/batch_splitter.rs",
@@ -141,19 +141,21 @@ const GOES_ON: &[&str] = &[
 ];
 
 #[test]
-fn what_an_answer_leaves_is_looked_at_in_few_places() {
+fn resume_spans_are_handled_in_few_places() {
     let chosen = |file: &File| {
         let path = file.path.to_string_lossy();
         path.starts_with("node/")
             && file.has_extension(&["rs"])
             && !GOES_ON.iter().any(|place| path.starts_with(place))
     };
-    let offences = lines_that(&files(), chosen, |line| line.contains(".resume"));
-    none("a partial answer is taken apart in few places only (kv::ResumeSpan)", &offences);
+    let offences = lines_that(&files(), chosen, |line| {
+        line.contains(".resume") && !line.contains(".resume()")
+    });
+    none("only a few files read the resume span of a response (kv::ResumeSpan)", &offences);
 }
 
 #[test]
-fn nothing_is_left_for_later() {
+fn no_unfinished_work_is_marked() {
     let chosen = |file: &File| file.has_extension(&["rs", "go", "py", "yaml", "sh"]);
     let offences =
         lines_that(&files(), chosen, |line| UNFINISHED.iter().any(|word| line.contains(word)));
@@ -161,11 +163,11 @@ fn nothing_is_left_for_later() {
 }
 
 #[test]
-fn the_product_speaks_of_itself_only() {
+fn no_file_names_a_development_machine() {
     let everything = |file: &File| !file.path.ends_with("Cargo.lock");
     let offences =
         lines_that(&files(), everything, |line| FOREIGN.iter().any(|word| line.contains(word)));
-    none("no paths and hosts of a machine that somebody worked on", &offences);
+    none("no paths or hosts of a development machine", &offences);
 }
 
 /// Golden scripts are the files without an extension, or with `.sql`, in the script directories.
@@ -296,4 +298,23 @@ fn no_file_is_dead() {
     let offences: Vec<String> =
         files.iter().filter(is_dead).map(|file| file.path.display().to_string()).collect();
     none("every module is declared, and every golden answer has its script", &offences);
+}
+
+/// Each test binary links all its dependencies and compiles its own copy of the harness.
+#[test]
+fn a_crate_has_one_integration_test_binary() {
+    // Each of these is a tier of its own, or part of one.
+    const OTHER_TIERS: &[&str] = &["e2e/", "operator/tests/manifests.rs"];
+    let is_extra_binary = |file: &&File| {
+        let dirs = file.path.ancestors().skip(1);
+        let mut tests = dirs.filter(|dir| dir.ends_with("tests"));
+        let tests = tests.find(|dir| root().join(dir).with_file_name("Cargo.toml").exists());
+        file.has_extension(&["rs"])
+            && tests.is_some_and(|dir| !file.path.starts_with(dir.join("it")))
+            && !OTHER_TIERS.iter().any(|prefix| file.path.starts_with(prefix))
+    };
+    let files = files();
+    let offences: Vec<String> =
+        files.iter().filter(is_extra_binary).map(|file| file.path.display().to_string()).collect();
+    none("integration tests are modules of tests/it/main.rs", &offences);
 }
