@@ -152,7 +152,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
     let open = |store: &std::path::Path| {
         StoreDir::open(store).map_err(|error| Failure::new(error.to_string()))
     };
-    match Node::start(config.clone(), open(&store)?) {
+    let node = match Node::start(config.clone(), open(&store)?) {
         Ok(node) => Ok(node),
         // The user did not choose the port, so any free one will do.
         Err(crdb_server::StartError::Bind(error)) if error.in_use() && args.sql_port.is_none() => {
@@ -161,7 +161,9 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
             node.map_err(|error| Failure::new(error.to_string()))
         }
         Err(error) => Err(Failure::new(error.to_string())),
-    }
+    }?;
+    node.keep_open_until_exit();
+    Ok(node)
 }
 
 /// Runs futures concurrently until all have completed.

@@ -300,6 +300,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
     let mut signals = Signals::term_or_int()?;
     let inferred = locality.first().filter(|_| config.locality_inferred);
     let node = Node::start(config, store).map_err(failure)?;
+    node.keep_open_until_exit();
     print_insecure_warning(&listen);
     if let Some((key, value)) = inferred {
         notice(&format!(

@@ -39,6 +39,14 @@ pub struct Node {
 }
 
 impl Node {
+    /// Keeps RocksDB open and the data directory locked until the process exits.
+    ///
+    /// A process that is about to exit must not close RocksDB: that can hang on a stalled disk, and
+    /// on an I/O thread it races with RocksDB's static destructors, which aborts.
+    pub fn keep_open_until_exit(&self) {
+        std::mem::forget(Arc::clone(&self.slot));
+    }
+
     /// Opens the listeners and returns. The rest of the start-up continues in the background.
     /// Must be called within a tokio runtime, which becomes the node's main runtime.
     pub fn start(config: NodeConfig, mut dir: StoreDir) -> Result<Self, StartError> {

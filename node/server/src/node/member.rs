@@ -24,7 +24,6 @@ use crate::peer::Identity;
 
 /// A member of a cluster: the open store and everything built on it. All of it is running.
 pub(crate) struct Member {
-    pub(crate) process: Arc<Process>,
     pub(crate) identity: Identity,
 
     pub(crate) store: DiskStore,
@@ -45,6 +44,9 @@ pub(crate) struct Member {
     pub(crate) clock_offsets: Arc<Mutex<ClockOffsets>>,
     pub(crate) span_configs: LatestSpanConfigs,
     pub(crate) drainer: Arc<Drainer>,
+
+    /// Last, so that the directory lock is released after the engine closes.
+    pub(crate) process: Arc<Process>,
 }
 
 impl Member {
