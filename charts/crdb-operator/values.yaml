@@ -11,14 +11,14 @@ proxyRepositories:
 # Secrets with credentials of the registry: [{name: ...}].
 imagePullSecrets: []
 
-# One process works at a time; more than one shortens the gap when its machine is lost.
+# Operator pods. One is the leader; a second shortens the failover when its machine is lost.
 replicas: 1
 
-# Namespaces to work in. Empty: all, by a ClusterRole; otherwise a Role in each of them.
+# Namespaces to watch, each with its own Role. Empty: all namespaces, with a ClusterRole.
 watchNamespaces: []
 
 log:
-  # Such as info, or crdb_operator=debug,kube=warn.
+  # The log filter, such as info, or crdb_operator=debug,kube=warn.
   filter: info
   json: true
 
@@ -39,13 +39,13 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# The Helm test makes a one-node cluster, runs SQL on it and removes it: in the release's namespace, or
-# in the first of watchNamespaces when that is not among them.
+# `helm test` creates a one-node cluster, runs SQL on it and deletes it. It uses the release's namespace
+# if that is watched, and otherwise the first of watchNamespaces.
 test:
   node:
     repository: crdb-node
     # Version of the node, the tag of its image; empty: the chart's appVersion.
     version: ""
     pullPolicy: IfNotPresent
-  # Longest time for each part; `helm test` itself waits 5 minutes unless told otherwise.
+  # The timeout of each step. `helm test` has its own timeout, 5 minutes by default.
   timeoutSeconds: 180
