@@ -8,21 +8,33 @@
 //! 2. Nothing is discarded until every declaration is applied, so that a misspelled target cannot
 //!    lift the constraints that keep data in its region.
 
+use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, ZoneSettings, ZoneState};
 use crdb_api::zones::{Declared, ZoneTarget};
 
 use crate::Limits;
-use crate::observed::{Observed, ZoneConfigsView};
+use crate::observed::{MemberView, NodeResponse, Observed, ZoneConfigsView};
 use crate::plan::ZoneConfigPlan;
 use crate::validate::Desired;
 
 /// Whether to include zone configurations in the observation. During an outage, and just after a
 /// node failure, the requests would hang and delay more urgent work.
 pub fn can_read_zone_configs(observed: &Observed, limits: &Limits) -> bool {
+    // The database reports a node as live for some seconds after it has failed.
+    let just_failed = |node: &MemberView| {
+        let slot = observed.responses.iter().find(|(slot, _)| {
+            SlotName::from_address(&slot.cluster, &node.address).as_ref() == Some(*slot)
+        });
+        slot.is_some_and(|(_, response)| matches!(response, NodeResponse::Unreachable(_)))
+    };
+    let is_settled = |node: &MemberView| match node.liveness {
+        Liveness::Live => !just_failed(node),
+        _ => node.downtime >= limits.zone_config_pause,
+    };
     observed.view().is_some_and(|view| {
-        let members = view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
-        let mut down = members.filter(|it| it.liveness != Liveness::Live);
-        !view.is_outage() && down.all(|it| it.downtime >= limits.zone_config_pause)
+        let mut members =
+            view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
+        !view.is_outage() && members.all(is_settled)
     })
 }
 
@@ -62,7 +74,7 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
-    use crate::observed::StoredZoneConfig;
+    use crate::observed::{ClusterView, StoredZoneConfig};
     use crate::status::zone_config_rows;
 
     /// Lists the changes and states for the declared `zone_configs` and the stored ones, which are
@@ -84,6 +96,34 @@ mod tests {
         let rows = zone_config_rows(&declared, &view, &[].into());
         text.extend(rows.iter().map(|it| format!("{} is {}\n", it.target, it.state.as_str())));
         text
+    }
+
+    #[test]
+    fn nothing_is_read_while_a_live_node_does_not_respond() {
+        let slot = |number| SlotName::new("prod", "a", number);
+        let member = |node_id| MemberView {
+            node_id,
+            address: format!("{}:26258", slot(node_id).host("db")),
+            store_uuid: node_id.to_string(),
+            version: String::new(),
+            liveness: Liveness::Live,
+            downtime: std::time::Duration::ZERO,
+            membership: Membership::Active,
+            draining: false,
+            replicas: 0,
+            leases: 0,
+            used_bytes: 0,
+        };
+        let view = ClusterView { nodes: (1..=3).map(member).collect(), ..ClusterView::default() };
+        let mut observed = Observed::default();
+        for node_id in 1..=3_u32 {
+            let (store_uuid, view) = (node_id.to_string(), Box::new(view.clone()));
+            let response = NodeResponse::Member { node_id, store_uuid, view };
+            observed.responses.insert(slot(node_id), response);
+        }
+        assert!(can_read_zone_configs(&observed, &Limits::default()));
+        observed.responses.insert(slot(3), NodeResponse::Unreachable("refused".to_owned()));
+        assert!(!can_read_zone_configs(&observed, &Limits::default()));
     }
 
     #[test]

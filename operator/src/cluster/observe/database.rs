@@ -60,6 +60,7 @@ pub(super) async fn decommissions(
 ) -> (BTreeMap<u32, Preflight>, BTreeMap<u32, DecommissionProgress>) {
     let (Some(queries), Some(gateway)) = (queries, &ctx.admin.gateway(&key.namespace, observed))
     else {
+        ctx.clusters.with(key, |state| state.preflights = None);
         return Default::default();
     };
     let mut results = cached_preflights(ctx, key, gateway, queries.reported).await;
