@@ -81,7 +81,7 @@ impl ToolChain {
             .dir(&dir)
             .envs(&env)
             .env("XDG_CONFIG_HOME", home.path().display())
-            .deadline(Timeout::Medium.duration())
+            .timeout(Timeout::Medium.duration())
             .run()
     }
 }
