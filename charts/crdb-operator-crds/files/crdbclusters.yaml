@@ -109,45 +109,45 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               decommission:
-                description: Nodes that leave the cluster, each a place of its pool that stays empty, or is filled anew with replace. Taking an entry back in time keeps the node. `kubectl crdb decommission` writes them.
+                description: Nodes to decommission. Each entry reduces its pool by one node, unless it sets replace. Removing an entry before the decommission completes keeps the node. `kubectl crdb decommission` writes these entries.
                 items:
-                  description: A node that is to leave the cluster.
+                  description: A request to decommission a node.
                   properties:
                     clusterID:
-                      description: Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster is ignored, so that a manifest that is used again removes no node of the new cluster.
+                      description: The ID of the node's cluster, from status.clusterID. An entry with another ID is ignored, so that reusing a manifest cannot remove a node of a new cluster.
                       maxLength: 36
                       minLength: 1
                       type: string
                     finalize:
                       default: Automatic
-                      description: 'Automatic, or Manual: the node stays, empty, until this is set to Automatic, and can be taken back all the while.'
+                      description: Automatic or Manual. With Manual, the emptied node stays a member, and can be recommissioned, until this is set to Automatic.
                       enum:
                       - Automatic
                       - Manual
                       type: string
                     nodeID:
-                      description: Id that the database gave the node; it is never given out twice.
+                      description: The node's ID in the database. IDs are never reused.
                       format: uint32
                       minimum: 1.0
                       type: integer
                     reason:
-                      description: Why, for people.
+                      description: A free-text reason.
                       maxLength: 256
                       nullable: true
                       type: string
                     replace:
                       default: false
-                      description: Adds a new node to the pool first. Without it the place stays empty.
+                      description: Adds a replacement node to the pool first. Otherwise the pool keeps one node fewer.
                       type: boolean
                     source:
                       default: Live
-                      description: 'Live, or Dead for a node that never returns. A node that is down is not removed as Live: it may come back.'
+                      description: Live, or Dead for a node that will never return. With Live, a node that is down is not removed, because it may come back.
                       enum:
                       - Live
                       - Dead
                       type: string
                     storeUUID:
-                      description: Store of the node. If the node has another one, the entry is ignored.
+                      description: The UUID of the node's store. The entry is ignored if the node has a different store.
                       maxLength: 36
                       minLength: 1
                       nullable: true
@@ -169,18 +169,18 @@ spec:
                   - Listed
                   - NotReady
                   - Newest
-                description: How nodes leave, and which ones leave when a pool shrinks.
+                description: The concurrency of decommissions, and the scale-down order.
                 properties:
                   maxParallel:
                     default: 1
-                    description: How many nodes of one zone may move their replicas at the same time. Nodes of different zones always take turns. A pool without a zone counts as a zone of its own.
+                    description: The number of nodes in one zone that may be decommissioned concurrently. Nodes in different zones are always decommissioned in turn. A pool without a zone counts as its own zone.
                     format: uint32
                     maximum: 16.0
                     minimum: 1.0
                     type: integer
                   stalledAfterSeconds:
                     default: 60
-                    description: A node from which no replica has moved for this long is reported as Stalled, and no longer holds up the next node.
+                    description: The time without progress after which a decommission is reported as Stalled and stops blocking the next one.
                     format: uint32
                     maximum: 86400.0
                     minimum: 60.0
@@ -190,9 +190,9 @@ spec:
                     - Listed
                     - NotReady
                     - Newest
-                    description: Which nodes leave when a pool has too many. The first rule that tells two nodes apart decides; if none does, the newer node leaves.
+                    description: The order in which nodes are removed when a pool is scaled down. The first rule that distinguishes two nodes decides. If none does, the newer node is removed.
                     items:
-                      description: A reason to choose one node before another when a pool shrinks.
+                      description: A rule for choosing the node to remove when a pool is scaled down.
                       enum:
                       - Listed
                       - NotReady
@@ -206,18 +206,18 @@ spec:
                 default:
                   whenDecommissioned: Retain
                   whenDeleted: Retain
-                description: What happens to volumes.
+                description: The retention of volumes after a deletion or decommission.
                 properties:
                   whenDecommissioned:
                     default: Retain
-                    description: When a node has left the cluster for good. Delete concerns nodes that leave while it is set; volumes that were kept before stay.
+                    description: The policy when a node is decommissioned. Delete applies to nodes decommissioned while it is set, not to volumes retained earlier.
                     enum:
                     - Retain
                     - Delete
                     type: string
                   whenDeleted:
                     default: Retain
-                    description: When this object is deleted. With Delete the object stays until the operator has deleted the volumes of all its nodes, also of those that left earlier.
+                    description: The policy when this object is deleted. With Delete, a finalizer keeps the object until the volumes of all nodes, including decommissioned ones, are deleted.
                     enum:
                     - Retain
                     - Delete
@@ -231,24 +231,24 @@ spec:
                 default:
                   pullPolicy: IfNotPresent
                   repository: crdb-node
-                description: Where the image of the nodes comes from.
+                description: The container image of the nodes.
                 properties:
                   digest:
-                    description: Digest that wins over the tag, for example sha256:6f0c...
+                    description: A digest that overrides the tag, for example sha256:6f0c...
                     maxLength: 160
                     nullable: true
                     pattern: ^sha(256|512):[0-9a-f]{64,128}$
                     type: string
                   pullPolicy:
                     default: IfNotPresent
-                    description: When the image is pulled.
+                    description: The image pull policy.
                     enum:
                     - IfNotPresent
                     - Always
                     - Never
                     type: string
                   pullSecrets:
-                    description: Names of Secrets of this namespace that hold credentials of the registry.
+                    description: Names of Secrets in this namespace that hold registry credentials.
                     items:
                       maxLength: 253
                       minLength: 1
@@ -272,7 +272,7 @@ spec:
                     type: ClusterIP
                   type: Service
                   zoneAware: true
-                description: How clients reach the nodes.
+                description: The load balancer for SQL clients.
                 properties:
                   envoy:
                     description: The proxies of type Envoy.
@@ -280,27 +280,27 @@ spec:
                     properties:
                       drainSeconds:
                         default: 30
-                        description: How long a proxy that is being replaced keeps its sessions. Afterwards the nodes end them between transactions, with SQLSTATE 57P01.
+                        description: The drain period of a proxy that is being replaced. After it, the nodes close the remaining sessions between transactions, with SQLSTATE 57P01.
                         format: uint32
                         maximum: 86400.0
                         minimum: 5.0
                         type: integer
                       image:
-                        description: Full reference of the image; left out, the one that comes with the operator.
+                        description: The full image reference. Defaults to the image that ships with the operator.
                         maxLength: 512
                         minLength: 1
                         nullable: true
                         type: string
                       maxConnections:
                         default: 5000
-                        description: The most client connections of one proxy.
+                        description: The limit on client connections per proxy.
                         format: uint32
                         maximum: 100000.0
                         minimum: 1.0
                         type: integer
                       proxyProtocol:
                         default: true
-                        description: Tells the nodes the address of each client. Turn it off where the network rewrites source addresses between pods; sessions are then cut when a proxy stops.
+                        description: Passes each client's address to the nodes with the PROXY protocol. Turn it off if the network rewrites source addresses between pods; a stopping proxy then drops its sessions.
                         type: boolean
                       replicas:
                         default: 2
@@ -310,7 +310,7 @@ spec:
                         minimum: 1.0
                         type: integer
                       resources:
-                        description: Requests and limits of a proxy's container; left out, requests of 50m and 64Mi.
+                        description: Resource requests and limits of the proxy container. Defaults to requests of 50m and 64Mi.
                         nullable: true
                         properties:
                           limits:
@@ -319,7 +319,7 @@ spec:
                               nullable: false
                               pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
-                            description: 'The most that the container may use, for example memory: 8Gi.'
+                            description: 'The resource limits of the container, for example memory: 8Gi.'
                             maxProperties: 16
                             type: object
                           requests:
@@ -328,7 +328,7 @@ spec:
                               nullable: false
                               pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
-                            description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                            description: 'The resources reserved for the container, for example cpu: "2", memory: 8Gi.'
                             maxProperties: 16
                             type: object
                         type: object
@@ -339,27 +339,27 @@ spec:
                     properties:
                       drainSeconds:
                         default: 30
-                        description: How long a proxy that is being replaced keeps its sessions. Afterwards the nodes end them between transactions, with SQLSTATE 57P01.
+                        description: The drain period of a proxy that is being replaced. After it, the nodes close the remaining sessions between transactions, with SQLSTATE 57P01.
                         format: uint32
                         maximum: 86400.0
                         minimum: 5.0
                         type: integer
                       image:
-                        description: Full reference of the image; left out, the one that comes with the operator.
+                        description: The full image reference. Defaults to the image that ships with the operator.
                         maxLength: 512
                         minLength: 1
                         nullable: true
                         type: string
                       maxConnections:
                         default: 5000
-                        description: The most client connections of one proxy.
+                        description: The limit on client connections per proxy.
                         format: uint32
                         maximum: 100000.0
                         minimum: 1.0
                         type: integer
                       proxyProtocol:
                         default: true
-                        description: Tells the nodes the address of each client. Turn it off where the network rewrites source addresses between pods; sessions are then cut when a proxy stops.
+                        description: Passes each client's address to the nodes with the PROXY protocol. Turn it off if the network rewrites source addresses between pods; a stopping proxy then drops its sessions.
                         type: boolean
                       replicas:
                         default: 2
@@ -369,7 +369,7 @@ spec:
                         minimum: 1.0
                         type: integer
                       resources:
-                        description: Requests and limits of a proxy's container; left out, requests of 50m and 64Mi.
+                        description: Resource requests and limits of the proxy container. Defaults to requests of 50m and 64Mi.
                         nullable: true
                         properties:
                           limits:
@@ -378,7 +378,7 @@ spec:
                               nullable: false
                               pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
-                            description: 'The most that the container may use, for example memory: 8Gi.'
+                            description: 'The resource limits of the container, for example memory: 8Gi.'
                             maxProperties: 16
                             type: object
                           requests:
@@ -387,7 +387,7 @@ spec:
                               nullable: false
                               pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
-                            description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                            description: 'The resources reserved for the container, for example cpu: "2", memory: 8Gi.'
                             maxProperties: 16
                             type: object
                         type: object
@@ -409,7 +409,7 @@ spec:
                         type: object
                       externalTrafficPolicy:
                         default: Cluster
-                        description: 'Cluster, or Local: only nodes on the machine that took the connection.'
+                        description: Cluster, or Local to route only to nodes on the machine that accepted the connection.
                         enum:
                         - Cluster
                         - Local
@@ -423,7 +423,7 @@ spec:
                         maxItems: 64
                         type: array
                       nodePort:
-                        description: Port on every machine; left out, Kubernetes chooses one.
+                        description: The node port. If omitted, Kubernetes chooses one.
                         format: uint16
                         maximum: 65535.0
                         minimum: 1.0
@@ -431,7 +431,7 @@ spec:
                         type: integer
                       perZone:
                         default: false
-                        description: One more Service of type ClusterIP for each zone, named CLUSTER-sql-ZONE.
+                        description: Creates an additional ClusterIP Service for each zone, named CLUSTER-sql-ZONE.
                         type: boolean
                       port:
                         default: 26257
@@ -477,22 +477,22 @@ spec:
                 - message: haproxy belongs to type HAProxy
                   rule: self.type == 'HAProxy' || !has(self.haproxy)
               maintenance:
-                description: Nodes that give their leases and clients away, and stay where they are with their data. They serve again when their entries are taken out, or shortly after the operator is gone. `kubectl crdb drain` writes them.
+                description: Nodes to drain for maintenance. A drained node keeps its data but has no leases or clients. It serves again when its entry is removed, or shortly after the operator stops. `kubectl crdb drain` writes these entries.
                 items:
-                  description: A node that is to serve nobody for a while.
+                  description: A request to drain a node for maintenance.
                   properties:
                     clusterID:
-                      description: Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster is ignored.
+                      description: The ID of the node's cluster, from status.clusterID. An entry with another ID is ignored.
                       maxLength: 36
                       minLength: 1
                       type: string
                     nodeID:
-                      description: Id that the database gave the node.
+                      description: The node's ID in the database.
                       format: uint32
                       minimum: 1.0
                       type: integer
                     reason:
-                      description: Why, for people.
+                      description: A free-text reason.
                       maxLength: 256
                       nullable: true
                       type: string
@@ -508,11 +508,11 @@ spec:
               networkPolicy:
                 default:
                   enabled: true
-                description: Whether the network between pods is restricted.
+                description: The NetworkPolicy that restricts traffic between pods.
                 properties:
                   enabled:
                     default: true
-                    description: Makes a NetworkPolicy that opens the RPC port to the cluster's nodes and the operator only.
+                    description: Creates a NetworkPolicy that opens the RPC port only to the cluster's nodes and the operator.
                     type: boolean
                 type: object
               nodeDefaults:
@@ -521,10 +521,10 @@ spec:
                     data:
                       size: 10Gi
                     ephemeral: false
-                description: What every pool's nodes have in common.
+                description: Node settings shared by all pools.
                 properties:
                   extraArgs:
-                    description: Flags of `crdb start` added to or taken from those that the operator passes.
+                    description: Flags to add to, or remove from, the operator's `crdb start` command.
                     nullable: true
                     properties:
                       set:
@@ -538,7 +538,7 @@ spec:
                         - message: extraArgs.set takes --cache=, --max-sql-memory= and --max-offset= with a number and its unit, and --logtostderr; other flags belong to the operator, or do not exist
                           rule: self.all(a, a.matches('^--((cache|max-sql-memory|max-offset)=[0-9]+([.][0-9]+)?[A-Za-z%]*|logtostderr(=[A-Za-z]+)?)$'))
                       unset:
-                        description: Names of flags taken away, for example --cache.
+                        description: Names of flags to remove, for example --cache.
                         items:
                           maxLength: 512
                           type: string
@@ -549,14 +549,14 @@ spec:
                           rule: self.all(a, a.matches('^--(cache|max-sql-memory|max-offset|logtostderr)$'))
                     type: object
                   hostAntiAffinity:
-                    description: 'Whether two nodes may run on one machine: Required, never; Preferred, only when there is no other. Default: Required in profile Production, Preferred in Dev.'
+                    description: 'The anti-affinity between nodes. With Required, two nodes never share a machine. With Preferred, they do only if no other machine fits. Default: Required in profile Production, Preferred in Dev.'
                     enum:
                     - Required
                     - Preferred
                     nullable: true
                     type: string
                   podTemplate:
-                    description: Labels, annotations and pod spec merged over what the operator makes. Fields that would give pods more rights than nodes have (host paths, accounts, Secrets, privileges) are refused.
+                    description: Labels, annotations and a pod spec that are merged into the generated pod template. Fields that would grant more privileges (host paths, service accounts, Secrets, privileged mode) are rejected.
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -570,7 +570,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'The most that the container may use, for example memory: 8Gi.'
+                        description: 'The resource limits of the container, for example memory: 8Gi.'
                         maxProperties: 16
                         type: object
                       requests:
@@ -579,7 +579,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                        description: 'The resources reserved for the container, for example cpu: "2", memory: 8Gi.'
                         maxProperties: 16
                         type: object
                     type: object
@@ -588,7 +588,7 @@ spec:
                       data:
                         size: 10Gi
                       ephemeral: false
-                    description: Where a node keeps its data; fixed once the cluster is initialized.
+                    description: The storage of each node. Immutable once the cluster is initialized.
                     properties:
                       data:
                         default:
@@ -597,13 +597,13 @@ spec:
                         properties:
                           size:
                             default: 10Gi
-                            description: Size asked for, for example 100Gi.
+                            description: The requested size, for example 100Gi.
                             minimum: 1.0
                             nullable: false
                             pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
                           storageClassName:
-                            description: Storage class; left out, the default class of the Kubernetes cluster.
+                            description: The storage class. Defaults to the Kubernetes cluster's default class.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -615,7 +615,7 @@ spec:
                         type: boolean
                     type: object
                   terminationGracePeriodSeconds:
-                    description: How long a node may take to stop. It is raised to the sum of the cluster settings server.shutdown.* plus 30 s; less than 60 is refused.
+                    description: The termination grace period of a node. It is raised to the sum of the cluster settings server.shutdown.* plus 30 s. Values below 60 are rejected.
                     format: int64
                     maximum: 86400.0
                     minimum: 1.0
@@ -626,11 +626,11 @@ spec:
                 default:
                   autoReplace: WhenVolumeLost
                   graceSeconds: 600
-                description: What happens when a node is lost.
+                description: The handling of lost nodes.
                 properties:
                   autoReplace:
                     default: WhenVolumeLost
-                    description: Never; WhenVolumeLost, when its data is gone for certain; or Always, also when its machine is gone or does not answer. A new node takes the place of a lost one, whose volume is treated as that of any node that leaves.
+                    description: Never, WhenVolumeLost (the node's data is certainly gone) or Always (also if its machine is gone or unreachable). A new node replaces the lost one, and the old volume is treated as after any decommission.
                     enum:
                     - Never
                     - WhenVolumeLost
@@ -638,14 +638,14 @@ spec:
                     type: string
                   graceSeconds:
                     default: 600
-                    description: How long the database must not have heard of the node before that.
+                    description: The time for which the database must have had no heartbeat from the node before it is replaced.
                     format: uint32
                     maximum: 604800.0
                     minimum: 30.0
                     type: integer
                 type: object
               pools:
-                description: Groups of nodes in one zone each. A pool can be removed once its nodes is 0.
+                description: Groups of nodes, each in one zone. A pool can be removed once its nodes field is 0.
                 items:
                   description: A group of nodes in one zone.
                   properties:
@@ -658,11 +658,11 @@ spec:
                     nodeSelector:
                       additionalProperties:
                         type: string
-                      description: Labels that machines must have besides.
+                      description: Additional labels that the machines must have.
                       maxProperties: 16
                       type: object
                     nodes:
-                      description: Number of places for nodes. Entries of decommission leave places empty. When it is lowered, nodes that are not ready leave first, then the newest.
+                      description: The number of nodes, including those that entries in spec.decommission remove. When it is lowered, nodes that are not ready are removed first, then the newest.
                       format: uint32
                       maximum: 99.0
                       minimum: 0.0
@@ -674,7 +674,7 @@ spec:
                       nullable: true
                       type: string
                     resources:
-                      description: Requests and limits in place of the common ones.
+                      description: Requests and limits that override nodeDefaults.resources.
                       nullable: true
                       properties:
                         limits:
@@ -683,7 +683,7 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'The most that the container may use, for example memory: 8Gi.'
+                          description: 'The resource limits of the container, for example memory: 8Gi.'
                           maxProperties: 16
                           type: object
                         requests:
@@ -692,12 +692,12 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                          description: 'The resources reserved for the container, for example cpu: "2", memory: 8Gi.'
                           maxProperties: 16
                           type: object
                       type: object
                     storage:
-                      description: Storage in place of the common one; fixed once the cluster is initialized.
+                      description: Storage that overrides nodeDefaults.storage. Immutable once the cluster is initialized.
                       nullable: true
                       properties:
                         data:
@@ -707,13 +707,13 @@ spec:
                           properties:
                             size:
                               default: 10Gi
-                              description: Size asked for, for example 100Gi.
+                              description: The requested size, for example 100Gi.
                               minimum: 1.0
                               nullable: false
                               pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             storageClassName:
-                              description: Storage class; left out, the default class of the Kubernetes cluster.
+                              description: The storage class. Defaults to the Kubernetes cluster's default class.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -725,7 +725,7 @@ spec:
                           type: boolean
                       type: object
                     zone:
-                      description: Zone of the pool, one of its region's zones; the locality tier `zone` of its nodes. They run only on machines with this value of the label topology.kubernetes.io/zone. Left out, any machine will do.
+                      description: The zone of the pool, one of its region's zones. It is the locality tier `zone` of the nodes, which run only on machines with this value of the label topology.kubernetes.io/zone. If omitted, they run on any machine.
                       maxLength: 63
                       minLength: 1
                       nullable: true
@@ -745,7 +745,7 @@ spec:
                 x-kubernetes-list-type: map
               profile:
                 default: Production
-                description: 'How strict the cluster is: Production, or Dev for clusters whose data may be lost. Only Dev is accepted until secure mode exists.'
+                description: Production, or Dev for clusters whose data may be lost. Only Dev is accepted until secure mode exists.
                 enum:
                 - Production
                 - Dev
@@ -758,7 +758,7 @@ spec:
                 - Paused
                 type: string
               replication:
-                description: How many replicas data has, and where. The operator undoes what SQL changes in these configurations, and leaves all others alone.
+                description: The number and placement of replicas. The operator reverts SQL changes to the zone configurations declared here, and ignores all others.
                 nullable: true
                 properties:
                   default:
@@ -766,9 +766,9 @@ spec:
                     nullable: true
                     properties:
                       constraints:
-                        description: 'Where replicas may be: one entry for all replicas, or entries that each count some.'
+                        description: 'Placement constraints: one entry for all replicas, or several entries that each have a replica count.'
                         items:
-                          description: Constraints that a replica's node has to meet together.
+                          description: Constraints that a replica's node must all satisfy.
                           properties:
                             all:
                               description: Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
@@ -776,7 +776,7 @@ spec:
                                 type: string
                               type: array
                             replicas:
-                              description: How many replicas this concerns; every one when absent.
+                              description: The number of replicas that these constraints apply to. Defaults to all.
                               format: uint32
                               minimum: 1.0
                               nullable: true
@@ -787,13 +787,13 @@ spec:
                         nullable: true
                         type: array
                       gcTTLSeconds:
-                        description: How long overwritten versions are kept.
+                        description: The retention of overwritten versions, in seconds.
                         format: int32
                         minimum: 1.0
                         nullable: true
                         type: integer
                       leasePreferences:
-                        description: Where the lease should be, the best place first. Each place is a list of constraints.
+                        description: Preferred leaseholder locations, best first. Each is a list of constraints.
                         items:
                           items:
                             type: string
@@ -807,7 +807,7 @@ spec:
                         nullable: true
                         type: integer
                       numVoters:
-                        description: How many of the replicas vote; all of them when absent.
+                        description: The number of voting replicas. By default all replicas vote.
                         format: int32
                         minimum: 1.0
                         nullable: true
@@ -818,17 +818,17 @@ spec:
                         nullable: true
                         type: integer
                       rangeMinBytes:
-                        description: Least size of a range; set it together with rangeMaxBytes.
+                        description: The minimum size of a range. Set it together with rangeMaxBytes.
                         format: int64
                         nullable: true
                         type: integer
                       takeOver:
-                        description: Replaces a configuration that somebody set by SQL. Without this, such a one is left alone.
+                        description: Replaces a configuration that was set through SQL. Otherwise such a configuration is left unchanged.
                         type: boolean
                       voterConstraints:
-                        description: Where the voting replicas must be.
+                        description: Placement constraints for the voting replicas.
                         items:
-                          description: Constraints that a replica's node has to meet together.
+                          description: Constraints that a replica's node must all satisfy.
                           properties:
                             all:
                               description: Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
@@ -836,7 +836,7 @@ spec:
                                 type: string
                               type: array
                             replicas:
-                              description: How many replicas this concerns; every one when absent.
+                              description: The number of replicas that these constraints apply to. Defaults to all.
                               format: uint32
                               minimum: 1.0
                               nullable: true
@@ -848,14 +848,14 @@ spec:
                         type: array
                     type: object
                   zoneConfigs:
-                    description: Configurations of single objects. Removing an entry makes its object inherit again.
+                    description: Zone configurations of individual objects. Removing an entry makes the object inherit again.
                     items:
                       description: The zone configuration of one object.
                       properties:
                         constraints:
-                          description: 'Where replicas may be: one entry for all replicas, or entries that each count some.'
+                          description: 'Placement constraints: one entry for all replicas, or several entries that each have a replica count.'
                           items:
-                            description: Constraints that a replica's node has to meet together.
+                            description: Constraints that a replica's node must all satisfy.
                             properties:
                               all:
                                 description: Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
@@ -863,7 +863,7 @@ spec:
                                   type: string
                                 type: array
                               replicas:
-                                description: How many replicas this concerns; every one when absent.
+                                description: The number of replicas that these constraints apply to. Defaults to all.
                                 format: uint32
                                 minimum: 1.0
                                 nullable: true
@@ -874,13 +874,13 @@ spec:
                           nullable: true
                           type: array
                         gcTTLSeconds:
-                          description: How long overwritten versions are kept.
+                          description: The retention of overwritten versions, in seconds.
                           format: int32
                           minimum: 1.0
                           nullable: true
                           type: integer
                         leasePreferences:
-                          description: Where the lease should be, the best place first. Each place is a list of constraints.
+                          description: Preferred leaseholder locations, best first. Each is a list of constraints.
                           items:
                             items:
                               type: string
@@ -894,7 +894,7 @@ spec:
                           nullable: true
                           type: integer
                         numVoters:
-                          description: How many of the replicas vote; all of them when absent.
+                          description: The number of voting replicas. By default all replicas vote.
                           format: int32
                           minimum: 1.0
                           nullable: true
@@ -905,12 +905,12 @@ spec:
                           nullable: true
                           type: integer
                         rangeMinBytes:
-                          description: Least size of a range; set it together with rangeMaxBytes.
+                          description: The minimum size of a range. Set it together with rangeMaxBytes.
                           format: int64
                           nullable: true
                           type: integer
                         takeOver:
-                          description: Replaces a configuration that somebody set by SQL. Without this, such a one is left alone.
+                          description: Replaces a configuration that was set through SQL. Otherwise such a configuration is left unchanged.
                           type: boolean
                         target:
                           description: 'The object, as in SQL: RANGE meta, DATABASE shop, TABLE shop.users, INDEX shop.users@users_pkey, or PARTITION eu OF TABLE shop.users.'
@@ -918,9 +918,9 @@ spec:
                           minLength: 1
                           type: string
                         voterConstraints:
-                          description: Where the voting replicas must be.
+                          description: Placement constraints for the voting replicas.
                           items:
-                            description: Constraints that a replica's node has to meet together.
+                            description: Constraints that a replica's node must all satisfy.
                             properties:
                               all:
                                 description: Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
@@ -928,7 +928,7 @@ spec:
                                   type: string
                                 type: array
                               replicas:
-                                description: How many replicas this concerns; every one when absent.
+                                description: The number of replicas that these constraints apply to. Defaults to all.
                                 format: uint32
                                 minimum: 1.0
                                 nullable: true
@@ -960,10 +960,10 @@ spec:
                 - message: 'zoneReplicas stands for default.constraints: set only one of them'
                   rule: '!has(self.zoneReplicas) || !has(self.default) || !has(self.default.constraints)'
               tls:
-                description: How connections are protected. Required, and without a default.
+                description: TLS settings. Required, with no default.
                 properties:
                   mode:
-                    description: 'Source of the certificates. Only Disabled is accepted until secure mode exists: traffic is not encrypted and nobody is authenticated.'
+                    description: 'The source of the certificates. Only Disabled is accepted until secure mode exists: traffic is not encrypted and clients are not authenticated.'
                     enum:
                     - OperatorCA
                     - CertManager
@@ -977,11 +977,11 @@ spec:
                 - mode
                 type: object
               topology:
-                description: Regions and zones that pools may name.
+                description: The regions and zones that pools may refer to.
                 nullable: true
                 properties:
                   regions:
-                    description: Regions. Where spec.replication declares the default without lease preferences, leases prefer the regions in this order.
+                    description: The regions. If spec.replication declares a default without lease preferences, leases prefer the regions in this order.
                     items:
                       description: A region and its zones.
                       properties:
@@ -993,7 +993,7 @@ spec:
                           type: string
                         zones:
                           default: []
-                          description: Zones, named as the label topology.kubernetes.io/zone of the machines names them.
+                          description: The zones, as values of the Kubernetes node label topology.kubernetes.io/zone.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -1016,10 +1016,10 @@ spec:
                 type: object
               upgrade:
                 default: {}
-                description: How changes reach nodes that run.
+                description: Rolling restarts of running nodes.
                 properties:
                   restartRequest:
-                    description: Any new text restarts every node once, one after the other, each when all ranges have their replicas again. A changed pod template reaches nodes in this way, or when their pods are replaced for other reasons. `kubectl crdb restart` writes it.
+                    description: Changing this value restarts every node once. Nodes restart in turn, each after all ranges are fully replicated. A changed pod template takes effect at such a restart, or when a pod is replaced for another reason. `kubectl crdb restart` sets this field.
                     maxLength: 63
                     type: string
                 type: object
@@ -1057,7 +1057,7 @@ spec:
                 nullable: true
                 type: string
               conditions:
-                description: What holds and what does not, with reasons.
+                description: The cluster's conditions.
                 items:
                   description: Condition contains details for one aspect of the current state of this API Resource.
                   properties:
@@ -1094,7 +1094,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               endpoints:
-                description: Where clients connect.
+                description: The addresses for clients.
                 nullable: true
                 properties:
                   external:
@@ -1112,7 +1112,7 @@ spec:
                 - sql
                 type: object
               loadBalancer:
-                description: What stands between clients and nodes.
+                description: The status of the load balancer.
                 nullable: true
                 properties:
                   drainingProxies:
@@ -1121,13 +1121,13 @@ spec:
                     minimum: 0.0
                     type: integer
                   nodeDrainSeconds:
-                    description: The longest drain of a node, by the cluster settings as they were last read.
+                    description: The maximum duration of a node drain, computed from the last read cluster settings.
                     format: uint32
                     minimum: 0.0
                     nullable: true
                     type: integer
                   serving:
-                    description: What new connections go through. It differs from the spec until that type is ready.
+                    description: The type that handles new connections. It differs from the spec until the new type is ready.
                     enum:
                     - Service
                     - Envoy
@@ -1136,23 +1136,23 @@ spec:
                   zones:
                     description: The zones that have nodes.
                     items:
-                      description: What serves the clients of one zone.
+                      description: The SQL endpoint of one zone.
                       properties:
                         name:
-                          description: The zone; for pools without one their region, or `default`.
+                          description: The zone name. For pools without a zone, their region or `default`.
                           type: string
                         readyNodes:
-                          description: Nodes that take connections.
+                          description: The number of nodes that accept connections.
                           format: uint32
                           minimum: 0.0
                           type: integer
                         readyProxies:
-                          description: Proxies of the declared type that take connections.
+                          description: The number of proxies of the declared type that accept connections.
                           format: uint32
                           minimum: 0.0
                           type: integer
                         sql:
-                          description: Host and port of the zone's own Service, with spec.loadBalancer.service.perZone.
+                          description: Host and port of the zone's own Service, if spec.loadBalancer.service.perZone is set.
                           nullable: true
                           type: string
                       required:
@@ -1167,42 +1167,42 @@ spec:
                 - serving
                 type: object
               nodeRows:
-                description: State of each node that the database knows, those that left included; at most 100 of them.
+                description: The status of each node that the database knows, including decommissioned ones. At most 100 entries.
                 items:
                   description: State of a node.
                   properties:
                     decommission:
-                      description: How far the node is on its way out; absent when it stays, and once nothing is left to do.
+                      description: The progress of the node's decommission. Absent if there is none or it is complete.
                       nullable: true
                       properties:
                         blockers:
-                          description: What is in the way.
+                          description: The reasons why the decommission cannot proceed.
                           items:
                             type: string
                           maxItems: 5
                           type: array
                         bytesPerSecond:
                           default: 0
-                          description: Bytes that leave the node each second; 0 while that is not known.
+                          description: The transfer rate in bytes per second, or 0 if unknown.
                           format: uint64
                           minimum: 0.0
                           type: integer
                         declared:
                           default: false
-                          description: Whether the spec had it leave, and not somebody who asked the database itself. Such a node stays when the spec does not ask for it any more.
+                          description: Whether the spec requested the decommission, rather than a direct request to the database. If so, removing the request from the spec recommissions the node.
                           type: boolean
                         etaSeconds:
                           default: 0
-                          description: Seconds until the node is empty at that rate; 0 while that is not known.
+                          description: The estimated seconds until the node is empty, or 0 if unknown.
                           format: uint64
                           minimum: 0.0
                           type: integer
                         lost:
-                          description: Whether it was given up as lost. It leaves then, also if it returns meanwhile.
+                          description: Whether the node was declared lost. It is then decommissioned even if it returns.
                           type: boolean
                         message:
                           default: ''
-                          description: The same in words, with what it waits for.
+                          description: A description of the phase and of what it is waiting for.
                           type: string
                         remainingReplicas:
                           default: 0
@@ -1211,18 +1211,18 @@ spec:
                           minimum: 0.0
                           type: integer
                         stalledSince:
-                          description: Since when nothing has moved, if that is long.
+                          description: The time of the last progress, if the decommission is stalled.
                           format: date-time
                           nullable: true
                           type: string
                         startReplicas:
                           default: 0
-                          description: Replicas on the node when it began to leave.
+                          description: The number of replicas on the node when the decommission began.
                           format: uint64
                           minimum: 0.0
                           type: integer
                         state:
-                          description: What happens to it now.
+                          description: The current phase.
                           enum:
                           - Blocked
                           - Stalled
@@ -1250,7 +1250,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     liveness:
-                      description: Whether the database sees the node alive.
+                      description: The node's liveness according to the database.
                       enum:
                       - Live
                       - Suspect
@@ -1258,7 +1258,7 @@ spec:
                       - Unknown
                       type: string
                     maintenance:
-                      description: Whether spec.maintenance had it drain.
+                      description: Whether the node was drained because of spec.maintenance.
                       type: boolean
                     membership:
                       description: Membership of a node in the database.
@@ -1269,10 +1269,10 @@ spec:
                       nullable: true
                       type: string
                     name:
-                      description: Name of the slot. A node whose slot another one has since has its id behind it, as in prod-a-1.n1.
+                      description: The name of the slot. If another node has since taken the slot, the node ID is appended, as in prod-a-1.n1.
                       type: string
                     nodeID:
-                      description: Id that the database gave the node; absent before it joined.
+                      description: The node's ID in the database. Absent until the node has joined.
                       format: uint32
                       minimum: 0.0
                       nullable: true
@@ -1297,17 +1297,17 @@ spec:
                       nullable: true
                       type: string
                     removal:
-                      description: Whether the node could leave, as the database said at most 30 s ago.
+                      description: The result of the decommission preflight check, at most 30 s old.
                       nullable: true
                       properties:
                         messages:
-                          description: Warnings, or what is in the way.
+                          description: Warnings, or the reasons for a refusal.
                           items:
                             type: string
                           maxItems: 5
                           type: array
                         verdict:
-                          description: The short answer.
+                          description: Whether the node can be decommissioned.
                           enum:
                           - Ready
                           - Degraded
@@ -1347,21 +1347,21 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               nodes:
-                description: Numbers of nodes.
+                description: Node counts.
                 nullable: true
                 properties:
                   desired:
-                    description: Nodes that the pools ask for, without the places that entries of decommission leave empty.
+                    description: The number of nodes that the pools ask for, minus those removed by spec.decommission.
                     format: uint32
                     minimum: 0.0
                     type: integer
                   live:
-                    description: Nodes that the database sees alive.
+                    description: The number of nodes that the database considers live.
                     format: uint32
                     minimum: 0.0
                     type: integer
                   ready:
-                    description: Nodes whose pods are Ready, without those that are to leave.
+                    description: The number of nodes whose pods are Ready, excluding nodes to be decommissioned.
                     format: uint32
                     minimum: 0.0
                     type: integer
@@ -1371,42 +1371,42 @@ spec:
                 - ready
                 type: object
               observedGeneration:
-                description: Generation of the spec that this status speaks of.
+                description: The generation of the spec that this status describes.
                 format: int64
                 nullable: true
                 type: integer
               observedTime:
-                description: When the operator wrote this status. It does so about every five minutes even if nothing changes, so a much older status is no longer looked after.
+                description: The time at which the operator wrote this status. It rewrites the status about every five minutes, so a much older time means that the cluster is not being reconciled.
                 format: date-time
                 nullable: true
                 type: string
               operation:
-                description: The one disruptive step under way, written before it is done.
+                description: The disruptive step in progress, recorded before it starts.
                 nullable: true
                 properties:
                   nodeID:
-                    description: Node that it concerns, when it changes the membership of one.
+                    description: The affected node, if the step changes a node's membership.
                     format: uint32
                     minimum: 0.0
                     nullable: true
                     type: integer
                   podUID:
-                    description: Pod of the slot when the step was chosen.
+                    description: The UID of the slot's pod when the step was planned.
                     nullable: true
                     type: string
                   slot:
-                    description: Name of the slot it is done to.
+                    description: The name of the affected slot.
                     type: string
                   startTime:
-                    description: When the step was chosen.
+                    description: The time at which the step was planned.
                     format: date-time
                     type: string
                   storeUUID:
-                    description: Store of the slot when the step was chosen.
+                    description: The UUID of the slot's store when the step was planned.
                     nullable: true
                     type: string
                   type:
-                    description: What is done.
+                    description: The type of the step.
                     enum:
                     - Bootstrap
                     - ReplacePod
@@ -1430,12 +1430,12 @@ spec:
                   description: State of a pool.
                   properties:
                     desired:
-                      description: Nodes that the pool asks for, without the places that entries of decommission leave empty.
+                      description: The number of nodes that the pool asks for, minus those removed by spec.decommission.
                       format: uint32
                       minimum: 0.0
                       type: integer
                     lastSlot:
-                      description: Highest slot number ever given out.
+                      description: The highest slot number ever assigned.
                       format: uint32
                       minimum: 0.0
                       type: integer
@@ -1443,7 +1443,7 @@ spec:
                       description: Name of the pool.
                       type: string
                     ready:
-                      description: Nodes whose pods are Ready, without those that are to leave.
+                      description: The number of nodes whose pods are Ready, excluding nodes to be decommissioned.
                       format: uint32
                       minimum: 0.0
                       type: integer
@@ -1463,11 +1463,11 @@ spec:
                 - name
                 x-kubernetes-list-type: map
               ranges:
-                description: Numbers of ranges; absent while no node answers.
+                description: Range counts. Absent while no node responds.
                 nullable: true
                 properties:
                   constraintViolations:
-                    description: Ranges with a replica in a place that the zone configs do not allow.
+                    description: Ranges with a replica that violates its zone configuration.
                     format: uint64
                     minimum: 0.0
                     type: integer
@@ -1482,7 +1482,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   underReplicated:
-                    description: Ranges with fewer live replicas than wanted.
+                    description: Ranges with fewer live replicas than configured.
                     format: uint64
                     minimum: 0.0
                     type: integer
@@ -1493,11 +1493,11 @@ spec:
                 - underReplicated
                 type: object
               version:
-                description: Versions that run.
+                description: The running and target versions.
                 nullable: true
                 properties:
                   active:
-                    description: Version of the cluster, that every node supports.
+                    description: The active cluster version, which every node supports.
                     nullable: true
                     type: string
                   running:
@@ -1513,10 +1513,10 @@ spec:
               zoneConfigs:
                 description: State of each zone configuration, those that need attention first; at most 256 of them.
                 items:
-                  description: State of a zone configuration that is declared, or that somebody set by SQL.
+                  description: The status of a zone configuration that is declared in the spec or was set through SQL.
                   properties:
                     appliedTime:
-                      description: When this configuration, or one that it inherits from, changed last.
+                      description: The time of the last change to this configuration or one that it inherits from.
                       format: date-time
                       nullable: true
                       type: string
@@ -1526,10 +1526,10 @@ spec:
                       description: The fields that the object has in the database, by their names in the spec.
                       type: object
                     message:
-                      description: Why it does not.
+                      description: The reason why the declared configuration is not applied.
                       type: string
                     rangesToGo:
-                      description: Ranges that still have to split or to move replicas; absent until that is measured.
+                      description: The number of ranges that still have to split or move replicas. Absent until it is measured.
                       format: uint64
                       minimum: 0.0
                       nullable: true
@@ -1554,7 +1554,7 @@ spec:
                       minimum: 0.0
                       type: integer
                     unsatisfiable:
-                      description: Why the nodes of the cluster cannot satisfy the configuration.
+                      description: The reason why the cluster's nodes cannot satisfy the configuration.
                       type: string
                     violations:
                       description: The constraints that ranges violate now.

@@ -1,6 +1,7 @@
 //! Script commands for the load balancer.
 //!
-//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|decommissioned [machine=NAME]` and `lb setting
+//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|decommissioned [machine=NAME]`
+//! and `lb setting
 //! NAME VALUE` set up observations. `lb reconcile` prints what a reconcile reports and changes, and
 //! applies those changes to the observations.
 
