@@ -30,9 +30,11 @@ const CONTAINERD_CONFIG: &str = include_str!("../assets/node/containerd.toml");
 const PRELOAD_CONFIG: &str = include_str!("../assets/node/preload.toml");
 const CNI_MANIFEST: &str = include_str!("../assets/node/default-cni.yaml");
 /// The version of this build procedure. Increment it when a change affects the image.
-const RECIPE: &str = "1";
+const RECIPE: &str = "2";
 /// Debian's library directory.
 const LIBRARIES: &str = "usr/lib/x86_64-linux-gnu";
+/// The dynamic loader, relative to a root file system.
+const LOADER: &str = "lib64/ld-linux-x86-64.so.2";
 /// The script that disables systemd units which need hardware, a console or host kernel settings.
 const SET_UP_SYSTEMD: &str = r"
 set -e
@@ -192,11 +194,12 @@ struct PreloadedImages<'a> {
 
 impl PreloadedImages<'_> {
     fn write_all(&self) -> Result<()> {
-        let kubernetes = Artifact::Kubernetes.path(self.cache);
         let version = versions::KUBERNETES;
         for name in ["kube-apiserver", "kube-controller-manager", "kube-scheduler"] {
             let image = format!("registry.k8s.io/{name}:{version}");
-            self.write_program(&image, &kubernetes.join(name), &format!("/usr/local/bin/{name}"))?;
+            let dir = self.new_root(&image)?;
+            let place = self.install_kubernetes_binary(&dir, name)?;
+            self.write(&image, &dir, &[&place])?;
         }
         for (image, artifact, program, place) in [
             (
@@ -228,7 +231,7 @@ impl PreloadedImages<'_> {
             self.write_program(&image, &artifact.path(self.cache).join(program), place)?;
         }
         self.write_busybox()?;
-        self.write_kube_proxy(&kubernetes)
+        self.write_kube_proxy()
     }
 
     /// Writes an image whose only content and entry point is one static binary.
@@ -238,6 +241,20 @@ impl PreloadedImages<'_> {
         copy(program, &inside)?;
         executable(&inside)?;
         self.write(image, &dir, &[place])
+    }
+
+    /// Installs a Kubernetes binary into an image's root, checks that it starts there, and returns
+    /// its path in the image.
+    fn install_kubernetes_binary(&self, dir: &Path, name: &str) -> Result<String> {
+        let place = format!("/usr/local/bin/{name}");
+        let inside = dir.join(place.trim_start_matches('/'));
+        copy(&Artifact::Kubernetes.path(self.cache).join(name), &inside)?;
+        executable(&inside)?;
+        // Prebuilt binaries are position-independent: they need the loader, but no library.
+        copy(&self.root.join(LIBRARIES).join("ld-linux-x86-64.so.2"), &dir.join(LOADER))?;
+        let version = Cmd::new("chroot").path(dir).arg(&place).arg("--version");
+        version.run().with_context(|| format!("run {name} in its image"))?;
+        Ok(place)
     }
 
     fn write_busybox(&self) -> Result<()> {
@@ -251,7 +268,7 @@ impl PreloadedImages<'_> {
     }
 
     /// Writes the kube-proxy image, with iptables, its extensions and their shared libraries.
-    fn write_kube_proxy(&self, kubernetes: &Path) -> Result<()> {
+    fn write_kube_proxy(&self) -> Result<()> {
         let image = format!("registry.k8s.io/kube-proxy:{}", versions::KUBERNETES);
         let dir = self.new_root(&image)?;
         for name in ["usr/sbin", "run", "var/lib", LIBRARIES] {
@@ -277,8 +294,7 @@ impl PreloadedImages<'_> {
         if ethertypes.exists() {
             copy(&ethertypes, &dir.join("etc/ethertypes"))?;
         }
-        copy(&kubernetes.join("kube-proxy"), &dir.join("usr/local/bin/kube-proxy"))?;
-        executable(&dir.join("usr/local/bin/kube-proxy"))?;
+        self.install_kubernetes_binary(&dir, "kube-proxy")?;
         // A missing library would otherwise surface much later, as Services that drop packets.
         for extension in ["addrtype", "comment", "conntrack", "mark", "statistic"] {
             Cmd::new("chroot")
