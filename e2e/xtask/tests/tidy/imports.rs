@@ -107,7 +107,9 @@ pub(crate) fn graph(read: impl Fn(&Path) -> Option<String>) -> Graph {
         let Some(text) = candidates.iter().find_map(|name| read(name.as_ref())) else { continue };
         let mut module = Module::default();
         module.visit_file(&syn::parse_file(&text).unwrap_or_else(|e| panic!("{stem}: {e}")));
-        queue.extend(module.children.iter().map(|child| [&path[..], &[child.clone()]].concat()));
+        queue.extend(
+            module.children.iter().map(|child| [&path[..], std::slice::from_ref(child)].concat()),
+        );
         modules.insert(path, module);
     }
     let imports = |(own, module): (&ModulePath, &Module)| {
