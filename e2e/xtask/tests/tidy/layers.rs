@@ -81,8 +81,6 @@ const SERVER: Layers = &[
 const MAX_CYCLE: usize = 2;
 /// The cycles of recursive types, which are allowed: each as its crate, one module and its size.
 const RECURSIVE: &[(&str, &str, usize)] = &[
-    // An operator owns its input operators.
-    ("node/sql", "exec::op", 11),
     // Expressions, queries and data-modifying statements contain each other.
     ("node/sqlfront", "ast::expr", 4),
 ];

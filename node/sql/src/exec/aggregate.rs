@@ -1,22 +1,22 @@
 //! Hash aggregation, and streaming aggregation for input that is ordered by the grouping columns.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::context::row_memory;
-use super::op::Op;
+use super::op::{Op, Operator};
 use super::sort::sort;
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
 
-/// The operator for GROUP BY and aggregates.
-pub(crate) struct AggregateOp<'p> {
+/// The operator for GROUP BY and aggregates. As an [`Operator`] it streams, which requires the rows
+/// of each group to be adjacent. [`Self::run`] accepts any order.
+pub(super) struct AggregateOp<'p> {
     input: Op<'p>,
     groups: &'p [Expr],
     aggs: &'p [AggCall],
-    /// Whether the rows of each group are adjacent in the input, so that groups can be streamed.
-    pub(super) streams: bool,
     /// Input rows that have not been added to a group yet.
     pending: std::vec::IntoIter<Row>,
     /// The group being accumulated: its key, its state and the bytes reserved for it.
@@ -31,17 +31,12 @@ struct Group {
 }
 
 impl<'p> AggregateOp<'p> {
-    pub(super) fn new(
-        mut input: Op<'p>,
-        groups: &'p [Expr],
-        aggs: &'p [AggCall],
-        streams: bool,
-    ) -> Self {
+    pub(super) fn new(mut input: Op<'p>, groups: &'p [Expr], aggs: &'p [AggCall]) -> Self {
         if let Op::Scan(scan) = &mut input {
             scan.small_batches = true;
         }
         let pending = Vec::new().into_iter();
-        let mut op = Self { input, groups, aggs, streams, pending, current: None, done: false };
+        let mut op = Self { input, groups, aggs, pending, current: None, done: false };
         if groups.is_empty() {
             // Without GROUP BY there is exactly one group, even for empty input.
             op.current = Some((Vec::new(), op.group(), 0));
@@ -56,37 +51,6 @@ impl<'p> AggregateOp<'p> {
             .map(|a| Accumulator::new(a.kind, a.arg_type, a.result, a.distinct))
             .collect();
         Group { states, ordered: vec![Vec::new(); self.aggs.len()] }
-    }
-
-    /// Returns the next finished groups of a streaming aggregation.
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() && !self.done {
-            let Some(row) = self.pending.next() else {
-                match self.input.next(ctx).await? {
-                    Some(rows) => self.pending = rows.into_iter(),
-                    None => {
-                        self.done = true;
-                        self.end_group(ctx, &mut out).await?;
-                    }
-                }
-                continue;
-            };
-            ctx.yield_budget.spend().await?;
-            if !self.is_in_current_group(&ctx.eval(), &row)? {
-                self.end_group(ctx, &mut out).await?;
-                let eval = ctx.eval();
-                let key = self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
-                self.current = Some((key, self.group(), 0));
-            }
-            if let Some((_, group, held)) = &mut self.current {
-                let grown = add_row(&ctx.eval(), self.aggs, group, &row)?;
-                *held += grown;
-                ctx.reserve_memory(grown)?;
-            }
-            self.recycle(ctx, row);
-        }
-        Ok((!out.rows.is_empty()).then_some(out.rows))
     }
 
     /// Returns a row's allocation to the input scan for reuse.
@@ -151,6 +115,40 @@ impl<'p> AggregateOp<'p> {
             out.push(finish_group(ctx, self.aggs, key, group).await?);
         }
         Ok(out)
+    }
+}
+
+#[async_trait]
+impl Operator for AggregateOp<'_> {
+    /// Returns the next finished groups of a streaming aggregation.
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full() && !self.done {
+            let Some(row) = self.pending.next() else {
+                match self.input.next(ctx).await? {
+                    Some(rows) => self.pending = rows.into_iter(),
+                    None => {
+                        self.done = true;
+                        self.end_group(ctx, &mut out).await?;
+                    }
+                }
+                continue;
+            };
+            ctx.yield_budget.spend().await?;
+            if !self.is_in_current_group(&ctx.eval(), &row)? {
+                self.end_group(ctx, &mut out).await?;
+                let eval = ctx.eval();
+                let key = self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
+                self.current = Some((key, self.group(), 0));
+            }
+            if let Some((_, group, held)) = &mut self.current {
+                let grown = add_row(&ctx.eval(), self.aggs, group, &row)?;
+                *held += grown;
+                ctx.reserve_memory(grown)?;
+            }
+            self.recycle(ctx, row);
+        }
+        Ok((!out.rows.is_empty()).then_some(out.rows))
     }
 }
 

@@ -1,38 +1,55 @@
 //! The apply operator: runs correlated subqueries and async functions once per input row, and
 //! appends their values to the row.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::Op;
+use super::op::{BuildFn, Op, Operator};
 use crate::expr::quantified;
-use crate::plan::{ApplyItem, ApplyKind, Plan, SubqueryKind};
+use crate::plan::{ApplyItem, ApplyKind, SubqueryKind};
 
-/// Returns the next rows of `input` with the values appended. `pending` holds rows that were read
-/// but not processed yet.
-pub(super) async fn next(
-    ctx: &mut ExecCtx<'_>,
-    input: &mut Op<'_>,
-    items: &[ApplyItem],
-    pending: &mut std::vec::IntoIter<Row>,
-) -> Result<Option<Vec<Row>>> {
-    if pending.len() == 0 {
-        let Some(rows) = input.next(ctx).await? else { return Ok(None) };
-        *pending = rows.into_iter();
+/// The operator that appends the values of `items` to each input row.
+pub(super) struct ApplyOp<'p> {
+    input: Op<'p>,
+    items: &'p [ApplyItem],
+    build: BuildFn,
+    /// Input rows whose subqueries have not run yet.
+    pending: std::vec::IntoIter<Row>,
+}
+
+impl<'p> ApplyOp<'p> {
+    pub(super) fn new(input: Op<'p>, items: &'p [ApplyItem], build: BuildFn) -> Self {
+        Self { input, items, build, pending: Vec::new().into_iter() }
     }
-    let mut out = OutputBatch::new(ctx);
-    while !out.is_full()
-        && let Some(row) = pending.next()
-    {
-        ctx.yield_budget.spend().await?;
-        out.push(apply(ctx, row, items).await?)?;
+}
+
+#[async_trait]
+impl Operator for ApplyOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        if self.pending.len() == 0 {
+            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+            self.pending = rows.into_iter();
+        }
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full()
+            && let Some(row) = self.pending.next()
+        {
+            ctx.yield_budget.spend().await?;
+            out.push(apply(ctx, row, self.items, self.build).await?)?;
+        }
+        Ok(Some(out.rows))
     }
-    Ok(Some(out.rows))
 }
 
 /// Appends the value of each item to a row, or NULL if the item's guard condition is false.
-pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyItem]) -> Result<Row> {
+pub(super) async fn apply(
+    ctx: &mut ExecCtx<'_>,
+    mut row: Row,
+    items: &[ApplyItem],
+    build: BuildFn,
+) -> Result<Row> {
     for item in items {
         if let Some(when) = &item.when
             && !when.eval_bool(&ctx.eval(), &row)?
@@ -45,7 +62,7 @@ pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyIte
         let before = ctx.memory;
         ctx.outer.push(row);
         let value = match &item.kind {
-            ApplyKind::Subquery(kind, plan) => subquery(ctx, *kind, plan, &operands).await,
+            ApplyKind::Subquery(kind, plan) => subquery(ctx, *kind, build(plan), &operands).await,
             ApplyKind::Call(function) => {
                 Box::pin(super::waiting::call(ctx, *function, &operands)).await
             }
@@ -62,10 +79,10 @@ pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyIte
 async fn subquery(
     ctx: &mut ExecCtx<'_>,
     kind: SubqueryKind,
-    plan: &Plan,
+    mut query: Op<'_>,
     operands: &[Datum],
 ) -> Result<Datum> {
-    let rows = Op::new(plan).drain(ctx).await?;
+    let rows = query.drain(ctx).await?;
     match kind {
         SubqueryKind::Scalar => scalar(rows),
         SubqueryKind::Exists => Ok(Datum::Bool(!rows.is_empty())),

@@ -1,13 +1,15 @@
 //! `count(*)` pushed down to the ranges, which count their keys without returning rows.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
+use super::op::Operator;
 use super::scan::ScanOp;
 use crate::plan::Scan;
 
 /// The operator that counts the rows of a scan.
-pub(crate) struct CountOp<'p> {
+pub(super) struct CountOp<'p> {
     scan: ScanOp<'p>,
     /// The number of output columns, each of which holds the count.
     width: usize,
@@ -18,8 +20,11 @@ impl<'p> CountOp<'p> {
     pub(super) fn new(scan: &'p Scan, width: usize) -> Self {
         Self { scan: ScanOp::new(scan), width, done: false }
     }
+}
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+#[async_trait]
+impl Operator for CountOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if std::mem::replace(&mut self.done, true) {
             return Ok(None);
         }

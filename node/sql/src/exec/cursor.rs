@@ -24,9 +24,10 @@ use crdb_value::{Datum, Result, SqlError};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
+use super::build::build;
 use super::context::row_memory;
 use super::txn_slot::{BorrowedTxn, RowBatch, TxnSlot};
-use super::{ExecCtx, Op, StatementTxn};
+use super::{ExecCtx, StatementTxn};
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
@@ -113,7 +114,7 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     let txn = StatementTxn::borrowed(borrowed, lock_timeout);
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);
     ctx.run_slots(query).await?;
-    let mut root = Op::new(&query.root);
+    let mut root = build(&query.root);
     while let Some(rows) = root.next(&mut ctx).await? {
         let mut bytes = 0;
         for row in &rows {

@@ -1,19 +1,21 @@
 //! Hash joins that build on the right side, and nested loop joins if there is no equality
 //! condition.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::Op;
+use super::op::{BuildFn, Op, Operator};
 use crate::expr::{EvalCtx, Expr};
 use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 
 /// The operator for hash, lookup and nested loop joins.
-pub(crate) struct JoinOp<'p> {
+pub(super) struct JoinOp<'p> {
     join: &'p Join,
     left: Op<'p>,
     right: Op<'p>,
+    build: BuildFn,
     built: Option<BuildSide>,
     /// Set for a lookup join, which reads only the right rows that match each left batch, because a
     /// locking scan must not touch other rows. Maps the join keys to the right table's leading key
@@ -35,16 +37,17 @@ struct BuildSide {
 }
 
 impl<'p> JoinOp<'p> {
-    pub(super) fn new(join: &'p Join) -> Self {
-        let right = Op::new(&join.right);
+    pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
+        let right = build(&join.right);
         let keeps_right = matches!(join.kind, JoinKind::Right | JoinKind::Full);
         let lookup = as_full_scan(&right).filter(|scan| scan.lock.is_some() && !keeps_right);
         let lookup =
             lookup.and_then(|scan| KeyLookup::new(&scan.table, join.keys.iter().map(|(_, r)| r)));
         Self {
             join,
-            left: Op::new(&join.left),
+            left: build(&join.left),
             right,
+            build,
             built: None,
             lookup,
             held: 0,
@@ -53,54 +56,7 @@ impl<'p> JoinOp<'p> {
         }
     }
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        if self.lookup.is_some() && self.pending.len() == 0 {
-            self.look_up(ctx).await?;
-        }
-        if self.left_done {
-            return Ok(None);
-        }
-        if self.built.is_none() {
-            self.built = Some(self.build(ctx).await?);
-        }
-        let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
-        let Some(built) = &mut self.built else { return Ok(None) };
-        if built.rows.is_empty() && !keeps_left && self.lookup.is_none() {
-            self.left_done = true;
-            return Ok(None);
-        }
-        if self.pending.len() == 0
-            && self.lookup.is_none()
-            && let Some(rows) = self.left.next(ctx).await?
-        {
-            self.pending = rows.into_iter();
-        } else if self.pending.len() == 0 && self.lookup.is_none() {
-            self.left_done = true;
-            if !matches!(self.join.kind, JoinKind::Right | JoinKind::Full) {
-                return Ok(None);
-            }
-            return unmatched_right_rows(ctx, self.join, built).await.map(Some);
-        }
-        // One left batch may have very many matches, so stop when the output batch is full.
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full()
-            && let Some(left) = self.pending.next()
-        {
-            ctx.yield_budget.spend().await?;
-            // The positions of the right rows with equal keys, or `None` if there are no keys.
-            let equal = if self.join.keys.is_empty() {
-                None
-            } else {
-                let key = keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), &left)?;
-                Some(key.and_then(|key| built.table.get(&key)).map_or(&[][..], Vec::as_slice))
-            };
-            let right = (built.rows.as_slice(), equal, built.matched.as_mut_slice());
-            probe(ctx, self.join, right, left, keeps_left, &mut out).await?;
-        }
-        Ok(Some(out.rows))
-    }
-
-    async fn build(&mut self, ctx: &mut ExecCtx<'_>) -> Result<BuildSide> {
+    async fn build_hash_table(&mut self, ctx: &mut ExecCtx<'_>) -> Result<BuildSide> {
         let rows = self.right.drain(ctx).await?;
         let mut table: RowMap<Vec<usize>> = RowMap::default();
         if !self.join.keys.is_empty() {
@@ -148,16 +104,66 @@ impl<'p> JoinOp<'p> {
             ctx.yield_budget.spend().await?;
             matches.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
         }
-        self.right = Op::new(&self.join.right);
+        self.right = (self.build)(&self.join.right);
         if let (Op::Scan(op), Some(lookup)) = (&mut self.right, &self.lookup)
             && let Some(scan) = op.as_full_scan()
         {
             op.narrow(lookup.spans(scan, matches.iter()));
         }
-        self.built = Some(self.build(ctx).await?);
+        self.built = Some(self.build_hash_table(ctx).await?);
         self.held = ctx.memory.saturating_sub(before);
         self.pending = rows.into_iter();
         Ok(())
+    }
+}
+
+#[async_trait]
+impl Operator for JoinOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        if self.lookup.is_some() && self.pending.len() == 0 {
+            self.look_up(ctx).await?;
+        }
+        if self.left_done {
+            return Ok(None);
+        }
+        if self.built.is_none() {
+            self.built = Some(self.build_hash_table(ctx).await?);
+        }
+        let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
+        let Some(built) = &mut self.built else { return Ok(None) };
+        if built.rows.is_empty() && !keeps_left && self.lookup.is_none() {
+            self.left_done = true;
+            return Ok(None);
+        }
+        if self.pending.len() == 0
+            && self.lookup.is_none()
+            && let Some(rows) = self.left.next(ctx).await?
+        {
+            self.pending = rows.into_iter();
+        } else if self.pending.len() == 0 && self.lookup.is_none() {
+            self.left_done = true;
+            if !matches!(self.join.kind, JoinKind::Right | JoinKind::Full) {
+                return Ok(None);
+            }
+            return unmatched_right_rows(ctx, self.join, built).await.map(Some);
+        }
+        // One left batch may have very many matches, so stop when the output batch is full.
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full()
+            && let Some(left) = self.pending.next()
+        {
+            ctx.yield_budget.spend().await?;
+            // The positions of the right rows with equal keys, or `None` if there are no keys.
+            let equal = if self.join.keys.is_empty() {
+                None
+            } else {
+                let key = keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), &left)?;
+                Some(key.and_then(|key| built.table.get(&key)).map_or(&[][..], Vec::as_slice))
+            };
+            let right = (built.rows.as_slice(), equal, built.matched.as_mut_slice());
+            probe(ctx, self.join, right, left, keeps_left, &mut out, self.build).await?;
+        }
+        Ok(Some(out.rows))
     }
 }
 
@@ -222,6 +228,7 @@ pub(super) async fn probe(
     left: Row,
     keeps_left: bool,
     out: &mut OutputBatch,
+    build: BuildFn,
 ) -> Result<()> {
     let mut found = false;
     for nth in 0..equal.map_or(rows.len(), <[usize]>::len) {
@@ -237,7 +244,7 @@ pub(super) async fn probe(
             continue;
         }
         if let Some((items, condition)) = &join.subquery_filter {
-            pair = super::apply::apply(ctx, pair, items).await?;
+            pair = super::apply::apply(ctx, pair, items, build).await?;
             if !condition.eval_bool(&ctx.eval(), &pair)? {
                 continue;
             }

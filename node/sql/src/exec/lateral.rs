@@ -1,26 +1,31 @@
 //! Lateral joins, whose right side refers to the left row and runs again for each one.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::Op;
+use super::op::{BuildFn, Op, Operator};
 use crate::plan::LateralJoin;
 
 /// The operator for lateral joins.
-pub(crate) struct LateralOp<'p> {
+pub(super) struct LateralOp<'p> {
     join: &'p LateralJoin,
     left: Op<'p>,
+    build: BuildFn,
     /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
 }
 
 impl<'p> LateralOp<'p> {
-    pub(super) fn new(join: &'p LateralJoin) -> Self {
-        Self { join, left: Op::new(&join.left), pending: Vec::new().into_iter() }
+    pub(super) fn new(join: &'p LateralJoin, build: BuildFn) -> Self {
+        Self { join, left: build(&join.left), build, pending: Vec::new().into_iter() }
     }
+}
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+#[async_trait]
+impl Operator for LateralOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if self.pending.len() == 0 {
             let Some(rows) = self.left.next(ctx).await? else { return Ok(None) };
             self.pending = rows.into_iter();
@@ -32,7 +37,7 @@ impl<'p> LateralOp<'p> {
             ctx.yield_budget.spend().await?;
             let before = ctx.memory;
             ctx.outer.push(left);
-            let right = Op::new(&self.join.right).drain(ctx).await;
+            let right = (self.build)(&self.join.right).drain(ctx).await;
             let left = ctx.outer.pop().unwrap_or_default();
             ctx.memory = before;
             combine(ctx, self.join, left, right?, &mut out).await?;

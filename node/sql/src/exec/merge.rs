@@ -3,19 +3,21 @@
 
 use std::cmp::Ordering;
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::context::row_memory;
 use super::join::{pad_left, pad_right, probe};
-use super::op::Op;
+use super::op::{BuildFn, Op, Operator};
 use crate::plan::{Join, JoinKind, MergeKey};
 
 /// The operator for merge joins.
-pub(crate) struct MergeOp<'p> {
+pub(super) struct MergeOp<'p> {
     join: &'p Join,
     keys: Vec<MergeKey>,
+    build: BuildFn,
     left: Side<'p>,
     right: Side<'p>,
     /// The current group: right rows with equal keys.
@@ -66,27 +68,17 @@ fn compare(keys: &[MergeKey], left: &Row, right: &Row) -> Ordering {
 }
 
 impl<'p> MergeOp<'p> {
-    pub(super) fn new(join: &'p Join, keys: Vec<MergeKey>) -> Self {
+    pub(super) fn new(join: &'p Join, keys: Vec<MergeKey>, build: BuildFn) -> Self {
         Self {
             join,
             keys,
-            left: Side::new(Op::new(&join.left)),
-            right: Side::new(Op::new(&join.right)),
+            build,
+            left: Side::new(build(&join.left)),
+            right: Side::new(build(&join.right)),
             group: Vec::new(),
             matched: Vec::new(),
             held: 0,
         }
-    }
-
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = OutputBatch::new(ctx);
-        while !out.is_full() {
-            ctx.yield_budget.spend().await?;
-            if !self.step(ctx, &mut out).await? {
-                return Ok((!out.rows.is_empty()).then_some(out.rows));
-            }
-        }
-        Ok(Some(out.rows))
     }
 
     fn keeps_left(&self) -> bool {
@@ -109,7 +101,8 @@ impl<'p> MergeOp<'p> {
                 if let Some(left) = self.left.rows.next() {
                     let keeps_left = self.keeps_left();
                     let (rows, matched) = (&self.group, &mut self.matched);
-                    probe(ctx, self.join, (rows, None, matched), left, keeps_left, out).await?;
+                    probe(ctx, self.join, (rows, None, matched), left, keeps_left, out, self.build)
+                        .await?;
                 }
                 return Ok(true);
             }
@@ -190,5 +183,19 @@ impl<'p> MergeOp<'p> {
             return Ok(false);
         }
         self.skip_right(out)
+    }
+}
+
+#[async_trait]
+impl Operator for MergeOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let mut out = OutputBatch::new(ctx);
+        while !out.is_full() {
+            ctx.yield_budget.spend().await?;
+            if !self.step(ctx, &mut out).await? {
+                return Ok((!out.rows.is_empty()).then_some(out.rows));
+            }
+        }
+        Ok(Some(out.rows))
     }
 }

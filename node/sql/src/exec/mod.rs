@@ -7,6 +7,8 @@
 mod aggregate;
 mod apply;
 mod batch;
+mod blocking;
+mod build;
 mod context;
 mod count;
 mod cursor;
@@ -21,6 +23,7 @@ mod scan;
 mod setop;
 mod sort;
 mod srf;
+mod streaming;
 mod txn;
 mod txn_slot;
 mod waiting;
@@ -28,7 +31,6 @@ mod write;
 
 pub(crate) use context::ExecCtx;
 pub(crate) use cursor::{Cursor, QueryContext};
-pub(crate) use op::Op;
 pub(crate) use txn::{StatementTxn, commit};
 pub(crate) use txn_slot::RowBatch;
 pub(crate) use write::{WriteOutcome, commit_statement, run_delete, run_insert, run_update};

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use crdb_value::{Datum, Result, Row, SqlError};
 
+use super::ExecCtx;
 use super::apply::{column_array, scalar};
 use super::batch::project;
+use super::build::build;
 use super::scan::read_point;
-use super::{ExecCtx, Op};
 use crate::expr::SlotValue;
 use crate::plan::{Plan, QueryPlan, SlotKind, SlotPlan};
 
@@ -28,7 +29,7 @@ impl ExecCtx<'_> {
     }
 
     async fn slot_value(&mut self, slot: &SlotPlan) -> Result<SlotValue> {
-        let rows = Op::new(&slot.plan).drain(self).await?;
+        let rows = build(&slot.plan).drain(self).await?;
         Ok(match slot.kind {
             SlotKind::Scalar => SlotValue::Value(scalar(rows)?),
             SlotKind::Exists => SlotValue::Value(Datum::Bool(!rows.is_empty())),
@@ -43,7 +44,7 @@ impl ExecCtx<'_> {
             return Ok(rows);
         }
         self.run_slots(query).await?;
-        Op::new(&query.root).drain(self).await
+        build(&query.root).drain(self).await
     }
 
     /// Runs a point read or a short VALUES list without building operators, which is the common

@@ -1,12 +1,13 @@
 //! The window functions `row_number`, `rank` and `dense_rank`, over input in window order.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
-use super::op::Op;
+use super::op::{Op, Operator};
 use crate::plan::{Ranking, Window};
 
-pub(crate) struct RankOp<'p> {
+pub(super) struct RankOp<'p> {
     input: Op<'p>,
     window: &'p Window,
     /// The window keys of the previous row.
@@ -20,8 +21,11 @@ impl<'p> RankOp<'p> {
     pub(super) fn new(input: Op<'p>, window: &'p Window) -> Self {
         Self { input, window, last: None, rows: 0, rank: 0 }
     }
+}
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+#[async_trait]
+impl Operator for RankOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
         for row in &mut rows {
             ctx.yield_budget.spend().await?;

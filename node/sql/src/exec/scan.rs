@@ -24,7 +24,7 @@ use crate::kv::Batch;
 use crate::plan::{LockWait, Point, Scan};
 
 /// The operator for table scans and key lookups.
-pub(crate) struct ScanOp<'p> {
+pub(super) struct ScanOp<'p> {
     scan: &'p Scan,
     decoder: RowDecoder<'p>,
     /// Spans that replace those of the scan's constraint, if a join narrowed the scan.

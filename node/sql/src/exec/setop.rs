@@ -1,13 +1,14 @@
 //! UNION, INTERSECT and EXCEPT.
 
+use async_trait::async_trait;
 use crdb_value::{Result, Row, RowMap};
 
 use super::ExecCtx;
-use super::op::Op;
+use super::op::{Op, Operator};
 use crate::plan::SetKind;
 
 /// The operator for UNION, INTERSECT and EXCEPT.
-pub(crate) struct SetOperation<'p> {
+pub(super) struct SetOperation<'p> {
     kind: SetKind,
     all: bool,
     left: Op<'p>,
@@ -24,7 +25,33 @@ impl<'p> SetOperation<'p> {
         Self { kind, all, left, right, left_done: false, counts: None, seen: RowMap::default() }
     }
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+    async fn next_union(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let mut rows = None;
+        if !self.left_done {
+            rows = self.left.next(ctx).await?;
+            self.left_done = rows.is_none();
+        }
+        if self.left_done {
+            rows = self.right.next(ctx).await?;
+        }
+        let Some(rows) = rows else { return Ok(None) };
+        if self.all {
+            return Ok(Some(rows));
+        }
+        let mut out = Vec::with_capacity(rows.len());
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            if insert_if_new(ctx, &mut self.seen, &row)? {
+                out.push(row);
+            }
+        }
+        Ok(Some(out))
+    }
+}
+
+#[async_trait]
+impl Operator for SetOperation<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if self.kind == SetKind::Union {
             return self.next_union(ctx).await;
         }
@@ -51,29 +78,6 @@ impl<'p> SetOperation<'p> {
                 _ => self.kind == SetKind::Except,
             };
             if keep && (self.all || insert_if_new(ctx, &mut self.seen, &row)?) {
-                out.push(row);
-            }
-        }
-        Ok(Some(out))
-    }
-
-    async fn next_union(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut rows = None;
-        if !self.left_done {
-            rows = self.left.next(ctx).await?;
-            self.left_done = rows.is_none();
-        }
-        if self.left_done {
-            rows = self.right.next(ctx).await?;
-        }
-        let Some(rows) = rows else { return Ok(None) };
-        if self.all {
-            return Ok(Some(rows));
-        }
-        let mut out = Vec::with_capacity(rows.len());
-        for row in rows {
-            ctx.yield_budget.spend().await?;
-            if insert_if_new(ctx, &mut self.seen, &row)? {
                 out.push(row);
             }
         }

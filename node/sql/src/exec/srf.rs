@@ -1,16 +1,17 @@
 //! Set-returning functions, such as `generate_series` and `unnest`.
 
+use async_trait::async_trait;
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
-use super::op::Op;
+use super::op::{Op, Operator};
 use crate::expr::{Expr, SrfKind};
 use crate::func::{json, op, regexp_matches, regexp_split};
 
 /// The operator that expands each input row by the results of set-returning functions. A single
 /// integer series is streamed, so its length is not limited by memory.
-pub(crate) struct ProjectSetOp<'p> {
+pub(super) struct ProjectSetOp<'p> {
     input: Op<'p>,
     calls: &'p [(SrfKind, Vec<Expr>)],
     /// Input rows that have not been expanded yet.
@@ -30,8 +31,11 @@ impl<'p> ProjectSetOp<'p> {
     pub(super) fn new(input: Op<'p>, calls: &'p [(SrfKind, Vec<Expr>)]) -> Self {
         Self { input, calls, rows: Vec::new().into_iter(), series: None }
     }
+}
 
-    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+#[async_trait]
+impl Operator for ProjectSetOp<'_> {
+    async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         let mut out = OutputBatch::new(ctx);
         while !out.is_full() {
             ctx.yield_budget.spend().await?;

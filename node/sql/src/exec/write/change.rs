@@ -9,7 +9,8 @@ use super::rows::{WriteOutcome, apply_assignments, evaluate_returning, insert_ro
 use super::unique::{identity, unique_violation};
 use super::writer::RowWriter;
 use crate::encoding::encode_row_key;
-use crate::exec::{ExecCtx, Op};
+use crate::exec::ExecCtx;
+use crate::exec::build::build;
 use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};
 
 /// Runs an UPDATE.
@@ -27,7 +28,7 @@ async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Wr
     let table = &plan.table;
     let width = table.columns.len();
     ctx.run_slots(&plan.query).await?;
-    let mut query = Op::new(&plan.query.root);
+    let mut query = build(&plan.query.root);
     let mut outcome = WriteOutcome::default();
     while let Some(input) = query.next(ctx).await? {
         outcome.count += input.len();
@@ -135,7 +136,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
 async fn delete_streaming(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     ctx.run_slots(&plan.query).await?;
-    let mut query = Op::new(&plan.query.root);
+    let mut query = build(&plan.query.root);
     let mut outcome = WriteOutcome::default();
     while let Some(input) = query.next(ctx).await? {
         outcome.count += input.len();

@@ -12,7 +12,8 @@ use super::unique::{identity, lock_rows, unique_violation};
 use super::writer::RowWriter;
 use crate::catalog::TableDesc;
 use crate::encoding::{RowDecoder, has_exact_keys};
-use crate::exec::{ExecCtx, Op};
+use crate::exec::ExecCtx;
+use crate::exec::build::build;
 use crate::plan::{Conflict, InsertPlan, Plan};
 
 /// The keys that a statement has already written, to detect a row that is affected twice.
@@ -90,7 +91,7 @@ fn can_stream(plan: &InsertPlan) -> bool {
 /// duplicate key error.
 async fn insert_streaming(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     ctx.run_slots(&plan.query).await?;
-    let mut query = Op::new(&plan.query.root);
+    let mut query = build(&plan.query.root);
     let mut seen = WrittenKeys::default();
     let first = query.next(ctx).await?.unwrap_or_default();
     let mut batch = query.next(ctx).await?;

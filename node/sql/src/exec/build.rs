@@ -1,0 +1,75 @@
+//! Builds the operator tree for a plan.
+
+use super::aggregate::AggregateOp;
+use super::apply::ApplyOp;
+use super::blocking::BlockingOp;
+use super::count::CountOp;
+use super::join::JoinOp;
+use super::lateral::LateralOp;
+use super::merge::MergeOp;
+use super::op::Op;
+use super::rank::RankOp;
+use super::recursive::RecursiveOp;
+use super::scan::ScanOp;
+use super::setop::SetOperation;
+use super::srf::ProjectSetOp;
+use super::streaming::{
+    DistinctOp, EnclosingOp, FilterOp, LimitOp, OrdinalityOp, ProjectOp, ValuesOp,
+};
+use crate::plan::Plan;
+
+/// Builds the operator tree for a plan.
+pub(super) fn build(plan: &Plan) -> Op<'_> {
+    crdb_value::stack::maybe_grow(|| build_node(plan))
+}
+
+fn build_node(plan: &Plan) -> Op<'_> {
+    match plan {
+        Plan::Values(rows) => Op::new(ValuesOp::new(rows)),
+        Plan::Scan(scan) => Op::Scan(Box::new(ScanOp::new(scan))),
+        Plan::Virtual(table) => Op::new(BlockingOp::Virtual(table)),
+        Plan::Show(show) => Op::new(BlockingOp::Show(show)),
+        Plan::Filter { input, predicate } => Op::new(FilterOp { input: build(input), predicate }),
+        Plan::Project { input, exprs } => Op::new(ProjectOp::new(build(input), exprs)),
+        Plan::ProjectSet { input, calls } => Op::new(ProjectSetOp::new(build(input), calls)),
+        Plan::Ordinality(input) => Op::new(OrdinalityOp::new(build(input))),
+        Plan::Join(join) => match join.merge_keys() {
+            Some(keys) => Op::new(MergeOp::new(join, keys, build)),
+            None => Op::new(JoinOp::new(join, build)),
+        },
+        Plan::LateralJoin(join) => Op::new(LateralOp::new(join, build)),
+        Plan::Aggregate { input, groups, aggs } => {
+            if let Some(scan) = input.countable_scan(groups, aggs) {
+                return Op::new(CountOp::new(scan, aggs.len()));
+            }
+            let aggregate = AggregateOp::new(build(input), groups, aggs);
+            match input.is_grouped(Some(groups)) {
+                true => Op::new(aggregate),
+                false => Op::new(BlockingOp::HashAggregate(Box::new(aggregate))),
+            }
+        }
+        Plan::Sort { input, keys } => {
+            Op::new(BlockingOp::Sort { input: build(input), keys, limit: None })
+        }
+        Plan::Limit { input, limit, offset } => {
+            Op::new(LimitOp::new(build(input), limit.as_ref(), offset.as_ref()))
+        }
+        Plan::Distinct { input, on } => {
+            let on = on.as_deref();
+            Op::new(DistinctOp::new(build(input), on, input.is_grouped(on)))
+        }
+        Plan::SetOp { kind, all, left, right } => {
+            Op::new(SetOperation::new(*kind, *all, build(left), build(right)))
+        }
+        Plan::Enclosing { input, levels } => {
+            Op::new(EnclosingOp { input: build(input), levels: *levels })
+        }
+        Plan::Recursive(plan) => Op::new(RecursiveOp::new(plan, build)),
+        Plan::WorkTable(number) => Op::new(BlockingOp::WorkTable(*number)),
+        Plan::Rank { input, window } => Op::new(RankOp::new(build(input), window)),
+        Plan::Shared { number, plan } => {
+            Op::new(BlockingOp::Shared { number: *number, plan, build })
+        }
+        Plan::Apply { input, items } => Op::new(ApplyOp::new(build(input), items, build)),
+    }
+}
