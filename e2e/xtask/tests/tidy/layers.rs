@@ -79,11 +79,6 @@ const SERVER: Layers = &[
 
 /// The limit on the files in one import cycle.
 const MAX_CYCLE: usize = 2;
-/// The cycles of recursive types, which are allowed: each as its crate, one module and its size.
-const RECURSIVE: &[(&str, &str, usize)] = &[
-    // Expressions, queries and data-modifying statements contain each other.
-    ("node/sqlfront", "ast::expr", 4),
-];
 
 fn graph_of(crate_dir: &Path) -> Graph {
     graph(|file| std::fs::read_to_string(root().join(crate_dir).join("src").join(file)).ok())
@@ -136,7 +131,6 @@ fn server_is_layered() {
 #[test]
 fn import_cycles_are_small() {
     let mut violations = Vec::new();
-    let mut allowed = RECURSIVE.to_vec();
     for manifest in files().iter().filter(|file| file.path.ends_with("Cargo.toml")) {
         let crate_dir = manifest.path.parent().expect("a manifest is in a directory");
         let graph = graph_of(crate_dir);
@@ -145,17 +139,8 @@ fn import_cycles_are_small() {
         println!("{}: {} files, largest cycle {largest}", crate_dir.display(), graph.len());
         for cycle in cycles.iter().filter(|cycle| cycle.len() > MAX_CYCLE) {
             let names: Vec<String> = cycle.iter().map(|module| module.join("::")).collect();
-            let exception = allowed.iter().position(|(dir, module, size)| {
-                crate_dir == Path::new(dir)
-                    && names.iter().any(|it| it == module)
-                    && names.len() == *size
-            });
-            match exception {
-                Some(position) => drop(allowed.remove(position)),
-                None => violations.push(format!("{}: {}", crate_dir.display(), names.join(", "))),
-            }
+            violations.push(format!("{}: {}", crate_dir.display(), names.join(", ")));
         }
     }
-    violations.extend(allowed.iter().map(|stale| format!("{stale:?} is allowed but is no cycle")));
     none(&format!("an import cycle spans at most {MAX_CYCLE} files"), &violations);
 }

@@ -15,7 +15,6 @@
 mod admin;
 mod display;
 mod display_statement;
-mod dml;
 mod expr;
 mod list;
 mod name;
@@ -30,10 +29,6 @@ pub use admin::{
     AddPrimaryKey, Cancel, CancelIds, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget,
     RangeIds, Relocate, Scatter, SplitAt, UnsplitAt,
 };
-pub use dml::{
-    Assignment, AssignmentTarget, ConflictTarget, DataStatement, Delete, Insert, InsertSource,
-    OnConflict, Update,
-};
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
     Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
@@ -41,11 +36,12 @@ pub use expr::{
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
 pub use query::{
-    Cte, Distinct, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OrderBy, Query,
-    QueryBody, Select, SelectItem, SetOp, ShowSource, TableAlias, TableExpr, TableFunction,
-    TableRef, Values, With,
+    Assignment, AssignmentTarget, ConflictTarget, Cte, DataStatement, Delete, Distinct, Insert,
+    InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,
+    OrderBy, Query, QueryBody, Select, SelectItem, SetOp, Show, ShowSource, TableAlias, TableExpr,
+    TableFunction, TableRef, Update, Values, With,
 };
-pub use show::{Activity, RangesTarget, Show};
+pub use show::{Activity, RangesTarget, ShowStatement};
 pub use statement::{
     BeginMode, ColumnDef, CreateDatabase, CreateTable, DiscardTarget, DropBehavior, DropDatabase,
     DropTable, Explain, ForeignKey, IndexColumn, IsolationLevel, Maintenance, SetScope, SetValue,

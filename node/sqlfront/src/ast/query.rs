@@ -1,5 +1,6 @@
-//! Queries: SELECT, VALUES, set operations and FROM items.
+//! Queries and data-modifying statements, which contain each other.
 
+use super::show::ShowStatement;
 use super::{Expr, FunctionCall, Ident, ObjectName, Pos, TypeName, WindowSpec};
 
 /// A query with its outer clauses.
@@ -145,7 +146,7 @@ pub struct Cte {
     /// `MATERIALIZED` (true) or `NOT MATERIALIZED` (false), if written.
     pub materialized: Option<bool>,
     /// The CTE's body: a query, or an INSERT, UPDATE or DELETE with RETURNING.
-    pub statement: super::DataStatement,
+    pub statement: DataStatement,
 }
 
 /// An item of FROM.
@@ -174,11 +175,14 @@ pub enum TableExpr {
     Join(Box<Join>),
 }
 
+/// A SHOW statement with parsed expressions as its arguments.
+pub type Show = ShowStatement<Expr>;
+
 /// `[SHOW ...]` as an item of FROM.
 #[derive(Clone, Debug)]
 pub struct ShowSource {
     /// The SHOW.
-    pub show: super::Show,
+    pub show: Show,
     /// The alias.
     pub alias: Option<TableAlias>,
     /// `WITH ORDINALITY`.
@@ -302,4 +306,127 @@ pub enum LockStrength {
     NoKeyUpdate,
     /// `FOR UPDATE`.
     Update,
+}
+
+/// A query or a data change: the statements that can be the body of a CTE.
+#[derive(Clone, Debug)]
+pub enum DataStatement {
+    /// SELECT, VALUES, TABLE, set operations.
+    Query(Box<Query>),
+    /// INSERT and UPSERT.
+    Insert(Box<Insert>),
+    /// UPDATE.
+    Update(Box<Update>),
+    /// DELETE.
+    Delete(Box<Delete>),
+}
+
+/// INSERT or UPSERT.
+#[derive(Clone, Debug)]
+pub struct Insert {
+    /// The table.
+    pub table: ObjectName,
+    /// `AS alias`.
+    pub alias: Option<Ident>,
+    /// The named columns; empty when none were named.
+    pub columns: Vec<Ident>,
+    /// The source of the rows.
+    pub source: InsertSource,
+    /// Whether it was spelled UPSERT.
+    pub upsert: bool,
+    /// `ON CONFLICT`.
+    pub on_conflict: Option<OnConflict>,
+    /// `RETURNING`; empty when absent or `RETURNING NOTHING`.
+    pub returning: Vec<SelectItem>,
+    /// `WITH ...`.
+    pub with: Option<With>,
+}
+
+/// The source of an INSERT's rows.
+#[derive(Clone, Debug)]
+pub enum InsertSource {
+    /// `DEFAULT VALUES`.
+    DefaultValues,
+    /// `VALUES ...` or `SELECT ...`.
+    Query(Box<Query>),
+}
+
+/// `ON CONFLICT [target] DO ...`.
+#[derive(Clone, Debug)]
+pub struct OnConflict {
+    /// The columns or constraint whose conflicts are handled.
+    pub target: Option<ConflictTarget>,
+    /// The assignments of `DO UPDATE SET`; `None` for `DO NOTHING`.
+    pub update: Option<Vec<Assignment>>,
+    /// `WHERE` of the DO UPDATE.
+    pub filter: Option<Expr>,
+    /// The position of the table's name, which errors about the clause use.
+    pub pos: Pos,
+}
+
+/// The target of an ON CONFLICT.
+#[derive(Clone, Debug)]
+pub enum ConflictTarget {
+    /// `(a, b)`.
+    Columns(Vec<Ident>),
+    /// `ON CONSTRAINT name`.
+    Constraint(ObjectName),
+}
+
+/// UPDATE.
+#[derive(Clone, Debug)]
+pub struct Update {
+    /// The table, with its alias.
+    pub table: TableRef,
+    /// `SET`.
+    pub assignments: Vec<Assignment>,
+    /// `FROM`.
+    pub from: Vec<TableExpr>,
+    /// `WHERE`.
+    pub filter: Option<Expr>,
+    /// `ORDER BY`.
+    pub order_by: Vec<OrderBy>,
+    /// `LIMIT`.
+    pub limit: Option<Expr>,
+    /// `RETURNING`; empty when absent.
+    pub returning: Vec<SelectItem>,
+    /// `WITH ...`.
+    pub with: Option<With>,
+}
+
+/// One assignment of SET.
+#[derive(Clone, Debug)]
+pub struct Assignment {
+    /// The column or columns to assign.
+    pub target: AssignmentTarget,
+    /// The value.
+    pub value: Expr,
+}
+
+/// The left side of an assignment.
+#[derive(Clone, Debug)]
+pub enum AssignmentTarget {
+    /// `a = ...`.
+    Column(Ident),
+    /// `(a, b) = ...`.
+    Columns(Vec<Ident>),
+}
+
+/// DELETE.
+#[derive(Clone, Debug)]
+pub struct Delete {
+    /// The table, with its alias.
+    pub table: TableRef,
+    /// `USING`.
+    pub using: Vec<TableExpr>,
+    /// `WHERE`.
+    pub filter: Option<Expr>,
+    /// `ORDER BY`.
+    pub order_by: Vec<OrderBy>,
+    /// `LIMIT`.
+    pub limit: Option<Expr>,
+    /// `RETURNING`; empty when absent.
+    pub returning: Vec<SelectItem>,
+    /// `WITH ...`.
+    pub with: Option<With>,
 }

@@ -3,11 +3,11 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::list::list;
-use super::{Expr, Ident, ObjectName, Pos, TableOrIndex, ZoneTarget};
+use super::{Ident, ObjectName, Pos, TableOrIndex, ZoneTarget};
 
-/// A SHOW statement.
+/// A SHOW statement whose arguments are expressions of type `E`.
 #[derive(Clone, Debug)]
-pub enum Show {
+pub enum ShowStatement<E> {
     /// `SHOW DATABASES`.
     Databases,
     /// `SHOW SCHEMAS [FROM db]`.
@@ -80,7 +80,7 @@ pub enum Show {
         /// The table or index.
         of: TableOrIndex,
         /// The row's key.
-        values: Vec<Expr>,
+        values: Vec<E>,
         /// The position of the row.
         pos: Pos,
     },
@@ -136,7 +136,7 @@ pub enum Activity {
     Transactions,
 }
 
-impl Display for Show {
+impl<E: Display> Display for ShowStatement<E> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("SHOW ")?;
         match self {
