@@ -16,6 +16,8 @@ use crate::workspace::{Profile, TEST_SELECTION, Workspace};
 const SIM_SEEDS: u64 = 500;
 /// The number of unit test binaries that run concurrently, so that one long test idles no core.
 const UNIT_BINARIES: usize = 2;
+/// The binaries whose packages have no library. Rustdoc cannot document both under one name.
+const STANDALONE_BINARIES: [&str; 4] = ["crdb", "crdb-operator", "kubectl-crdb", "xtask"];
 
 /// The settings with which one tier runs.
 #[derive(Clone, Copy)]
@@ -60,7 +62,8 @@ impl Runner<'_> {
                 let clippy = format!("clippy {TEST_SELECTION} --all-targets -- -D warnings");
                 // Selecting examples enables the features of dev-dependencies, so rustdoc reuses
                 // the dependencies that clippy checked.
-                let doc = format!("doc {TEST_SELECTION} --no-deps --lib --bins --examples");
+                let bins = STANDALONE_BINARIES.map(|name| format!("--bin {name}")).join(" ");
+                let doc = format!("doc {TEST_SELECTION} --no-deps --lib --examples {bins}");
                 vec![
                     ("rustfmt", cargo("fmt --all --check")),
                     ("clippy", cargo(&clippy)),
