@@ -169,7 +169,8 @@ impl Schedule<'_> {
     /// Reports an error outside a tier's tests, and counts it as one failed test.
     fn failure(&self, tier: Tier, step: &str, error: &anyhow::Error) -> TierRun {
         self.workspace.progress().note(format_args!("error: {step} of {}: {error:#}", tier.name()));
-        let results = Results::of_step(step, false);
+        // The summary repeats the error, because CI may show only the end of the output.
+        let results = Results::of_step(&format!("{step}: {error}"), false);
         TierRun { tier, seed: self.seed, took: Duration::ZERO, results }
     }
 }
