@@ -10,7 +10,7 @@ use crdb_api::v1alpha1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::plan::without_scheduler;
+use crate::plan::strip_scheduler_messages;
 
 /// A Kubernetes event to publish for a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,24 +41,24 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
             OperationType::RestartPod => ("PodRestarted", format!("restarting {}", operation.slot)),
             OperationType::Drain => (
                 "DrainStarted",
-                format!("{} is being drained for spec.maintenance", node(operation)),
+                format!("{} is being drained for spec.maintenance", node_name(operation)),
             ),
             OperationType::Undrain => {
-                ("DrainEnded", format!("{} is being undrained", node(operation)))
+                ("DrainEnded", format!("{} is being undrained", node_name(operation)))
             }
             OperationType::Decommission => {
-                ("DecommissionStarted", format!("{} is being decommissioned", node(operation)))
+                ("DecommissionStarted", format!("{} is being decommissioned", node_name(operation)))
             }
             OperationType::Recommission => {
-                ("Recommissioned", format!("{} is being recommissioned", node(operation)))
+                ("Recommissioned", format!("{} is being recommissioned", node_name(operation)))
             }
             OperationType::RemoveSlot => {
                 let text = "is not a member: deleting its StatefulSet and keeping its volume";
-                ("SlotRemoved", format!("{} {text}", node(operation)))
+                ("SlotRemoved", format!("{} {text}", node_name(operation)))
             }
             OperationType::DeleteVolume => (
                 "VolumeDeleted",
-                format!("deleting the volume of decommissioned node {}", node(operation)),
+                format!("deleting the volume of decommissioned node {}", node_name(operation)),
             ),
             OperationType::ReplaceClaim => {
                 let text = "was never bound: recreating it from the current spec";
@@ -81,7 +81,8 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
         let flipped = before.is_none_or(|before| {
             // Each change in the handling of a lost node deserves an event.
             let lost = condition.reason == "NodeLost"
-                && without_scheduler(&before.message) != without_scheduler(&condition.message);
+                && strip_scheduler_messages(&before.message)
+                    != strip_scheduler_messages(&condition.message);
             (&before.status, &before.reason) != (&condition.status, &condition.reason) || lost
         });
         // The event for Ready already implies that Degraded has cleared.
@@ -133,7 +134,7 @@ fn zone_config_event(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Cluste
     Some(ClusterEvent { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
 }
 
-fn node(operation: &Operation) -> String {
+fn node_name(operation: &Operation) -> String {
     let id = operation.node_id.map(|id| format!("n{id} ")).unwrap_or_default();
     format!("{id}({})", operation.slot)
 }

@@ -50,7 +50,7 @@ pub enum TeardownStage {
 }
 
 /// Returns the reason why no claim of the cluster may be deleted, if there is one.
-fn veto(cluster: &CrdbCluster, remaining: &RemainingObjects) -> Option<&'static str> {
+fn retention_reason(cluster: &CrdbCluster, remaining: &RemainingObjects) -> Option<&'static str> {
     let spec = &cluster.spec;
     let release = cluster.metadata.labels.as_ref().and_then(|all| all.get(keys::LABEL_RELEASE));
     let mut finalizers = cluster.metadata.finalizers.iter().flatten();
@@ -72,7 +72,7 @@ fn veto(cluster: &CrdbCluster, remaining: &RemainingObjects) -> Option<&'static 
 pub fn next_stage(cluster: &CrdbCluster, remaining: &RemainingObjects) -> TeardownStage {
     let release =
         |why| TeardownStage::Release { kept: (!remaining.claims.is_empty()).then_some(why) };
-    if let Some(why) = veto(cluster, remaining) {
+    if let Some(why) = retention_reason(cluster, remaining) {
         return release(why);
     }
     // A StatefulSet would create a deleted claim again.

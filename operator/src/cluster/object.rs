@@ -6,7 +6,7 @@
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus};
 use crdb_api::{conditions, keys};
 use crdb_operator_core::events::events;
-use crdb_operator_core::status::worth_writing;
+use crdb_operator_core::status::should_write;
 use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::events::{Event, EventType};
 use kube::{Resource as _, ResourceExt as _};
@@ -85,7 +85,7 @@ impl<'a> ClusterObject<'a> {
         let written_at = ctx
             .clusters
             .with(key, |state| *state.status_written_at.get_or_insert_with(Instant::now));
-        if worth_writing(&self.status(), new, written_at.elapsed(), &ctx.limits) {
+        if should_write(&self.status(), new, written_at.elapsed(), &ctx.limits) {
             self.write_status(new).await?;
             ctx.clusters.with(key, |state| state.status_written_at = Some(Instant::now()));
         }

@@ -23,7 +23,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::network::port;
 use super::object::{Object, OperatorIdentity, cluster_metadata};
-use super::slot::{pod_security, probe, restricted};
+use super::slot::{container_security, pod_security, probe};
 use crate::node_pod::CONTAINER;
 use crate::plan::{Plan, Zone};
 use crate::validate::Desired;
@@ -232,7 +232,7 @@ impl Proxies<'_> {
             resources: Some(self.spec.resources.clone().unwrap_or(modest)),
             security_context: Some(SecurityContext {
                 read_only_root_filesystem: Some(true),
-                ..restricted()
+                ..container_security()
             }),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
             // The first success shows that one node trusts the proxy. The other nodes receive the

@@ -40,7 +40,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
         Object::Service(Box::new(network::http_service(desired))),
     ];
     if desired.spec.network_policy.enabled {
-        apply.push(Object::NetworkPolicy(Box::new(network::policy(desired, operator))));
+        apply.push(Object::NetworkPolicy(Box::new(network::network_policy(desired, operator))));
     }
     if plan.has_budget() {
         apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan.members))));

@@ -59,7 +59,7 @@ pub(super) fn sql_service(
     let external = wanted.type_ != ServiceType::ClusterIP;
     let zone_aware = desired.spec.load_balancer.zone_aware
         && desired.spec.pools.iter().any(|pool| pool.zone.is_some());
-    let distribution = same_zone(operator.kubernetes_minor).filter(|_| zone_aware);
+    let distribution = traffic_distribution(operator.kubernetes_minor).filter(|_| zone_aware);
     let ranges = &wanted.load_balancer_source_ranges;
     Service {
         metadata,
@@ -84,7 +84,7 @@ pub(super) fn sql_service(
 
 /// Returns the traffic distribution that prefers the client's zone, if this Kubernetes version has
 /// one without a feature gate.
-fn same_zone(kubernetes_minor: u32) -> Option<&'static str> {
+fn traffic_distribution(kubernetes_minor: u32) -> Option<&'static str> {
     match kubernetes_minor {
         ..=30 => None,
         31..=33 => Some("PreferClose"),
@@ -107,7 +107,7 @@ pub(super) fn http_service(desired: &Desired) -> Service {
 }
 
 /// Builds the policy that opens SQL and HTTP to all, and RPC only to the nodes and the operator.
-pub(super) fn policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkPolicy {
+pub(super) fn network_policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkPolicy {
     let open = |number: u16| NetworkPolicyPort {
         port: Some(IntOrString::Int(i32::from(number))),
         protocol: Some("TCP".to_owned()),

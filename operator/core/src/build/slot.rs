@@ -195,7 +195,7 @@ fn pod_template(
         // Users cannot set a security context: their containers are as restricted as the node's.
         let added = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
         for container in added.filter(|container| container.name != CONTAINER) {
-            container.security_context = Some(restricted());
+            container.security_context = Some(container_security());
         }
     }
     template
@@ -215,7 +215,7 @@ pub(super) fn pod_security() -> PodSecurityContext {
 }
 
 /// Returns a container security context without any privileges.
-pub(super) fn restricted() -> SecurityContext {
+pub(super) fn container_security() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         capabilities: Some(Capabilities { add: None, drop: Some(vec!["ALL".to_owned()]) }),
@@ -255,7 +255,7 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
         resources: resources.cloned(),
         security_context: Some(SecurityContext {
             read_only_root_filesystem: Some(true),
-            ..restricted()
+            ..container_security()
         }),
         // The end of the log, such as an unknown flag, becomes the failure message in the status.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
@@ -311,7 +311,7 @@ fn arguments(
         format!("--join={peers}.{}.svc:{RPC_PORT}", desired.namespace),
         format!("--store={MOUNT_PATH}/data"),
         "--no-auto-init".to_owned(),
-        format!("--cache={}", cache(resources)),
+        format!("--cache={}", cache_size(resources)),
     ];
     let locality = pool.locality();
     if !locality.is_empty() {
@@ -329,7 +329,7 @@ fn arguments(
 }
 
 /// Returns the cache size: a quarter of the memory limit.
-fn cache(resources: Option<&ResourceRequirements>) -> String {
+fn cache_size(resources: Option<&ResourceRequirements>) -> String {
     let limit = resources.and_then(|resources| resources.limits.as_ref()?.get("memory"));
     match limit.and_then(|limit| quantity::bytes(&limit.0)) {
         Some(bytes) => format!("{}MiB", (bytes / 4 / (1024 * 1024)).max(1)),

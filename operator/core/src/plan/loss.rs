@@ -22,7 +22,7 @@ pub(crate) const SCHEDULER: (&str, &str) = ("its pod is unschedulable (", "); ")
 
 /// Strips the scheduler's messages from a loss message. They change whenever a machine is added or
 /// removed.
-pub(crate) fn without_scheduler(message: &str) -> String {
+pub(crate) fn strip_scheduler_messages(message: &str) -> String {
     let mut parts = message.split(SCHEDULER.0);
     let first = parts.next().unwrap_or_default().to_owned();
     let rest = parts.map(|part| part.split_once(SCHEDULER.1).map_or(part, |(_, rest)| rest));

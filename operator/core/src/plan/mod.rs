@@ -16,7 +16,7 @@ pub(crate) use self::balancer::deployment_prefix;
 pub use self::balancer::{BalancerPlan, Zone};
 pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
-pub(crate) use self::loss::{SCHEDULER, without_scheduler};
+pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
 use crate::observed::{Observed, VolumeMark};
 
 /// The decisions of one reconcile.
@@ -72,7 +72,7 @@ pub struct Plan {
 
 impl Plan {
     /// Whether the spec or the loss policy wants the slot's node decommissioned.
-    pub fn leaves(&self, slot: &SlotName) -> bool {
+    pub fn should_decommission(&self, slot: &SlotName) -> bool {
         self.decommissions.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
     }
 
@@ -89,7 +89,7 @@ impl Plan {
     }
 
     /// Whether a slot is being removed before its node has joined.
-    pub(crate) fn never_joins(&self, slot: &SlotName) -> bool {
+    pub(crate) fn is_removed_before_join(&self, slot: &SlotName) -> bool {
         self.decommissions.iter().any(|it| it.slot == *slot && it.node_id.is_none())
     }
 }

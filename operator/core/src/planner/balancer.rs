@@ -38,7 +38,7 @@ pub(super) fn plan_balancer(
 ) {
     let (view, wanted) = (&observed.balancer, desired.spec.load_balancer.type_);
     let mut zones = zones(desired, observed, plan);
-    let serving = serving(wanted, view, &zones);
+    let serving = serving_type(wanted, view, &zones);
     for zone in &mut zones {
         zone.served = match serving {
             LoadBalancerType::Service => zone.ready_nodes > 0,
@@ -63,7 +63,7 @@ pub(super) fn plan_balancer(
     };
 }
 
-fn serving(wanted: LoadBalancerType, view: &BalancerView, zones: &[Zone]) -> LoadBalancerType {
+fn serving_type(wanted: LoadBalancerType, view: &BalancerView, zones: &[Zone]) -> LoadBalancerType {
     let anywhere = |type_| zones.iter().any(|zone| view.ready(type_, &zone.name) > 0);
     let everywhere =
         zones.iter().all(|zone| zone.ready_nodes == 0 || view.ready(wanted, &zone.name) > 0);

@@ -31,7 +31,7 @@ pub(super) fn plan_claims(
         let (Some(pool), Some(view)) = (desired.pool(&slot.pool), observed.slots.get(slot)) else {
             continue;
         };
-        if differs(view.claim.as_ref(), desired.spec.storage_of(pool)) {
+        if is_template_outdated(view.claim.as_ref(), desired.spec.storage_of(pool)) {
             plan.recreated.insert(slot.clone());
             let (slot, uid) = (slot.clone(), view.uid.clone());
             steps.push(Step::RemoveSlot { slot, uid, node_id: None });
@@ -52,7 +52,7 @@ pub(super) fn plan_claims(
 
 /// Whether a StatefulSet's claim template differs from the spec. A size that cannot be parsed
 /// counts as equal.
-fn differs(claim: Option<&ClaimTemplate>, storage: &Storage) -> bool {
+fn is_template_outdated(claim: Option<&ClaimTemplate>, storage: &Storage) -> bool {
     let Some(claim) = claim else { return !storage.ephemeral };
     let sizes = claim.bytes.zip(quantity::bytes(&storage.data.size.0));
     storage.ephemeral

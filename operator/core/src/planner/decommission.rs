@@ -39,13 +39,14 @@ pub(super) fn plan_decommissions(
     let leaving =
         decommissions.iter().filter(|it| it.holds_slot).map(|it| it.slot.clone()).collect();
     let mut moving: Vec<PlannedDecommission> =
-        decommissions.iter().filter(|it| moves(observed, it)).cloned().collect();
+        decommissions.iter().filter(|it| is_moving_replicas(observed, it)).cloned().collect();
     let mut steps = Vec::new();
     for slot in &plan.decommissioned {
         steps.extend(remove_decommissioned_slot(observed, slot));
     }
     for decommission in &mut decommissions {
-        let busy = ahead_of(desired, &moving, decommission).map(PlannedDecommission::name);
+        let busy =
+            blocking_decommission(desired, &moving, decommission).map(PlannedDecommission::name);
         let busy = busy.or_else(|| plan.decommissioned.first().map(ToString::to_string));
         let planner = DecommissionPlanner {
             status,
@@ -54,7 +55,7 @@ pub(super) fn plan_decommissions(
             leaving: &leaving,
             busy: busy.as_deref(),
         };
-        let (state, message, step) = planner.next(decommission);
+        let (state, message, step) = planner.next_action(decommission);
         (decommission.state, decommission.message) = (state, message);
         if matches!(step, Some(Step::StartDecommission { .. })) {
             moving.push(decommission.clone());
@@ -74,7 +75,7 @@ pub(super) fn plan_decommissions(
             message: "decommissioned; deleting its StatefulSet".to_owned(),
         });
     }
-    steps.extend(disposal(desired, observed, plan));
+    steps.extend(volume_deletion_step(desired, observed, plan));
     if plan.step == Step::None {
         // Cancelling a decommission takes priority over advancing one.
         let first = steps.iter().position(|step| matches!(step, Step::Recommission { .. }));
@@ -83,7 +84,7 @@ pub(super) fn plan_decommissions(
 }
 
 /// Returns the running decommission that `next` has to wait for, if any.
-fn ahead_of<'a>(
+fn blocking_decommission<'a>(
     desired: &Desired,
     moving: &'a [PlannedDecommission],
     next: &PlannedDecommission,
@@ -100,7 +101,7 @@ fn ahead_of<'a>(
 }
 
 /// Whether the node's replicas are moving or about to move.
-fn moves(observed: &Observed, decommission: &PlannedDecommission) -> bool {
+fn is_moving_replicas(observed: &Observed, decommission: &PlannedDecommission) -> bool {
     let member = decommission.node_id.and_then(|id| node(observed, id));
     if member.is_none_or(|member| member.membership != Membership::Decommissioning) {
         return false;
@@ -133,7 +134,7 @@ fn remove_decommissioned_slot(observed: &Observed, slot: &SlotName) -> Option<St
 }
 
 /// Returns the step that deletes a decommissioned node's volume, if the policy says so.
-fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step> {
+fn volume_deletion_step(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step> {
     if desired.spec.deletion_policy.when_decommissioned != VolumePolicy::Delete {
         return None;
     }
@@ -171,8 +172,8 @@ struct DecommissionPlanner<'a> {
 type NextAction = (State, String, Option<Step>);
 
 impl DecommissionPlanner<'_> {
-    fn next(&self, decommission: &PlannedDecommission) -> NextAction {
-        let Some(node_id) = decommission.node_id else { return self.never_joined(decommission) };
+    fn next_action(&self, decommission: &PlannedDecommission) -> NextAction {
+        let Some(node_id) = decommission.node_id else { return self.remove_unjoined(decommission) };
         let Some(member) = node(self.observed, node_id) else {
             return (State::Preflight, "no database node responds".to_owned(), None);
         };
@@ -192,7 +193,7 @@ impl DecommissionPlanner<'_> {
     }
 
     /// Handles a slot that became unwanted before its node joined the cluster.
-    fn never_joined(&self, decommission: &PlannedDecommission) -> NextAction {
+    fn remove_unjoined(&self, decommission: &PlannedDecommission) -> NextAction {
         let wait = |text: &str| (State::Preflight, text.to_owned(), None);
         let bootstraps = self.status.operation.as_ref();
         let bootstraps = bootstraps.is_some_and(|it| it.type_ == OperationType::Bootstrap);
@@ -247,7 +248,7 @@ impl DecommissionPlanner<'_> {
         }
         let replaced = decommission.cause == DecommissionCause::Lost && decommission.holds_slot;
         if (replaced || entry.is_some_and(|entry| entry.replace))
-            && let Some(text) = self.replacement(decommission)
+            && let Some(text) = self.replacement_blocker(decommission)
         {
             return wait(text);
         }
@@ -277,7 +278,7 @@ impl DecommissionPlanner<'_> {
     }
 
     /// Returns why the replacement of a node is not ready yet, or `None` if it is.
-    fn replacement(&self, decommission: &PlannedDecommission) -> Option<String> {
+    fn replacement_blocker(&self, decommission: &PlannedDecommission) -> Option<String> {
         let pool = &decommission.slot.pool;
         let slots = self.plan.slots.iter().map(|planned| &planned.slot);
         let mut staying = slots.filter(|slot| slot.pool == *pool && !self.leaving.contains(slot));

@@ -43,7 +43,7 @@ pub(super) fn losses(
         {
             (true, "it was declared lost and is being decommissioned".to_owned())
         } else {
-            let (data_is_gone, why) = reason(desired, observed, node, &slot, holds_slot)?;
+            let (data_is_gone, why) = loss_reason(desired, observed, node, &slot, holds_slot)?;
             let (removed_by_policy, action) =
                 apply_policy(desired, view, node, holds_slot, data_is_gone);
             (removed_by_policy, format!("{why}; {action}"))
@@ -61,7 +61,7 @@ fn is_decommissioning_as_lost(status: &CrdbClusterStatus, node: &MemberView) -> 
 }
 
 /// Returns whether a node's data is certainly gone and why it is lost, or `None` if it is not.
-fn reason(
+fn loss_reason(
     desired: &Desired,
     observed: &Observed,
     node: &MemberView,

@@ -73,7 +73,7 @@ pub fn plan(
             ..plan
         };
     }
-    plan.marks = marks(desired, &plan, observed);
+    plan.marks = pending_marks(desired, &plan, observed);
     plan.unready_pods = loss::unready_pods(observed);
     claims::plan_claims(desired, status, observed, &mut plan);
     if plan.step == Step::None {
@@ -128,7 +128,7 @@ fn plan_membership(
 /// Returns the delay until the next reconcile. Progress inside the database changes no Kubernetes
 /// object, so no watch reports it and it has to be polled.
 fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &Limits) -> Duration {
-    let soon = plan.step != Step::None || (!plan.initialized && all_run(plan, observed));
+    let soon = plan.step != Step::None || (!plan.initialized && all_running(plan, observed));
     let active = plan.restarting.is_some()
         || plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
     let waiting = !plan.initialized || !all_ready(plan, observed) || !observed.is_healthy();
@@ -191,7 +191,7 @@ fn plan_bootstrap(
     let unresponsive: Vec<String> = plan
         .slots
         .iter()
-        .filter(|p| !plan.leaves(&p.slot))
+        .filter(|p| !plan.should_decommission(&p.slot))
         .filter(|p| {
             !matches!(observed.responses.get(&p.slot), Some(NodeResponse::Uninitialized { .. }))
         })
@@ -203,7 +203,7 @@ fn plan_bootstrap(
     }
     let first_pool = desired.spec.pools.iter().find(|pool| pool.nodes > 0);
     let first_pool = first_pool.map(|pool| pool.name.as_str());
-    let mut staying = plan.slots.iter().filter(|p| !plan.leaves(&p.slot));
+    let mut staying = plan.slots.iter().filter(|p| !plan.should_decommission(&p.slot));
     let first = staying.find(|p| Some(p.slot.pool.as_str()) == first_pool);
     if let Some(first) = first
         && let Some(NodeResponse::Uninitialized { store_uuid }) =
@@ -221,7 +221,7 @@ fn plan_bootstrap(
 
 /// Whether every slot's container is running. Its node will then respond soon, and no watch event
 /// announces that.
-fn all_run(plan: &Plan, observed: &Observed) -> bool {
+fn all_running(plan: &Plan, observed: &Observed) -> bool {
     plan.slots.iter().all(|planned| {
         let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
         pod.is_some_and(|pod| pod.running)
@@ -268,7 +268,11 @@ fn plan_repair(
 }
 
 /// Returns the volume marks that need to be written.
-fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
+fn pending_marks(
+    desired: &Desired,
+    plan: &Plan,
+    observed: &Observed,
+) -> Vec<(SlotName, VolumeMark)> {
     let mut marks = Vec::new();
     for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned) {
         let Some(volume) = observed.volumes.get(slot) else { continue };
@@ -290,7 +294,7 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
             if mark.store_uuid.is_some() || node.membership == Membership::Decommissioned {
                 mark.membership = Some(node.membership.as_str().to_owned());
             }
-        } else if plan.never_joins(slot)
+        } else if plan.is_removed_before_join(slot)
             && plan.knows_members(observed)
             && mark.store_uuid.is_none()
         {

@@ -23,7 +23,7 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     let (mut due, mut all) = (Vec::new(), 0);
     for planned in &plan.slots {
         let Some(pool) = desired.pool(&planned.slot.pool) else { continue };
-        if desired.spec.storage_of(pool).ephemeral || plan.leaves(&planned.slot) {
+        if desired.spec.storage_of(pool).ephemeral || plan.should_decommission(&planned.slot) {
             continue;
         }
         all += 1;
@@ -37,10 +37,12 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     due.sort_by_key(|(slot, ..)| !unresponsive.contains(slot));
     let Some((slot, pod_uid, written)) = due.first().cloned() else { return };
     let done = all - due.len();
-    let stable = plan.slots.iter().filter(|planned| !plan.leaves(&planned.slot)).all(|planned| {
-        let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
-        pod.is_some_and(|pod| pod.stable && !pod.terminating)
-    });
+    let stable = plan.slots.iter().filter(|planned| !plan.should_decommission(&planned.slot)).all(
+        |planned| {
+            let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
+            pod.is_some_and(|pod| pod.stable && !pod.terminating)
+        },
+    );
     let waits = if plan.step != Step::None
         || plan.decommissions.iter().any(PlannedDecommission::is_in_progress)
     {

@@ -61,7 +61,7 @@ pub(super) fn roster(
     losses: &[Loss],
 ) -> Result<Roster, String> {
     let mut roster = Roster::default();
-    let existing = existing(observed);
+    let existing = existing_slots(observed);
     let undeclared = |slot: &&SlotName| desired.pool(&slot.pool).is_none();
     if let Some(stray) =
         existing.iter().filter(undeclared).find(|s| !observed.slots.contains_key(s))
@@ -72,7 +72,7 @@ pub(super) fn roster(
             stray.pool
         ));
     }
-    let listed = listed(desired, status, observed, cluster_id, &mut roster);
+    let listed = resolve_spec_entries(desired, status, observed, cluster_id, &mut roster);
     let mut pools: Vec<&str> = desired.spec.pools.iter().map(|pool| pool.name.as_str()).collect();
     let others: BTreeSet<&str> =
         existing.iter().filter(undeclared).map(|slot| slot.pool.as_str()).collect();
@@ -101,7 +101,7 @@ pub(super) fn roster(
 
 /// Returns the slots that have a StatefulSet or a volume that may hold a member's store, except
 /// those whose node is decommissioned.
-fn existing(observed: &Observed) -> BTreeSet<SlotName> {
+fn existing_slots(observed: &Observed) -> BTreeSet<SlotName> {
     let member = |slot: &SlotName| {
         observed.member(slot).is_some_and(|node| node.membership != Membership::Decommissioned)
     };
@@ -128,7 +128,7 @@ fn node_of(observed: &Observed, node_id: u32) -> Option<&MemberView> {
 }
 
 /// Resolves the entries of `spec.decommission` to slots, and notes those that are ignored.
-fn listed<'a>(
+fn resolve_spec_entries<'a>(
     desired: &'a Desired,
     status: &CrdbClusterStatus,
     observed: &Observed,
@@ -223,7 +223,7 @@ fn plan_pool(
     }
     staying.sort_by_key(|slot| scale_down_order(desired, observed, slot));
     let surplus = staying.len().saturating_sub(wanted);
-    roster.decommissions.extend(surplus_of(desired, observed, &staying, surplus));
+    roster.decommissions.extend(scale_down_decommissions(desired, observed, &staying, surplus));
     let mut slots: Vec<SlotName> =
         leaving.into_iter().chain(staying.iter().copied()).cloned().collect();
     if !roster.unresolved_entry {
@@ -246,7 +246,7 @@ fn plan_pool(
 
 /// Returns the decommissions of the first `surplus` nodes in `staying`. For each down node that may
 /// return, one of them is held back.
-fn surplus_of(
+fn scale_down_decommissions(
     desired: &Desired,
     observed: &Observed,
     staying: &[&SlotName],

@@ -30,7 +30,7 @@ pub(super) fn changes(
 ) -> Vec<(&'static str, String)> {
     let mut changes = Vec::new();
     if let Some(current) = view.settings.get(TRUSTED_CIDRS) {
-        let trusted = trusted(current, view);
+        let trusted = trusted_cidrs(current, view);
         if trusted != *current {
             changes.push((TRUSTED_CIDRS, trusted));
         }
@@ -49,7 +49,7 @@ pub(super) fn changes(
     changes
 }
 
-fn trusted(current: &str, view: &BalancerView) -> String {
+fn trusted_cidrs(current: &str, view: &BalancerView) -> String {
     let of_users = current.split(',').filter(|entry| entry.contains('/')).map(str::to_owned);
     let proxies: BTreeSet<_> = view.proxies.iter().filter_map(|pod| pod.ip).collect();
     of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")

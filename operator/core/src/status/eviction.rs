@@ -28,7 +28,8 @@ impl StatusInputs<'_> {
                 && has_elapsed(&before.last_transition_time, now, blocked_after)
         });
         let members = rows.iter().filter(|row| row.membership != Some(Membership::Decommissioned));
-        let awaited: Vec<String> = members.filter(|row| !row.ready).map(awaited).collect();
+        let awaited: Vec<String> =
+            members.filter(|row| !row.ready).map(describe_eviction_blocker).collect();
         let text = format!("evictions (kubectl drain) wait until {}", awaited.join(" and "));
         let reason = if blocked { "EvictionBlocked" } else { "BudgetSpent" };
         (EVICTION_ALLOWED, State::False, reason, text)
@@ -36,7 +37,7 @@ impl StatusInputs<'_> {
 }
 
 /// Describes what must happen before a node stops using up the disruption budget.
-fn awaited(row: &NodeRow) -> String {
+fn describe_eviction_blocker(row: &NodeRow) -> String {
     let event = match row.decommission.as_ref().map(|found| found.state) {
         Some(DecommissionState::AwaitingFinalize) => {
             "is decommissioned (kubectl crdb finalize-decommission)"

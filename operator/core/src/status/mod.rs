@@ -2,7 +2,7 @@
 //!
 //! Values are computed afresh in each reconcile. The exceptions are transition times, the
 //! Initialized condition, which never reverts, and values that cannot be observed at the moment.
-//! [`worth_writing`] decides whether the result differs enough from the stored status.
+//! [`should_write`] decides whether the result differs enough from the stored status.
 
 mod balancer;
 mod degraded;
@@ -86,7 +86,7 @@ pub fn failed(cluster: &CrdbCluster, why: String, now: &Time) -> CrdbClusterStat
 pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     let &StatusInputs { desired, before, plan, .. } = inputs;
     let mut rows = inputs.rows();
-    inputs.count_leases_once(&mut rows);
+    inputs.discard_double_counted_leases(&mut rows);
     let mut status = CrdbClusterStatus {
         observed_generation: desired.generation,
         observed_time: Some(now.clone()),
@@ -140,7 +140,7 @@ pub fn requeue_after(
 
 /// Whether to write a computed status. Changes to volatile counters alone are rate-limited; any
 /// other change is written at once.
-pub fn worth_writing(
+pub fn should_write(
     old: &CrdbClusterStatus,
     new: &CrdbClusterStatus,
     since_last_write: Duration,
@@ -193,18 +193,19 @@ impl StatusInputs<'_> {
         let known = self.observed.view().map_or(&[][..], |view| &view.nodes);
         let pools = self.desired.spec.pools.iter();
         let ready = self.observed.slots.iter().filter(|(slot, view)| {
-            let stays = !self.plan.leaves(slot) && !self.plan.decommissioned.contains(slot);
+            let stays =
+                !self.plan.should_decommission(slot) && !self.plan.decommissioned.contains(slot);
             stays && view.pod.as_ref().is_some_and(|pod| pod.ready)
         });
         NodeCounts {
-            desired: pools.map(|pool| self.wanted(&pool.name, pool.nodes)).sum(),
+            desired: pools.map(|pool| self.target_size(&pool.name, pool.nodes)).sum(),
             ready: count(ready),
             live: count(known.iter().filter(|node| node.liveness == Liveness::Live)),
         }
     }
 
     /// Returns a pool's target size, or the declared size if the plan has none.
-    fn wanted(&self, pool: &str, declared: u32) -> u32 {
+    fn target_size(&self, pool: &str, declared: u32) -> u32 {
         self.plan.wanted.get(pool).copied().unwrap_or(declared)
     }
 
@@ -212,7 +213,7 @@ impl StatusInputs<'_> {
         let pools = self.desired.spec.pools.iter();
         let pools = pools.map(|pool| PoolStatus {
             name: pool.name.clone(),
-            desired: self.wanted(&pool.name, pool.nodes),
+            desired: self.target_size(&pool.name, pool.nodes),
             ready: count(
                 rows.iter()
                     .filter(|row| row.pool == pool.name && row.ready && row.decommission.is_none()),
@@ -241,7 +242,7 @@ impl StatusInputs<'_> {
         VersionStatus {
             running: live
                 .map(|node| node.version.clone())
-                .min_by_key(|version| numbers(version))
+                .min_by_key(|version| version_sort_key(version))
                 .or(known.running),
             active: view
                 .map(|view| view.active_version.clone())
@@ -348,7 +349,7 @@ impl StatusInputs<'_> {
         if let Some(text) = &self.plan.restarting {
             return update(State::True, "Restarting", text.clone());
         }
-        let outdated: Vec<String> = self.outdated();
+        let outdated: Vec<String> = self.outdated_pods();
         if !outdated.is_empty() {
             return update(
                 State::False,
@@ -402,7 +403,7 @@ impl StatusInputs<'_> {
         (type_, State::True, first.as_str(), text)
     }
 
-    fn outdated(&self) -> Vec<String> {
+    fn outdated_pods(&self) -> Vec<String> {
         let slots = self.plan.slots.iter().filter(|planned| {
             self.pod(&planned.slot).is_some_and(|pod| pod.revision != planned.revision)
         });
@@ -499,7 +500,7 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
 }
 
 /// Returns the numeric parts of a version as its sort key, so that v0.9.1 precedes v0.10.0.
-fn numbers(version: &str) -> Vec<u64> {
+fn version_sort_key(version: &str) -> Vec<u64> {
     let parts = version.split(|c: char| !c.is_ascii_digit());
     parts.filter(|part| !part.is_empty()).map(|part| part.parse().unwrap_or(u64::MAX)).collect()
 }

@@ -81,7 +81,7 @@ pub fn record(status: &CrdbClusterStatus, plan: &Plan, now: &Time) -> Option<Crd
         Step::StartDecommission { node_id, .. } => {
             let mut decommissions = plan.decommissions.iter();
             if let Some(decommission) = decommissions.find(|it| it.node_id == Some(*node_id)) {
-                note_cause(&mut recorded.node_rows, decommission);
+                record_cause(&mut recorded.node_rows, decommission);
                 // The API server refuses a longer list.
                 truncate_rows(&mut recorded.node_rows, NODE_ROWS_MAX);
             }
@@ -96,7 +96,7 @@ pub fn record(status: &CrdbClusterStatus, plan: &Plan, now: &Time) -> Option<Crd
 /// Later reconciles need the cause: they cancel a decommission that the spec stops asking for, but
 /// not that of a lost node or one started directly in the database. `status.operation` cannot hold
 /// the cause, because a repair may overwrite it.
-fn note_cause(rows: &mut Vec<NodeRow>, decommission: &PlannedDecommission) {
+fn record_cause(rows: &mut Vec<NodeRow>, decommission: &PlannedDecommission) {
     let noted = DecommissionStatus::from(decommission);
     if let Some(row) = rows.iter_mut().find(|row| row.node_id == decommission.node_id) {
         row.decommission = Some(noted);

@@ -18,33 +18,34 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
     let mut text = format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total);
     let lacking =
         |row: &ZoneStatus| (row.under_replicated > 0).then(|| row.under_replicated.to_string());
-    text.extend(list(status, lacking).map(|zones| format!(" ({zones})")));
+    text.extend(list_findings(status, lacking).map(|zones| format!(" ({zones})")));
     (FULLY_REPLICATED, State::False, "UnderReplicated", text)
 }
 
 pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
     let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
-    if let Some(text) = list(status, impossibility) {
+    if let Some(text) = list_findings(status, unsatisfiable_reason) {
         return update(State::False, "Unsatisfiable", text);
     }
     let Some(ranges) = &status.ranges else {
         return update(State::Unknown, "Unknown", NO_COUNTS.to_owned());
     };
-    if let Some(text) = list(status, violations) {
+    if let Some(text) = list_findings(status, violations) {
         return update(State::False, "Violating", text);
     }
     if ranges.constraint_violations > 0 {
         let text = "some replicas violate the constraints of their zone configurations";
         return update(State::False, "Violating", text.to_owned());
     }
-    if let Some(text) = list(status, uncertainty) {
+    if let Some(text) = list_findings(status, unknown_reason) {
         return update(State::Unknown, "Unknown", text);
     }
-    let remarks = list(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
+    let remarks =
+        list_findings(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
     update(State::True, "Satisfied", remarks.unwrap_or_default())
 }
 
-fn impossibility(row: &ZoneStatus) -> Option<String> {
+fn unsatisfiable_reason(row: &ZoneStatus) -> Option<String> {
     if row.state == ZoneState::Rejected {
         return Some(row.message.clone());
     }
@@ -55,7 +56,7 @@ fn violations(row: &ZoneStatus) -> Option<String> {
     (!row.violations.is_empty()).then(|| row.violations.join(", "))
 }
 
-fn uncertainty(row: &ZoneStatus) -> Option<String> {
+fn unknown_reason(row: &ZoneStatus) -> Option<String> {
     match (row.state, row.ranges_to_go) {
         (ZoneState::Pending, _) if row.message.is_empty() => Some("not written yet".to_owned()),
         (ZoneState::Pending, _) => Some(row.message.clone()),
@@ -65,7 +66,7 @@ fn uncertainty(row: &ZoneStatus) -> Option<String> {
 }
 
 /// Lists `target: finding` for each zone that has a finding, or returns `None` if none has.
-fn list(
+fn list_findings(
     status: &CrdbClusterStatus,
     finding: impl Fn(&ZoneStatus) -> Option<String>,
 ) -> Option<String> {

@@ -60,11 +60,11 @@ impl StatusInputs<'_> {
             let Some(slot) = SlotName::from_address(&self.desired.name, &node.address) else {
                 continue;
             };
-            let mut row = self.place(&slot);
+            let mut row = self.location_row(&slot);
             if rows.iter().any(|other| other.name == row.name) {
                 row.name = format!("{slot}.n{}", node.node_id);
             }
-            self.fill(&mut row, node);
+            self.fill_from_member(&mut row, node);
             rows.push(row);
         }
         rows
@@ -72,7 +72,7 @@ impl StatusInputs<'_> {
 
     /// Keeps the previous lease counts if the new ones exceed the number of ranges. Nodes report at
     /// different times, so a lease that moved in between is counted twice.
-    pub(super) fn count_leases_once(&self, rows: &mut [NodeRow]) {
+    pub(super) fn discard_double_counted_leases(&self, rows: &mut [NodeRow]) {
         let Some(total) = self.ranges().map(|ranges| ranges.total) else { return };
         if rows.iter().map(|row| row.leases).sum::<u64>() <= total {
             return;
@@ -87,7 +87,7 @@ impl StatusInputs<'_> {
     }
 
     /// Returns a row with only the slot's name and location.
-    fn place(&self, slot: &SlotName) -> NodeRow {
+    fn location_row(&self, slot: &SlotName) -> NodeRow {
         let pool = self.desired.pool(&slot.pool);
         NodeRow {
             name: slot.stateful_set(),
@@ -100,7 +100,7 @@ impl StatusInputs<'_> {
     }
 
     fn row(&self, slot: &SlotName) -> NodeRow {
-        let mut row = self.place(slot);
+        let mut row = self.location_row(slot);
         let known = self.before.node_rows.iter().find(|row| row.name == slot.stateful_set());
         if let (None, Some(known)) = (self.observed.view(), known) {
             // Keep the node's identity while the database is unreachable.
@@ -113,7 +113,7 @@ impl StatusInputs<'_> {
         row.k8s_node = pod.and_then(|pod| pod.machine.clone());
         row.ready = pod.is_some_and(|pod| pod.ready);
         if let Some(node) = self.member(slot) {
-            self.fill(&mut row, node);
+            self.fill_from_member(&mut row, node);
         }
         if let Some(decommission) = self.plan.decommissions.iter().find(|it| {
             it.holds_slot && it.slot == *slot && (it.node_id.is_some() || row.node_id.is_none())
@@ -124,7 +124,7 @@ impl StatusInputs<'_> {
     }
 
     /// Fills in the fields that come from the database.
-    fn fill(&self, row: &mut NodeRow, node: &MemberView) {
+    fn fill_from_member(&self, row: &mut NodeRow, node: &MemberView) {
         row.node_id = Some(node.node_id);
         row.version = Some(node.version.clone()).filter(|text| !text.is_empty());
         row.liveness = node.liveness;

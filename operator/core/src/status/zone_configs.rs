@@ -21,7 +21,11 @@ impl StatusInputs<'_> {
             }
             None => &ZoneConfigsView::default(),
         };
-        most_urgent(zone_config_rows(&Declared::of(&self.desired.spec), view, &outcome.errors))
+        truncate_by_urgency(zone_config_rows(
+            &Declared::of(&self.desired.spec),
+            view,
+            &outcome.errors,
+        ))
     }
 }
 
@@ -69,7 +73,7 @@ fn row(target: &str, state: ZoneState, message: &str) -> ZoneStatus {
 }
 
 /// Truncates the rows to the limit of the status, dropping those that need no attention first.
-fn most_urgent(mut rows: Vec<ZoneStatus>) -> Vec<ZoneStatus> {
+fn truncate_by_urgency(mut rows: Vec<ZoneStatus>) -> Vec<ZoneStatus> {
     rows.sort_by_key(|row| {
         let done = row.ranges_to_go == Some(0) && row.unsatisfiable.is_empty();
         (row.state.min(ZoneState::Applied), done, row.state)
@@ -86,7 +90,7 @@ mod tests {
     fn rows_that_need_attention_survive_the_cut() {
         let done = ZoneStatus { ranges_to_go: Some(0), ..row("", ZoneState::Applied, "") };
         let moving = ZoneStatus { ranges_to_go: Some(1), ..row("", ZoneState::Undeclared, "") };
-        let rows = most_urgent([vec![done; ZONE_ROWS_MAX], vec![moving.clone()]].concat());
+        let rows = truncate_by_urgency([vec![done; ZONE_ROWS_MAX], vec![moving.clone()]].concat());
         assert_eq!((rows.len(), &rows[0]), (ZONE_ROWS_MAX, &moving));
     }
 }

@@ -48,7 +48,7 @@ impl Scenario {
 
     fn balancer_reconcile(&mut self) -> Result<String, Box<dyn Error>> {
         self.reconcile()?;
-        let (plan, keep) = (self.planned()?.1, self.built()?.keep);
+        let (plan, keep) = (self.compute_plan()?.1, self.build_objects()?.keep);
         let conditions = self.conditions();
         let condition = conditions.lines().find(|line| line.starts_with("LoadBalancerReady"));
         let mut text = format!("{}\n", condition.unwrap_or_default());

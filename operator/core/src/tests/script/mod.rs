@@ -116,7 +116,7 @@ impl goldenscript::Runner for Scenario {
             ("no-reject", []) => self.outcome.applied.rejected.clear(),
             ("fail", [text]) => self.outcome.step_error = Some((*text).to_owned()),
             ("no-fail", []) => self.outcome.step_error = None,
-            ("broken", [text]) => return self.broken(text),
+            ("broken", [text]) => return self.fail_reconciles(text),
             ("forget-status", []) => self.status = CrdbClusterStatus::default(),
             ("plan", []) => return Ok(self.plan()),
             ("record", []) => return self.record(),
@@ -302,7 +302,7 @@ impl Scenario {
     }
 
     /// Gives every member's response the same view of the cluster.
-    fn spread_view(&mut self) {
+    fn share_view(&mut self) {
         for response in self.observed.responses.values_mut() {
             if let NodeResponse::Member { view, .. } = response {
                 view.nodes = self.members.values().cloned().collect();
@@ -418,21 +418,21 @@ impl Scenario {
 
     /// Writes the planned volume marks, as a reconcile does before its step.
     fn mark(&mut self) -> Result<(), Box<dyn Error>> {
-        for (slot, mark) in self.planned()?.1.marks {
+        for (slot, mark) in self.compute_plan()?.1.marks {
             self.observed.volumes.get_mut(&slot).ok_or("no such volume")?.mark = mark;
         }
         Ok(())
     }
 
-    fn planned(&mut self) -> Result<(Desired, Plan), String> {
-        self.spread_view();
+    fn compute_plan(&mut self) -> Result<(Desired, Plan), String> {
+        self.share_view();
         let desired = self.desired().map_err(|error| format!("invalid: {error}\n"))?;
         let plan = plan(&desired, &self.status, &self.observed, FRESH_ID, &self.limits);
         Ok((desired, plan))
     }
 
     fn plan(&mut self) -> String {
-        match self.planned() {
+        match self.compute_plan() {
             Ok((_, plan)) => show(&plan),
             Err(error) => error,
         }
@@ -440,12 +440,12 @@ impl Scenario {
 
     fn now(&mut self) -> k8s_openapi::apimachinery::pkg::apis::meta::v1::Time {
         self.seconds += 1;
-        let now = jiff::Timestamp::from_second(self.seconds).expect("a small number");
+        let now = jiff::Timestamp::from_second(self.seconds).expect("the timestamp is in range");
         k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(now)
     }
 
     fn record(&mut self) -> Result<String, Box<dyn Error>> {
-        let (_, plan) = self.planned()?;
+        let (_, plan) = self.compute_plan()?;
         let now = self.now();
         let Some(recorded) = status::record(&self.status, &plan, &now) else {
             return Ok("nothing to record\n".to_owned());
@@ -460,7 +460,7 @@ impl Scenario {
     /// Runs a reconcile. Its step is recorded but does not change the observations.
     fn reconcile(&mut self) -> Result<String, Box<dyn Error>> {
         let now = self.now();
-        let Ok((desired, plan)) = self.planned() else {
+        let Ok((desired, plan)) = self.compute_plan() else {
             let cluster = self.cluster()?;
             let violations = validate(&cluster).err().unwrap_or_default();
             let new = status::invalid(&cluster, &self.observed, &violations, &self.limits, &now);
@@ -469,7 +469,7 @@ impl Scenario {
         self.outcome.applied.stateful_sets.clear();
         let acts = !plan.read_only && self.outcome.applied.conflicts.is_empty();
         if acts && self.outcome.applied.rejected.is_empty() {
-            let sets = self.built()?.apply;
+            let sets = self.build_objects()?.apply;
             let sets = sets.iter().map(Object::id).filter(|(kind, _)| *kind == Kind::StatefulSet);
             self.outcome.applied.stateful_sets = sets.map(|(_, name)| name).collect();
         }
@@ -487,7 +487,7 @@ impl Scenario {
     }
 
     /// Reports reconciles that fail repeatedly at the API server.
-    fn broken(&mut self, text: &str) -> Result<String, Box<dyn Error>> {
+    fn fail_reconciles(&mut self, text: &str) -> Result<String, Box<dyn Error>> {
         let now = self.now();
         let new = status::failed(&self.cluster()?, text.to_owned(), &now);
         Ok(self.publish(new))
@@ -496,14 +496,14 @@ impl Scenario {
     fn publish(&mut self, new: CrdbClusterStatus) -> String {
         let mut text = String::new();
         let soon = std::time::Duration::from_secs(20);
-        if !status::worth_writing(&self.status, &new, soon, &self.limits) {
-            writeln!(text, "nothing worth writing").expect("a string takes all");
+        if !status::should_write(&self.status, &new, soon, &self.limits) {
+            writeln!(text, "nothing worth writing").expect("writing to a String cannot fail");
             return text;
         }
         for event in events(&self.status, &new) {
             let type_ = if event.warning { "Warning" } else { "Normal" };
             writeln!(text, "{type_} {} {}: {}", event.reason, event.action, event.note)
-                .expect("a string takes all");
+                .expect("writing to a String cannot fail");
         }
         self.status = new;
         text
@@ -514,13 +514,13 @@ impl Scenario {
         for c in &self.status.conditions {
             let since = c.last_transition_time.0.as_second();
             writeln!(text, "{}={} {} @{since} {}", c.type_, c.status, c.reason, c.message)
-                .expect("a string takes all");
+                .expect("writing to a String cannot fail");
         }
         text
     }
 
-    fn built(&mut self) -> Result<build::Objects, Box<dyn Error>> {
-        let (desired, plan) = self.planned()?;
+    fn build_objects(&mut self) -> Result<build::Objects, Box<dyn Error>> {
+        let (desired, plan) = self.compute_plan()?;
         let operator = OperatorIdentity {
             namespace: "crdb-system".to_owned(),
             kubernetes_minor: 34,
@@ -531,7 +531,7 @@ impl Scenario {
     }
 
     fn objects(&mut self) -> Result<String, Box<dyn Error>> {
-        let built = self.built()?;
+        let built = self.build_objects()?;
         let mut text = String::new();
         for object in &built.apply {
             let (kind, name) = object.id();
@@ -545,7 +545,7 @@ impl Scenario {
     }
 
     fn object(&mut self, kind: &str, name: &str) -> Result<String, Box<dyn Error>> {
-        for object in self.built()?.apply {
+        for object in self.build_objects()?.apply {
             let (found, found_name) = object.id();
             if found.to_string() != kind || found_name != name {
                 continue;

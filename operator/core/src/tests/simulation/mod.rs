@@ -83,7 +83,7 @@ fn declared() -> CrdbCluster {
     serde_json::from_value(object).expect("a cluster")
 }
 
-fn leave(world: &mut World, node_id: u32, replace: bool) {
+fn request_decommission(world: &mut World, node_id: u32, replace: bool) {
     let cluster_id = world.cluster_id.clone().unwrap_or_else(|| "none yet".to_owned());
     let entry = NodeDecommission {
         node_id,
@@ -114,8 +114,8 @@ impl Intent {
         match self {
             Intent::ScaleUp => world.edit(|cluster| cluster.spec.pools[0].nodes += 1),
             Intent::ScaleDown => world.edit(|cluster| cluster.spec.pools[0].nodes -= 1),
-            Intent::DecommissionAnother => leave(world, 1, false),
-            Intent::ReplaceAnother => leave(world, 1, true),
+            Intent::DecommissionAnother => request_decommission(world, 1, false),
+            Intent::ReplaceAnother => request_decommission(world, 1, true),
             Intent::Cancel => {
                 world.edit(|cluster| cluster.spec.decommission.clear());
                 world.cut_off(3, false);
@@ -144,12 +144,12 @@ impl Situation {
         if matches!(self, Situation::Bootstrap) {
             return run;
         }
-        run.finish().expect("a new cluster settles");
+        run.run_until_converged().expect("a new cluster settles");
         let world = &mut run.world;
         match self {
             Situation::Bootstrap => {}
-            Situation::Removal => leave(world, 2, false),
-            Situation::Replacement => leave(world, 2, true),
+            Situation::Removal => request_decommission(world, 2, false),
+            Situation::Replacement => request_decommission(world, 2, true),
             Situation::Loss => world.cut_off(3, true),
             Situation::Displacement => world.lose_volume(3),
         }
@@ -160,7 +160,7 @@ impl Situation {
 
 impl Simulation {
     /// Runs until the cluster has matched its spec for three reconciles in a row.
-    fn finish(&mut self) -> Result<(), String> {
+    fn run_until_converged(&mut self) -> Result<(), String> {
         let mut settled = 0;
         let mut why = String::new();
         for _ in 0..RECONCILES_MAX {
@@ -170,13 +170,13 @@ impl Simulation {
             }
             for _ in 0..RECONCILE_INTERVAL {
                 self.world.tick();
-                self.world.follow();
+                self.world.apply_delayed_intent();
                 if let Some(lost) = self.world.lost_data() {
                     return Err(lost);
                 }
             }
             let open = self.event.is_some() || self.crashes_at.is_some() || self.world.is_pending();
-            match self.world.unsettled() {
+            match self.world.divergence() {
                 None if !open => settled += 1,
                 None => {}
                 Some(found) => (settled, why) = (0, found),
@@ -191,7 +191,7 @@ impl Simulation {
 
 impl World {
     /// Applies the delayed second half of an intent, once it is due.
-    fn follow(&mut self) {
+    fn apply_delayed_intent(&mut self) {
         if let Some((_, cluster)) = self.later.take_if(|(at, _)| *at <= self.now) {
             self.cluster = Some(cluster);
             self.version += 1;
@@ -206,7 +206,7 @@ impl World {
     }
 
     /// Describes how the cluster differs from its spec, or returns `None` if it has converged.
-    fn unsettled(&self) -> Option<String> {
+    fn divergence(&self) -> Option<String> {
         let cluster = self.cluster.as_ref()?;
         let status = cluster.status.clone().unwrap_or_default();
         let (spec, members) = (&cluster.spec, self.members());
@@ -254,13 +254,13 @@ fn run_matrix(situation: Situation, some: Option<usize>) {
     };
     let begun = situation.begin();
     let mut alone = begun.clone();
-    alone.finish().unwrap_or_else(|why| panic!("{situation:?} alone: {why}"));
+    alone.run_until_converged().unwrap_or_else(|why| panic!("{situation:?} alone: {why}"));
     let (mut intents, mut ends) = (0, 0);
     for intent in MATRIX {
         let cell = |at: usize, crashes_at: Option<usize>| {
             let mut run = begun.clone();
             (run.event, run.crashes_at) = (Some((at, intent)), crashes_at);
-            let ended = run.finish();
+            let ended = run.run_until_converged();
             ended.unwrap_or_else(|why| {
                 panic!("{intent:?} at point {at} of {situation:?}, end at {crashes_at:?}: {why}")
             });
@@ -323,14 +323,14 @@ fn preconditions_protect_volumes_from_stale_observations() {
         let mut run = begun.clone();
         (run.lag, run.checks_preconditions) = (4, checks_preconditions);
         run.event = Some((at, Intent::Recommission));
-        run.finish()
+        run.run_until_converged()
     };
     let mut alone = begun.clone();
     alone.lag = 4;
-    alone.finish().expect("an old picture is no reason not to settle");
+    alone.run_until_converged().expect("stale observations must not prevent convergence");
     let (mut caught, points) = (0, alone.points);
     for at in (1..=points).step_by(5) {
-        run(at, true).unwrap_or_else(|why| panic!("taken back at {at}: {why}"));
+        run(at, true).unwrap_or_else(|why| panic!("recommission at point {at}: {why}"));
         caught += usize::from(run(at, false).is_err_and(|why| why.contains("no store")));
     }
     assert!(caught > 0, "the planted bug was not caught at any of {points} points");

@@ -60,7 +60,7 @@ impl Simulation {
         }
     }
 
-    fn point(&mut self) -> Result<(), Interruption> {
+    fn interruption_point(&mut self) -> Result<(), Interruption> {
         self.points += 1;
         if let Some((_, intent)) = self.event.take_if(|(at, _)| *at == self.points) {
             intent.inject(&mut self.world);
@@ -87,11 +87,11 @@ impl Simulation {
         let desired = validate(&cluster).expect("the spec is valid");
         let stored = cluster.status.clone().unwrap_or_default();
         let mut observed = self.observe();
-        self.point()?;
+        self.interruption_point()?;
         if let Some(queries) = DecommissionQueries::select(&desired, &stored, &observed) {
             self.world.run_queries(&queries, &mut observed);
         }
-        let plan = plan(&desired, &stored, &observed, &self.world.fresh("cluster"), &limits);
+        let plan = plan(&desired, &stored, &observed, &self.world.new_id("cluster"), &limits);
         let mut outcome = Outcome::default();
         if !plan.read_only {
             self.apply(&desired, &plan, &mut outcome.applied)?;
@@ -99,9 +99,9 @@ impl Simulation {
             if let Some(recorded) = status::record(&stored, &plan, &self.time()) {
                 self.write(&mut cluster, &mut version, recorded)?;
             }
-            self.point()?;
+            self.interruption_point()?;
             outcome.step_error = self.execute(&plan.step).err();
-            self.point()?;
+            self.interruption_point()?;
         }
         let before = cluster.status.clone().unwrap_or_default();
         let inputs = StatusInputs {
@@ -113,14 +113,14 @@ impl Simulation {
             limits: &limits,
         };
         let new = status::status(&inputs, &self.time());
-        if status::worth_writing(&before, &new, Duration::from_secs(3600), &limits) {
+        if status::should_write(&before, &new, Duration::from_secs(3600), &limits) {
             self.write(&mut cluster, &mut version, new)?;
         }
         Ok(())
     }
 
     fn time(&self) -> Time {
-        Time(jiff::Timestamp::from_second(self.world.now).expect("a small number"))
+        Time(jiff::Timestamp::from_second(self.world.now).expect("the timestamp is in range"))
     }
 
     fn write(
@@ -129,7 +129,7 @@ impl Simulation {
         version: &mut u64,
         status: CrdbClusterStatus,
     ) -> Result<(), Interruption> {
-        self.point()?;
+        self.interruption_point()?;
         let Some(stored) = self.world.cluster.as_mut().filter(|_| self.world.version == *version)
         else {
             return Err(Interruption::Conflict);
@@ -138,7 +138,7 @@ impl Simulation {
         self.world.version += 1;
         *version = self.world.version;
         cluster.status.clone_from(&stored.status);
-        self.point()
+        self.interruption_point()
     }
 
     fn apply(
@@ -158,27 +158,27 @@ impl Simulation {
                 set.revision.clone_from(&planned.revision);
                 continue;
             }
-            self.point()?;
+            self.interruption_point()?;
             let data = &desired.spec.storage_of(pool).data;
             let claim = ClaimTemplate {
                 class: data.storage_class_name.clone(),
                 bytes: crate::quantity::bytes(&data.size.0),
             };
             let set = Set {
-                uid: self.world.fresh("set"),
+                uid: self.world.new_id("set"),
                 revision: planned.revision.clone(),
                 claim: Some(claim),
                 created: self.world.now,
             };
             self.world.sets.insert(slot.clone(), set);
-            self.point()?;
+            self.interruption_point()?;
         }
         Ok(())
     }
 
     fn mark(&mut self, observed: &Observed, plan: &Plan) -> Result<(), Interruption> {
         for (slot, mark) in &plan.marks {
-            self.point()?;
+            self.interruption_point()?;
             let seen = observed.volumes.get(slot).map(|volume| &volume.uid);
             let claim = self.world.claims.get_mut(slot);
             if let Some(claim) = claim.filter(|claim| Some(&claim.view.uid) == seen) {
@@ -188,7 +188,7 @@ impl Simulation {
         for (slot, uid) in &plan.unready_pods {
             self.world.mark_unready(slot, uid);
         }
-        self.point()
+        self.interruption_point()
     }
 
     /// Executes a step as the operator's `StepExecutor` does.
@@ -215,16 +215,28 @@ impl Simulation {
                 if world.generation != *generation {
                     return Err("nodes left or came back meanwhile".to_owned());
                 }
-                world.change(*node_id, Membership::Active, Membership::Decommissioning)?;
+                world.change_membership(
+                    *node_id,
+                    Membership::Active,
+                    Membership::Decommissioning,
+                )?;
             }
             Step::Recommission { node_id, .. } => {
-                world.change(*node_id, Membership::Decommissioning, Membership::Active)?;
+                world.change_membership(
+                    *node_id,
+                    Membership::Decommissioning,
+                    Membership::Active,
+                )?;
             }
             Step::Finalize { node_id, .. } => {
                 if world.replicas(*node_id) > 0 {
                     return Err("the nodes are not empty".to_owned());
                 }
-                world.change(*node_id, Membership::Decommissioning, Membership::Decommissioned)?;
+                world.change_membership(
+                    *node_id,
+                    Membership::Decommissioning,
+                    Membership::Decommissioned,
+                )?;
             }
             Step::RemoveSlot { slot, uid, node_id } => {
                 if self.checks_preconditions {
@@ -257,7 +269,12 @@ impl Simulation {
 }
 
 impl World {
-    fn change(&mut self, id: u32, from: Membership, to: Membership) -> Result<(), String> {
+    fn change_membership(
+        &mut self,
+        id: u32,
+        from: Membership,
+        to: Membership,
+    ) -> Result<(), String> {
         let node = self.nodes.get_mut(&id).ok_or("no such node")?;
         if node.membership == from {
             node.membership = to;

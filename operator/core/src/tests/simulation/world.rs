@@ -97,7 +97,7 @@ impl World {
         }
     }
 
-    pub(super) fn fresh(&mut self, kind: &str) -> String {
+    pub(super) fn new_id(&mut self, kind: &str) -> String {
         self.made += 1;
         format!("{kind}-{}", self.made)
     }
@@ -123,14 +123,14 @@ impl World {
             }
             if !self.claims.contains_key(&slot) {
                 let view = VolumeView {
-                    uid: self.fresh("claim"),
+                    uid: self.new_id("claim"),
                     bound: true,
                     created: self.now,
                     ..VolumeView::default()
                 };
                 self.claims.insert(slot.clone(), Claim { view, store: None });
             }
-            let (uid, new) = (self.fresh("pod"), self.fresh("store"));
+            let (uid, new) = (self.new_id("pod"), self.new_id("store"));
             let Some(claim) = self.claims.get_mut(&slot) else { continue };
             let store = claim.store.get_or_insert(new).clone();
             let (revision, started) = (set.revision.clone(), self.now);
