@@ -59,7 +59,7 @@ pub(crate) async fn run(global: &GlobalFlags, command: &LbCommand) -> Result<Exi
     }
 }
 
-fn reported(cluster: &CrdbCluster) -> Result<(&LoadBalancerStatus, &Condition), Failure> {
+fn reported_status(cluster: &CrdbCluster) -> Result<(&LoadBalancerStatus, &Condition), Failure> {
     let found = cluster.status.as_ref().and_then(|status| {
         let condition = conditions::find(&status.conditions, conditions::LOAD_BALANCER_READY);
         status.load_balancer.as_ref().zip(condition)
@@ -71,7 +71,7 @@ fn reported(cluster: &CrdbCluster) -> Result<(&LoadBalancerStatus, &Condition), 
 }
 
 fn status(cluster: &CrdbCluster, flags: &PrintFlags) -> Result<String, Failure> {
-    let (status, condition) = reported(cluster)?;
+    let (status, condition) = reported_status(cluster)?;
     match flags.output {
         Output::Json => return output::json(status),
         Output::Yaml => return output::yaml(status),
@@ -105,7 +105,7 @@ struct Address {
 }
 
 fn endpoints(cluster: &CrdbCluster, flags: &PrintFlags) -> Result<String, Failure> {
-    let zones = reported(cluster)?.0.zones.iter();
+    let zones = reported_status(cluster)?.0.zones.iter();
     let all = cluster.status.as_ref().and_then(|it| it.endpoints.clone()).unwrap_or_default();
     let addresses = [("cluster".to_owned(), Some(all.sql)), ("external".to_owned(), all.external)]
         .into_iter()
@@ -133,7 +133,8 @@ async fn switch(
     )?;
     let change = |cluster: &CrdbCluster| {
         let current = &cluster.spec.load_balancer;
-        let set = json!({"op": "add", "path": "/spec/loadBalancer", "value": retyped(current, to)});
+        let set =
+            json!({"op": "add", "path": "/spec/loadBalancer", "value": with_type(current, to)});
         Ok(if current.type_ == to { Vec::new() } else { vec![set] })
     };
     patch(handle, change_flags, "loadBalancer", change).await?;
@@ -151,7 +152,7 @@ async fn switch(
     }
 }
 
-fn retyped(current: &LoadBalancer, to: LoadBalancerType) -> LoadBalancer {
+fn with_type(current: &LoadBalancer, to: LoadBalancerType) -> LoadBalancer {
     let options = current.proxy().map(|proxy| ProxySpec { image: None, ..proxy });
     LoadBalancer {
         type_: to,
@@ -166,7 +167,8 @@ fn switch_progress(
     to: LoadBalancerType,
     generation: Option<i64>,
 ) -> Progress {
-    let current = reported(cluster).ok().filter(|(_, it)| it.observed_generation >= generation);
+    let current =
+        reported_status(cluster).ok().filter(|(_, it)| it.observed_generation >= generation);
     let (line, result) = match current {
         None => ("waiting for the operator".to_owned(), None),
         Some((status, _)) if status.serving == to => {
@@ -233,10 +235,10 @@ status:
     #[test]
     fn options_carry_over_without_the_image() {
         let current = from_yaml(SWITCHING).spec.load_balancer;
-        let new = retyped(&current, LoadBalancerType::HAProxy);
+        let new = with_type(&current, LoadBalancerType::HAProxy);
         let options = ProxySpec { replicas: 3, ..ProxySpec::default() };
         assert_eq!((new.envoy, new.haproxy), (None, Some(options)));
-        assert_eq!(retyped(&current, LoadBalancerType::Service), LoadBalancer::default());
+        assert_eq!(with_type(&current, LoadBalancerType::Service), LoadBalancer::default());
     }
 
     #[test]

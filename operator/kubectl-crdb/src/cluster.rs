@@ -130,7 +130,7 @@ pub(crate) mod tests {
     }
 
     /// Returns a mock API that gives the same response to every request.
-    fn answering(code: u16, body: &'static str) -> Api<CrdbCluster> {
+    fn mock_api(code: u16, body: &'static str) -> Api<CrdbCluster> {
         let service = tower::service_fn(move |_: http::Request<kube::client::Body>| async move {
             let body = kube::client::Body::from(body.as_bytes().to_vec());
             let response = http::Response::builder().status(code).body(body);
@@ -141,12 +141,12 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn a_missing_crd_is_distinguished_from_a_missing_cluster() {
-        let unknown = answering(404, "404 page not found\n");
+        let unknown = mock_api(404, "404 page not found\n");
         for named in [Some("prod"), None] {
             let failure = find_in(&unknown, named, "db").await.unwrap_err();
             assert!(failure.to_string().contains("CRD is not installed"), "{failure}");
         }
-        let absent = answering(
+        let absent = mock_api(
             404,
             r#"{"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
                 "message": "crdbclusters.crdb.dev \"prod\" not found", "reason": "NotFound",

@@ -45,7 +45,7 @@ pub(crate) async fn candidates(arguments: &[String]) -> String {
         Some((current, typed)) => (typed, current.as_str()),
         None => (words, ""),
     };
-    let found = match wanted(typed, current) {
+    let found = match name_kind_at_cursor(typed, current) {
         Some(wanted) => names(typed, wanted).await,
         None => static_candidates(typed, current),
     };
@@ -65,7 +65,7 @@ enum NameKind {
 }
 
 /// Returns the kind of name being typed, if completing it needs the API server.
-fn wanted(typed: &[String], current: &str) -> Option<NameKind> {
+fn name_kind_at_cursor(typed: &[String], current: &str) -> Option<NameKind> {
     let previous = typed.last().map_or("", String::as_str);
     if matches!(previous, "-c" | "--cluster") {
         return Some(NameKind::Cluster);
@@ -170,7 +170,7 @@ mod tests {
     fn complete(line: &str) -> Vec<String> {
         let words = words(line);
         let (current, typed) = words.split_last().unwrap();
-        assert_eq!(wanted(typed, current), None, "{line}");
+        assert_eq!(name_kind_at_cursor(typed, current), None, "{line}");
         let found = static_candidates(typed, current);
         found.into_iter().filter(|candidate| candidate.starts_with(current)).collect()
     }
@@ -190,12 +190,12 @@ mod tests {
 
     #[test]
     fn the_position_of_a_word_decides_which_names_are_looked_up() {
-        assert_eq!(wanted(&words("sql -c"), "pr"), Some(NameKind::Cluster));
-        assert_eq!(wanted(&words("-n db status"), ""), Some(NameKind::Cluster));
-        assert_eq!(wanted(&words("-n db status"), "-"), None);
-        assert_eq!(wanted(&words("decommission node-2"), "no"), Some(NameKind::Node));
-        assert_eq!(wanted(&words("decommission --reason"), "x"), None);
-        assert_eq!(wanted(&words("scale"), ""), Some(NameKind::Pool));
+        assert_eq!(name_kind_at_cursor(&words("sql -c"), "pr"), Some(NameKind::Cluster));
+        assert_eq!(name_kind_at_cursor(&words("-n db status"), ""), Some(NameKind::Cluster));
+        assert_eq!(name_kind_at_cursor(&words("-n db status"), "-"), None);
+        assert_eq!(name_kind_at_cursor(&words("decommission node-2"), "no"), Some(NameKind::Node));
+        assert_eq!(name_kind_at_cursor(&words("decommission --reason"), "x"), None);
+        assert_eq!(name_kind_at_cursor(&words("scale"), ""), Some(NameKind::Pool));
         let cluster = crate::cluster::tests::from_yaml(crate::status::tests::HEALTHY);
         assert_eq!(names_in(&cluster, NameKind::Node), ["node-2", "node-1"]);
         assert_eq!(names_in(&cluster, NameKind::Pool), ["a=", "b="]);

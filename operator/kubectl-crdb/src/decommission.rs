@@ -65,9 +65,10 @@ pub(crate) async fn run(
         true => format!("Replace {labels}?"),
         false => format!("Decommission {labels} without a replacement?"),
     };
-    if !entries(&handle.cluster, &ids, args)?.is_empty() {
+    if !add_entries_patch(&handle.cluster, &ids, args)?.is_empty() {
         confirm(&question, change_flags)?;
-        patch(&mut handle, change_flags, FIELD, |cluster| entries(cluster, &ids, args)).await?;
+        patch(&mut handle, change_flags, FIELD, |cluster| add_entries_patch(cluster, &ids, args))
+            .await?;
     }
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
@@ -78,7 +79,7 @@ pub(crate) async fn run(
             decommission_progress(cluster, &ids, generation)
         });
         if let Err(failure) = watching.await {
-            withdraw(&mut handle, change_flags, &ids).await?;
+            withdraw_entries(&mut handle, change_flags, &ids).await?;
             return Err(failure);
         }
     }
@@ -130,7 +131,7 @@ fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
 }
 
 /// Returns the JSON patch operations that add the nodes to `spec.decommission`.
-fn entries(
+fn add_entries_patch(
     cluster: &CrdbCluster,
     ids: &[u32],
     args: &DecommissionArgs,
@@ -224,7 +225,7 @@ fn final_line(cluster: &CrdbCluster, row: &NodeRow) -> String {
 
 /// Removes the spec entries of blocked nodes, which would otherwise be decommissioned unexpectedly
 /// later.
-async fn withdraw(
+async fn withdraw_entries(
     handle: &mut ClusterHandle,
     change_flags: &ChangeFlags,
     ids: &[u32],
@@ -236,12 +237,12 @@ async fn withdraw(
         })
         .filter_map(|row| row.node_id)
         .collect();
-    patch(handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &blocked))).await
+    patch(handle, change_flags, FIELD, |cluster| Ok(remove_entries_patch(cluster, &blocked))).await
 }
 
 /// Returns the JSON patch operations that remove the nodes' entries, last first so that indexes
 /// stay valid.
-pub(crate) fn removal(cluster: &CrdbCluster, ids: &[u32]) -> Vec<Value> {
+pub(crate) fn remove_entries_patch(cluster: &CrdbCluster, ids: &[u32]) -> Vec<Value> {
     let entries = cluster.spec.decommission.iter().enumerate().rev();
     let entries = entries.filter(|(_, entry)| ids.contains(&entry.node_id));
     entries
@@ -264,7 +265,8 @@ pub(crate) async fn recommission(
         ids.push(id);
     }
     confirm(&format!("Recommission {}?", labels(&handle.cluster, &ids)), change_flags)?;
-    patch(&mut handle, change_flags, FIELD, |cluster| Ok(removal(cluster, &ids))).await?;
+    patch(&mut handle, change_flags, FIELD, |cluster| Ok(remove_entries_patch(cluster, &ids)))
+        .await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
@@ -405,7 +407,7 @@ mod tests {
         }
     }
 
-    fn with(spec: &str, row: &str) -> CrdbCluster {
+    fn cluster_with(spec: &str, row: &str) -> CrdbCluster {
         let text = HEALTHY.replace("spec: {", &format!("spec: {{{spec}"));
         from_yaml(&text.replace("nodeID: 2, ", &format!("nodeID: 2, {row}")))
     }
@@ -414,15 +416,15 @@ mod tests {
 
     #[test]
     fn one_patch_adds_an_entry_or_replaces_it() {
-        let added = entries(&from_yaml(HEALTHY), &[2], &args()).unwrap();
+        let added = add_entries_patch(&from_yaml(HEALTHY), &[2], &args()).unwrap();
         assert_eq!(added.len(), 2);
         assert_eq!(added[1]["path"], "/spec/decommission/-");
         assert_eq!(added[1]["value"]["nodeID"], 2);
         assert_eq!(added[1]["value"]["clusterID"], "6f0c6a1e-3c1b-4c57-9d1e-0b7e5f4c9a11");
-        let replaced = entries(&with(ENTRY, ""), &[2], &args()).unwrap();
+        let replaced = add_entries_patch(&cluster_with(ENTRY, ""), &[2], &args()).unwrap();
         assert_eq!(replaced.len(), 1);
         assert_eq!(replaced[0]["path"], "/spec/decommission/1");
-        let both = removal(&with(ENTRY, ""), &[1, 2]);
+        let both = remove_entries_patch(&cluster_with(ENTRY, ""), &[1, 2]);
         assert_eq!(both[0]["path"], "/spec/decommission/1");
         assert_eq!(both[1]["path"], "/spec/decommission/0");
     }
@@ -436,14 +438,21 @@ mod tests {
         let replace = DecommissionArgs { replace: true, ..args() };
         let replaced = "decommission: [{nodeID: 2, clusterID: c, replace: true}], ";
         for (spec, args) in [("", &args()), ("", &replace), (replaced, &args())] {
-            assert!(entries(&after(spec), &[2], args).unwrap().is_empty(), "{spec} {args:?}");
+            assert!(
+                add_entries_patch(&after(spec), &[2], args).unwrap().is_empty(),
+                "{spec} {args:?}"
+            );
         }
-        assert_eq!(entries(&after(ENTRY), &[2], &replace).unwrap()[0]["value"]["replace"], true);
+        assert_eq!(
+            add_entries_patch(&after(ENTRY), &[2], &replace).unwrap()[0]["value"]["replace"],
+            true
+        );
     }
 
     #[test]
     fn a_refused_node_is_refused_before_anything_is_changed() {
-        let cluster = with("", "removal: {verdict: Refused, messages: [not enough nodes]}, ");
+        let cluster =
+            cluster_with("", "removal: {verdict: Refused, messages: [not enough nodes]}, ");
         let failure = verdict(find_node(&cluster, "2").unwrap(), &args()).unwrap_err();
         assert!(
             failure.to_string().contains("nothing was changed:\n  not enough nodes"),
@@ -456,7 +465,8 @@ mod tests {
     #[test]
     fn completion_is_detected() {
         let state = |state: &str| format!("decommission: {{state: {state}, message: words}}, ");
-        let progress_of = |row: &str| decommission_progress(&with(ENTRY, row), &[2], Some(1));
+        let progress_of =
+            |row: &str| decommission_progress(&cluster_with(ENTRY, row), &[2], Some(1));
         assert!(progress_of("").result.is_none());
         assert!(progress_of(&state("MovingReplicas")).result.is_none());
         assert!(progress_of(&state("AwaitingFinalize")).result.unwrap().is_ok());
@@ -469,7 +479,7 @@ mod tests {
                 .contains("words")
         );
         // A status for an older generation must be ignored.
-        let old = decommission_progress(&with(ENTRY, &state("Blocked")), &[2], Some(2));
+        let old = decommission_progress(&cluster_with(ENTRY, &state("Blocked")), &[2], Some(2));
         assert!(old.result.is_none());
         let text = HEALTHY
             .replace("membership: Active, ranges: 4, leases: 1", "membership: Decommissioned");
@@ -484,7 +494,7 @@ mod tests {
     #[test]
     fn a_concurrent_recommission_ends_the_wait() {
         let result = |spec: &str| {
-            let mut cluster = with(spec, "");
+            let mut cluster = cluster_with(spec, "");
             cluster.metadata.generation = Some(3);
             decommission_progress(&cluster, &[2], Some(2)).result
         };
@@ -498,9 +508,9 @@ mod tests {
             let row = find_node(cluster, "2").unwrap();
             check_recommission(cluster, row, 2).map_err(|failure| failure.to_string())
         };
-        check(&with(ENTRY, "")).unwrap();
-        assert!(check(&with("", "")).unwrap_err().contains("is not being decommissioned"));
+        check(&cluster_with(ENTRY, "")).unwrap();
+        assert!(check(&cluster_with("", "")).unwrap_err().contains("is not being decommissioned"));
         let scaled = "decommission: {state: MovingReplicas, declared: true}, ";
-        assert!(check(&with("", scaled)).unwrap_err().contains("scaled down"));
+        assert!(check(&cluster_with("", scaled)).unwrap_err().contains("scaled down"));
     }
 }

@@ -39,7 +39,8 @@ fn text(
     now: Timestamp,
 ) -> Result<String, Failure> {
     events.retain(|event| {
-        concerns(cluster, event) && (!args.warnings || event.type_.as_deref() == Some("Warning"))
+        belongs_to_cluster(cluster, event)
+            && (!args.warnings || event.type_.as_deref() == Some("Warning"))
     });
     events.sort_by_key(last_seen);
     args.listing.render(&events, &["OBJECT", "AGE", "TYPE", "REASON", "MESSAGE"], |event| {
@@ -52,7 +53,7 @@ fn text(
 }
 
 /// Whether an event belongs to the cluster. Events have no labels, so this matches object names.
-fn concerns(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
+fn belongs_to_cluster(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
     let name = event.involved_object.name.as_deref().unwrap_or_default();
     if event.involved_object.kind.as_deref() == Some("CrdbCluster") {
         return name == cluster.name_any();

@@ -31,8 +31,10 @@ pub(crate) async fn run(
     }
     let verb = if drain { "Drain" } else { "Undrain" };
     confirm(&format!("{verb} {}?", labels.join(", ")), change_flags)?;
-    patch(&mut handle, change_flags, "maintenance", |cluster| operations(cluster, &ids, drain))
-        .await?;
+    patch(&mut handle, change_flags, "maintenance", |cluster| {
+        maintenance_patch(cluster, &ids, drain)
+    })
+    .await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
@@ -44,7 +46,11 @@ pub(crate) async fn run(
 }
 
 /// Returns the JSON patch operations that add the nodes to `spec.maintenance`, or remove them.
-fn operations(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Result<Vec<Value>, Failure> {
+fn maintenance_patch(
+    cluster: &CrdbCluster,
+    ids: &[u32],
+    drain: bool,
+) -> Result<Vec<Value>, Failure> {
     let known = &cluster.spec.maintenance;
     if !drain {
         let entries = known.iter().enumerate().rev();
@@ -91,12 +97,12 @@ mod tests {
     #[test]
     fn drain_adds_an_entry_and_undrain_removes_it() {
         let cluster = from_yaml(HEALTHY);
-        let added = operations(&cluster, &[2], true).unwrap();
+        let added = maintenance_patch(&cluster, &[2], true).unwrap();
         assert_eq!(added[0]["value"][0]["nodeID"], 2);
-        assert!(operations(&cluster, &[2], false).unwrap().is_empty());
+        assert!(maintenance_patch(&cluster, &[2], false).unwrap().is_empty());
         let entry = "spec: {maintenance: [{nodeID: 1, clusterID: c}, {nodeID: 2, clusterID: c}], ";
         let resting = from_yaml(&HEALTHY.replace("spec: {", entry));
-        let removed = operations(&resting, &[2], false).unwrap();
+        let removed = maintenance_patch(&resting, &[2], false).unwrap();
         assert_eq!(removed, [json!({"op": "remove", "path": "/spec/maintenance/1"})]);
         assert!(drain_progress(&cluster, &[2], true).result.is_none());
         assert!(drain_progress(&cluster, &[2], false).result.is_some());

@@ -79,7 +79,7 @@ async fn watch_until_done(
         let progress = check(&cluster);
         handle.cluster = cluster;
         if shows {
-            let text = redrawn(&shown, &progress.lines, terminal);
+            let text = redraw_output(&shown, &progress.lines, terminal);
             // A closed output pipe must not end the wait.
             drop(std::io::stdout().write_all(text.as_bytes()));
             shown = progress.lines;
@@ -92,7 +92,7 @@ async fn watch_until_done(
 }
 
 /// Returns the output that updates the display from `shown` to `lines`.
-fn redrawn(shown: &[String], lines: &[String], terminal: bool) -> String {
+fn redraw_output(shown: &[String], lines: &[String], terminal: bool) -> String {
     if terminal && !shown.is_empty() && shown != lines {
         // Move the cursor up to the first line, and clear the screen from there.
         let lines: String = lines.iter().map(|line| format!("{line}\n")).collect();
@@ -173,9 +173,9 @@ mod tests {
     #[test]
     fn lines_are_written_in_place_on_a_terminal() {
         let lines = |text: &str| text.split(' ').map(ToOwned::to_owned).collect::<Vec<_>>();
-        assert_eq!(redrawn(&[], &lines("a b"), true), "a\nb\n");
-        assert_eq!(redrawn(&lines("a b"), &lines("a c"), true), "\u{1b}[2A\u{1b}[Ja\nc\n");
-        assert_eq!(redrawn(&lines("a b"), &lines("a c"), false), "c\n");
-        assert_eq!(redrawn(&lines("a b"), &lines("a b"), true), "");
+        assert_eq!(redraw_output(&[], &lines("a b"), true), "a\nb\n");
+        assert_eq!(redraw_output(&lines("a b"), &lines("a c"), true), "\u{1b}[2A\u{1b}[Ja\nc\n");
+        assert_eq!(redraw_output(&lines("a b"), &lines("a c"), false), "c\n");
+        assert_eq!(redraw_output(&lines("a b"), &lines("a b"), true), "");
     }
 }

@@ -34,8 +34,8 @@ fn pool_size(text: &str) -> Result<(String, u32), String> {
 pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCode, Failure> {
     let mut handle = cluster::find(global, None).await?;
     let (change_flags, pools) = (&args.change_flags, &args.pools);
-    confirm(&question(&handle.cluster, pools)?, change_flags)?;
-    patch(&mut handle, change_flags, "pools", |cluster| sizes(cluster, pools)).await?;
+    confirm(&confirmation_prompt(&handle.cluster, pools)?, change_flags)?;
+    patch(&mut handle, change_flags, "pools", |cluster| resize_patch(cluster, pools)).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
@@ -54,18 +54,18 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
     }
 }
 
-fn question(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<String, Failure> {
+fn confirmation_prompt(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<String, Failure> {
     let mut changes = Vec::new();
     for (name, nodes) in pools {
-        let places = declared(cluster, name)?;
-        let empty = finished(cluster, name).len();
+        let places = declared_size(cluster, name)?;
+        let empty = decommissioned_entries(cluster, name).len();
         let now = usize::try_from(places).unwrap_or(usize::MAX).saturating_sub(empty);
         changes.push(format!("pool {name} from {now} to {nodes} nodes"));
     }
     Ok(format!("Scale {}?", changes.join(", ")))
 }
 
-fn declared(cluster: &CrdbCluster, name: &str) -> Result<u32, Failure> {
+fn declared_size(cluster: &CrdbCluster, name: &str) -> Result<u32, Failure> {
     let pools = &cluster.spec.pools;
     pools.iter().find(|pool| pool.name == name).map(|pool| pool.nodes).ok_or_else(|| {
         let known: Vec<&str> = pools.iter().map(|pool| pool.name.as_str()).collect();
@@ -76,7 +76,7 @@ fn declared(cluster: &CrdbCluster, name: &str) -> Result<u32, Failure> {
 
 /// Returns the pool's decommissioned nodes that still have a spec entry. Each such entry keeps the
 /// pool one node below its declared size.
-fn finished(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
+fn decommissioned_entries(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     let left = rows.filter(|row| {
         let left = Some(Membership::Decommissioned);
@@ -89,16 +89,16 @@ fn finished(cluster: &CrdbCluster, pool: &str) -> Vec<u32> {
 
 /// Returns the JSON patch operations that set the pool sizes and remove the entries of
 /// decommissioned nodes.
-fn sizes(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, Failure> {
+fn resize_patch(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<Vec<Value>, Failure> {
     let (mut operations, mut over) = (Vec::new(), Vec::new());
     for (name, nodes) in pools {
-        declared(cluster, name)?;
+        declared_size(cluster, name)?;
         let at = cluster.spec.pools.iter().position(|pool| pool.name == *name).unwrap_or_default();
         let path = format!("/spec/pools/{at}/nodes");
         operations.push(json!({"op": "replace", "path": path, "value": nodes}));
-        over.extend(finished(cluster, name));
+        over.extend(decommissioned_entries(cluster, name));
     }
-    operations.extend(decommission::removal(cluster, &over));
+    operations.extend(decommission::remove_entries_patch(cluster, &over));
     Ok(operations)
 }
 
@@ -147,14 +147,17 @@ mod tests {
             text.replace("membership: Active, ranges: 4, leases: 1", "membership: Decommissioned");
         let cluster = from_yaml(&text);
         let pools = [("b".to_owned(), 3)];
-        assert_eq!(question(&cluster, &pools).unwrap(), "Scale pool b from 0 to 3 nodes?");
-        let operations = sizes(&cluster, &pools).unwrap();
+        assert_eq!(
+            confirmation_prompt(&cluster, &pools).unwrap(),
+            "Scale pool b from 0 to 3 nodes?"
+        );
+        let operations = resize_patch(&cluster, &pools).unwrap();
         assert_eq!(
             operations[0],
             json!({"op": "replace", "path": "/spec/pools/1/nodes", "value": 3})
         );
         assert_eq!(operations[1], json!({"op": "remove", "path": "/spec/decommission/0"}));
-        let failure = sizes(&cluster, &[("x".to_owned(), 1)]).unwrap_err();
+        let failure = resize_patch(&cluster, &[("x".to_owned(), 1)]).unwrap_err();
         assert_eq!(failure.to_string(), "there is no pool \"x\"");
     }
 }

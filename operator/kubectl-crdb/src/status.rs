@@ -84,7 +84,7 @@ fn summary(
             palette.paint(Severity::Note, "the operator has not reported on it yet")
         );
     };
-    let mut text = head(cluster, status, palette);
+    let mut text = format_header(cluster, status, palette);
     if let Some(warning) = staleness(status, now) {
         text.push_str(&format!("\n{}\n", palette.paint(Severity::Bad, &warning)));
     }
@@ -112,7 +112,7 @@ fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
     })
 }
 
-fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
+fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
     // Show values that the operator has not measured as unknown, never as zero.
     let unknown = || "unknown".to_owned();
     let summary = crdb_api::conditions::find(&status.conditions, "Ready").map_or_else(

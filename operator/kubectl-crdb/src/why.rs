@@ -19,12 +19,12 @@ pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<Exit
 
 fn text(cluster: &CrdbCluster, node: Option<&str>) -> Result<String, Failure> {
     match node {
-        Some(node) => Ok(of_node(find_node(cluster, node)?)),
-        None => Ok(of_cluster(&cluster.status.clone().unwrap_or_default())),
+        Some(node) => Ok(explain_node(find_node(cluster, node)?)),
+        None => Ok(explain_cluster(&cluster.status.clone().unwrap_or_default())),
     }
 }
 
-fn of_node(row: &NodeRow) -> String {
+fn explain_node(row: &NodeRow) -> String {
     let name = label(row);
     if let Some(status) = &row.decommission {
         let mut text = format!("{name} is {}: {}\n", status.state.as_str(), status.message);
@@ -51,7 +51,7 @@ fn of_node(row: &NodeRow) -> String {
     text
 }
 
-fn of_cluster(status: &CrdbClusterStatus) -> String {
+fn explain_cluster(status: &CrdbClusterStatus) -> String {
     let negative = [conditions::PROGRESSING, conditions::DEGRADED, conditions::DECOMMISSIONING];
     let problems = status.conditions.iter().filter(|condition| {
         let healthy = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };

@@ -57,7 +57,7 @@ fn time(nanos: u64) -> Option<String> {
 fn text(report: &ConformanceResponse) -> String {
     let mut text = String::new();
     for zone in &report.zones {
-        let rows: Vec<Vec<String>> = facts(zone)
+        let rows: Vec<Vec<String>> = detail_fields(zone)
             .into_iter()
             .map(|(label, fact)| vec![format!("  {label}:"), fact])
             .collect();
@@ -67,7 +67,7 @@ fn text(report: &ConformanceResponse) -> String {
     format!("{text}Checked at {checked}. {}\n", report.method)
 }
 
-fn facts(zone: &ZoneConformance) -> Vec<(&'static str, String)> {
+fn detail_fields(zone: &ZoneConformance) -> Vec<(&'static str, String)> {
     let total = zone.ranges.unwrap_or_default().total;
     let mut facts = vec![("Ranges", format!("{total}, {} to go", zone.ranges_to_go))];
     facts.extend(time(zone.applied_at_nanos).map(|at| ("Applied", at)));
@@ -76,7 +76,10 @@ fn facts(zone: &ZoneConformance) -> Vec<(&'static str, String)> {
     }
     facts.extend(zone.violations.iter().map(|it| {
         let what = format!("{} {}", it.kind, it.constraint);
-        ("Violation", format!("{} in {} ranges{}", what.trim(), it.ranges, some_of(&it.range_ids)))
+        (
+            "Violation",
+            format!("{} in {} ranges{}", what.trim(), it.ranges, format_range_ids(&it.range_ids)),
+        )
     }));
     if let Some(residency) = &zone.residency {
         facts.push(("Residency", residency.summary.clone()));
@@ -94,10 +97,10 @@ fn event_line(event: &ResidencyEvent) -> String {
         return format!("{from} change by {}: {detail}", event.actor);
     }
     let until = time(event.until_nanos).unwrap_or_else(|| "now".to_owned());
-    format!("{from} to {until} {}: {detail}{}", event.kind, some_of(&event.range_ids))
+    format!("{from} to {until} {}: {detail}{}", event.kind, format_range_ids(&event.range_ids))
 }
 
-fn some_of(range_ids: &[u64]) -> String {
+fn format_range_ids(range_ids: &[u64]) -> String {
     let names: Vec<String> = range_ids.iter().map(|id| format!("r{id}")).collect();
     if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) }
 }

@@ -21,13 +21,13 @@ pub(super) fn show(cluster: &CrdbCluster, selection: &Selection) -> Result<Strin
             row.state.as_str().to_owned(),
             row.ranges_to_go.map_or_else(|| "-".to_owned(), |ranges| ranges.to_string()),
             live.join(" "),
-            obstacle(row).to_owned(),
+            pending_reason(row).to_owned(),
         ]
     })
 }
 
 /// Returns the reason why a configuration is not in effect, or an empty string.
-pub(super) fn obstacle(row: &ZoneStatus) -> &str {
+pub(super) fn pending_reason(row: &ZoneStatus) -> &str {
     if row.message.is_empty() { &row.unsatisfiable } else { &row.message }
 }
 

@@ -9,7 +9,7 @@ use crdb_api::v1alpha1::{ConstraintSet, Replication, ZoneConfig, ZoneSettings, Z
 use crdb_api::zones::{Declared, ZoneTarget};
 use serde_json::json;
 
-use super::live::{obstacle, rows};
+use super::live::{pending_reason, rows};
 use crate::cluster::ClusterHandle;
 use crate::edit::{confirm, patch};
 use crate::failure::Failure;
@@ -60,7 +60,7 @@ struct Fields {
 }
 
 impl Fields {
-    fn over(self, old: ZoneSettings) -> ZoneSettings {
+    fn merge_into(self, old: ZoneSettings) -> ZoneSettings {
         ZoneSettings {
             num_replicas: self.num_replicas.or(old.num_replicas),
             num_voters: self.num_voters.or(old.num_voters),
@@ -119,7 +119,7 @@ async fn change(
     change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
     let operations = |cluster: &CrdbCluster| {
-        let replication = edited(cluster, target, fields.cloned())?;
+        let replication = edited_replication(cluster, target, fields.cloned())?;
         Ok(vec![json!({"op": "add", "path": "/spec/replication", "value": replication})])
     };
     patch(handle, change_flags, "replication", operations).await?;
@@ -141,7 +141,7 @@ async fn change(
 
 /// Returns `spec.replication` with `fields` set for the target, or without the target if `fields`
 /// is `None`.
-fn edited(
+fn edited_replication(
     cluster: &CrdbCluster,
     target: &ZoneTarget,
     fields: Option<Fields>,
@@ -155,12 +155,14 @@ fn edited(
     let is_target = |config: &ZoneConfig| config.target.parse().as_ref() == Ok(target);
     let is_default = *target == ZoneTarget::default_range();
     match (fields, replication.zone_configs.iter_mut().find(|config| is_target(config))) {
-        (Some(fields), Some(config)) => config.settings = fields.over(config.settings.clone()),
+        (Some(fields), Some(config)) => {
+            config.settings = fields.merge_into(config.settings.clone())
+        }
         (Some(fields), None) if is_default => {
-            replication.default = Some(fields.over(replication.default.unwrap_or_default()));
+            replication.default = Some(fields.merge_into(replication.default.unwrap_or_default()));
         }
         (Some(fields), None) => {
-            let settings = fields.over(ZoneSettings::default());
+            let settings = fields.merge_into(ZoneSettings::default());
             replication.zone_configs.push(ZoneConfig { target: target.to_string(), settings });
         }
         (None, Some(_)) => replication.zone_configs.retain(|config| !is_target(config)),
@@ -185,13 +187,13 @@ fn zone_progress(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> 
         return Progress { lines: vec![format!("{name}  done")], result: Some(Ok(())) };
     };
     let detail = match row.ranges_to_go {
-        Some(ranges) if obstacle(row).is_empty() => format!("{ranges} ranges pending"),
-        _ => obstacle(row).to_owned(),
+        Some(ranges) if pending_reason(row).is_empty() => format!("{ranges} ranges pending"),
+        _ => pending_reason(row).to_owned(),
     };
     let result = match row.state {
         ZoneState::Pending => None,
         ZoneState::Undeclared => Some(Ok(())),
-        ZoneState::Applied if obstacle(row).is_empty() => {
+        ZoneState::Applied if pending_reason(row).is_empty() => {
             (row.ranges_to_go == Some(0)).then_some(Ok(()))
         }
         _ => Some(Err(Failure::new(format!("{name}: {detail}"))
@@ -209,7 +211,8 @@ mod tests {
         let cluster = from_yaml(include_str!("../../../../deploy/samples/regions.yaml"));
         let fields = constraints
             .map(|text| Fields { constraints: constraint_sets(text).ok(), ..Fields::default() });
-        edited(&cluster, &target.parse()?, fields).map_err(|failure| failure.to_string())
+        edited_replication(&cluster, &target.parse()?, fields)
+            .map_err(|failure| failure.to_string())
     }
 
     #[test]
