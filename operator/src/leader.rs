@@ -63,7 +63,7 @@ pub(crate) struct Leadership {
 impl Leadership {
     /// Whether the Lease still names this process. Reads it afresh, because the process may have
     /// been paused for longer than the lease duration.
-    pub(crate) async fn holds(&self) -> Result<bool, kube::Error> {
+    pub(crate) async fn is_leader(&self) -> Result<bool, kube::Error> {
         let lease = self.api.get_opt(&self.name).await?;
         let holder = lease.and_then(|lease| lease.spec).and_then(|spec| spec.holder_identity);
         Ok(holder.as_deref() == Some(self.me.as_str()))
@@ -100,7 +100,12 @@ impl Election {
     /// Waits until this process is the leader. Returns false if `stop` is cancelled first.
     pub(crate) async fn acquire(&mut self, stop: &CancellationToken) -> bool {
         loop {
-            match tokio::time::timeout(self.limits.leader_renew_deadline, self.attempt()).await {
+            match tokio::time::timeout(
+                self.limits.leader_renew_deadline,
+                self.try_acquire_or_renew(),
+            )
+            .await
+            {
                 Ok(Ok(true)) => return true,
                 Ok(Ok(false)) => {}
                 Ok(Err(error)) => tracing::warn!(%error, "leader election failed"),
@@ -122,7 +127,7 @@ impl Election {
                 () = tokio::time::sleep(self.limits.leader_retry_interval) => {}
             }
             let left = deadline.saturating_sub(renewed.elapsed());
-            match tokio::time::timeout(left, self.attempt()).await {
+            match tokio::time::timeout(left, self.try_acquire_or_renew()).await {
                 Ok(Ok(true)) => renewed = Instant::now(),
                 Ok(Ok(false)) => bail!("lost the lease {}: another process holds it", self.name),
                 Ok(Err(error)) => tracing::warn!(%error, "the lease could not be renewed"),
@@ -152,7 +157,7 @@ impl Election {
     }
 
     /// Makes one attempt to acquire or renew the Lease. Returns whether this process is the leader.
-    async fn attempt(&mut self) -> anyhow::Result<bool> {
+    async fn try_acquire_or_renew(&mut self) -> anyhow::Result<bool> {
         let found = self.api.get_opt(&self.name).await.context("reading the lease")?;
         let seen = found.as_ref().map(|lease| self.observe(lease));
         let now = MicroTime(jiff::Timestamp::now());
@@ -220,7 +225,7 @@ impl Election {
 mod tests {
     use super::*;
 
-    fn seen(holder: &str, unchanged: u64) -> LeaseRecord {
+    fn lease_record(holder: &str, unchanged: u64) -> LeaseRecord {
         LeaseRecord {
             holder: Some(holder.to_owned()),
             duration: Limits::default().leader_lease,
@@ -243,29 +248,29 @@ mod tests {
     #[tokio::test]
     async fn leadership_holds_while_the_lease_names_this_process() {
         let held_by = |holder: &str| serde_json::json!({"spec": {"holderIdentity": holder}});
-        assert!(leadership(200, &held_by("me")).holds().await.unwrap());
-        assert!(!leadership(200, &held_by("other")).holds().await.unwrap());
-        assert!(!leadership(200, &held_by("")).holds().await.unwrap());
+        assert!(leadership(200, &held_by("me")).is_leader().await.unwrap());
+        assert!(!leadership(200, &held_by("other")).is_leader().await.unwrap());
+        assert!(!leadership(200, &held_by("")).is_leader().await.unwrap());
         let absent = serde_json::json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
             "message": "not found", "reason": "NotFound", "code": 404,
         });
-        assert!(!leadership(404, &absent).holds().await.unwrap());
-        assert!(leadership(500, &serde_json::json!({})).holds().await.is_err());
+        assert!(!leadership(404, &absent).is_leader().await.unwrap());
+        assert!(leadership(500, &serde_json::json!({})).is_leader().await.is_err());
     }
 
     #[test]
     fn the_action_follows_holder_and_age() {
-        let nobody = LeaseRecord { holder: None, ..seen("", 0) };
+        let nobody = LeaseRecord { holder: None, ..lease_record("", 0) };
         let cases = [
             (None, LeaseAction::Acquire),
             (Some(nobody), LeaseAction::Acquire),
-            (Some(seen("", 0)), LeaseAction::Acquire),
-            (Some(seen("me", 0)), LeaseAction::Renew),
-            (Some(seen("me", 60)), LeaseAction::Renew),
-            (Some(seen("other", 0)), LeaseAction::Wait),
-            (Some(seen("other", 14)), LeaseAction::Wait),
-            (Some(seen("other", 15)), LeaseAction::Acquire),
+            (Some(lease_record("", 0)), LeaseAction::Acquire),
+            (Some(lease_record("me", 0)), LeaseAction::Renew),
+            (Some(lease_record("me", 60)), LeaseAction::Renew),
+            (Some(lease_record("other", 0)), LeaseAction::Wait),
+            (Some(lease_record("other", 14)), LeaseAction::Wait),
+            (Some(lease_record("other", 15)), LeaseAction::Acquire),
         ];
         for (seen, expected) in cases {
             assert_eq!(next_action(seen.as_ref(), "me"), expected, "{seen:?}");

@@ -68,7 +68,7 @@ async fn lead(
     ready: Arc<AtomicBool>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    if !wait_for_definitions(&client, limits, &stop).await {
+    if !wait_for_crds(&client, limits, &stop).await {
         return Ok(());
     }
     let operator = identity(options, limits, &client).await?;
@@ -139,7 +139,7 @@ async fn identity(
 }
 
 /// Waits until the API server serves the CRDs. Returns false if `stop` is cancelled first.
-async fn wait_for_definitions(client: &Client, limits: &Limits, stop: &CancellationToken) -> bool {
+async fn wait_for_crds(client: &Client, limits: &Limits, stop: &CancellationToken) -> bool {
     let group = format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION);
     let mut logged = false;
     loop {

@@ -31,7 +31,7 @@ pub(crate) async fn run(options: SmokeTestOptions, limits: &Limits) -> anyhow::R
     let test = SmokeTest { client, options, poll_interval: limits.smoke_test_poll_interval };
     test.remove().await.context("removing what an earlier run left")?;
     let result = tokio::select! {
-        result = test.make_and_use() => result,
+        result = test.create_and_query() => result,
         _ = terminate.recv() => Err(anyhow::anyhow!("stopped by SIGTERM")),
         _ = interrupt.recv() => Err(anyhow::anyhow!("stopped by SIGINT")),
     };
@@ -53,7 +53,7 @@ impl SmokeTest {
         Api::namespaced(self.client.clone(), &self.options.namespace)
     }
 
-    async fn make_and_use(&self) -> anyhow::Result<()> {
+    async fn create_and_query(&self) -> anyhow::Result<()> {
         let options = &self.options;
         let cluster: CrdbCluster = serde_json::from_value(json!({
             "apiVersion": format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION),
@@ -77,7 +77,7 @@ impl SmokeTest {
         tracing::info!(name = options.name, "created a cluster, waiting until it is Available");
         self.wait_until_available().await?;
         let limit = options.timeout;
-        tokio::time::timeout(limit, self.use_sql())
+        tokio::time::timeout(limit, self.check_sql())
             .await
             .with_context(|| format!("SQL did not work within {limit:?}"))?
     }
@@ -102,7 +102,7 @@ impl SmokeTest {
     }
 
     /// Writes a row through the Service and reads it back.
-    async fn use_sql(&self) -> anyhow::Result<()> {
+    async fn check_sql(&self) -> anyhow::Result<()> {
         let (name, namespace) = (&self.options.name, &self.options.namespace);
         let host = format!("{}.{namespace}.svc", names::sql_service(name));
         let config = format!(
@@ -150,13 +150,13 @@ impl SmokeTest {
         }
         let deadline = Instant::now() + self.options.timeout;
         loop {
-            let mut left = self.left::<StatefulSet>().await?;
-            left.extend(self.left::<Service>().await?);
-            left.extend(self.left::<Pod>().await?);
-            left.extend(self.left::<PersistentVolumeClaim>().await?);
-            left.extend(self.left::<ServiceAccount>().await?);
-            left.extend(self.left::<NetworkPolicy>().await?);
-            left.extend(self.left::<PodDisruptionBudget>().await?);
+            let mut left = self.remaining_objects::<StatefulSet>().await?;
+            left.extend(self.remaining_objects::<Service>().await?);
+            left.extend(self.remaining_objects::<Pod>().await?);
+            left.extend(self.remaining_objects::<PersistentVolumeClaim>().await?);
+            left.extend(self.remaining_objects::<ServiceAccount>().await?);
+            left.extend(self.remaining_objects::<NetworkPolicy>().await?);
+            left.extend(self.remaining_objects::<PodDisruptionBudget>().await?);
             if self.clusters().get_opt(name).await?.is_some() {
                 left.push(format!("CrdbCluster {name}"));
             }
@@ -170,7 +170,7 @@ impl SmokeTest {
         }
     }
 
-    async fn left<K>(&self) -> anyhow::Result<Vec<String>>
+    async fn remaining_objects<K>(&self) -> anyhow::Result<Vec<String>>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
             + Clone

@@ -51,20 +51,20 @@ fn the_rendered_definition_is_the_generated_one_and_is_kept() {
     let path = root().join("crds/crdbclusters.yaml");
     let text = std::fs::read_to_string(path).expect("readable");
     let generated: serde_json::Value = serde_yaml::from_str(&text).expect("YAML");
-    assert!(same(&rendered, &generated), "the chart changes the definition");
+    assert!(json_equal(&rendered, &generated), "the chart changes the definition");
 }
 
 /// Compares JSON values, treating 1 and 1.0 as equal: helm writes numbers without a decimal point.
-fn same(left: &serde_json::Value, right: &serde_json::Value) -> bool {
+fn json_equal(left: &serde_json::Value, right: &serde_json::Value) -> bool {
     use serde_json::Value::{Array, Number, Object};
     match (left, right) {
         (Number(left), Number(right)) => left.as_f64() == right.as_f64(),
         (Array(left), Array(right)) => {
-            left.len() == right.len() && left.iter().zip(right).all(|(a, b)| same(a, b))
+            left.len() == right.len() && left.iter().zip(right).all(|(a, b)| json_equal(a, b))
         }
         (Object(left), Object(right)) => {
             left.len() == right.len()
-                && left.iter().all(|(key, a)| right.get(key).is_some_and(|b| same(a, b)))
+                && left.iter().all(|(key, a)| right.get(key).is_some_and(|b| json_equal(a, b)))
         }
         (left, right) => left == right,
     }

@@ -36,7 +36,7 @@ impl Context {
 
     /// Reads the Lease, and fails if another process holds it.
     pub(super) async fn check_leading(&self) -> Result<(), Error> {
-        if self.leadership.holds().await? { Ok(()) } else { Err(Error::NotLeading) }
+        if self.leadership.is_leader().await? { Ok(()) } else { Err(Error::NotLeading) }
     }
 
     /// Publishes an event, and only logs a failure.

@@ -48,7 +48,7 @@ pub(super) async fn reconcile(ctx: &Context, key: &ClusterKey) -> Result<Action,
         Box::pin(reconcile_live(ctx, &mut object)).await
     };
     if let Err(error @ Error::Kube(_)) = &result
-        && ctx.clusters.with(key, |state| state.fails_persistently())
+        && ctx.clusters.with(key, |state| state.is_failing_persistently())
     {
         let new = status::failed(object.cluster(), error.to_string(), &now());
         if let Err(error) = object.report(&new).await {

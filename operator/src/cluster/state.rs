@@ -88,7 +88,7 @@ pub(super) struct ClusterState {
 
 impl ClusterState {
     /// Whether reconciles have failed often enough in a row to report the next failure.
-    pub(super) fn fails_persistently(&self) -> bool {
+    pub(super) fn is_failing_persistently(&self) -> bool {
         self.failures >= TRANSIENT_FAILURES_MAX
     }
 

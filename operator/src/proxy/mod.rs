@@ -117,7 +117,7 @@ pub(crate) async fn run(options: Options, limits: &Limits) -> Result<()> {
         status = child.wait() => bail!("the proxy exited unexpectedly: {}", status?),
         served = serve_readiness(&options, limits, draining.clone()) => served?,
         () = follow_endpoints(&options, limits, &proxy, &loaded) => {}
-        () = retire_sessions(&options, limits, &loaded, &draining), if options.proxy_protocol => {}
+        () = close_sessions(&options, limits, &loaded, &draining), if options.proxy_protocol => {}
         () = drain(&options, limits, terminate, &draining) => {}
     }
     child.kill().await.context("cannot stop the proxy")
@@ -191,7 +191,8 @@ async fn drain(
     tracing::info!(seconds = options.stop_seconds, "SIGTERM: waiting for the sessions to end");
     // The kernel's socket table covers both proxies, and HAProxy's old workers after a reload.
     let table = if options.address.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
-    let sessions = || std::fs::read_to_string(table).map(|it| established(&it, options.sql_port));
+    let sessions =
+        || std::fs::read_to_string(table).map(|it| count_established(&it, options.sql_port));
     let drained = async {
         sleep(limits.proxy_unroute_delay).await;
         while !matches!(sessions(), Ok(0)) {
@@ -205,7 +206,7 @@ async fn drain(
 
 /// After the drain period, asks each node to close this proxy's sessions, because only a node knows
 /// when a session is between transactions. Never returns.
-async fn retire_sessions(
+async fn close_sessions(
     options: &Options,
     limits: &Limits,
     loaded: &watch::Sender<Vec<Endpoint>>,
@@ -232,7 +233,7 @@ async fn retire_sessions(
 }
 
 /// Counts the established connections to local port `port` in the contents of `/proc/net/tcp`.
-fn established(table: &str, port: u16) -> usize {
+fn count_established(table: &str, port: u16) -> usize {
     let port = format!(":{port:04X}");
     let counts = |line: &&str| {
         let mut columns = line.split_whitespace();
@@ -251,6 +252,6 @@ mod tests {
             1: 0100007F:6691 0100007F:D431 01
             2: 0100007F:D432 0200007F:6691 01
             3: 0100007F:6691 0100007F:D433 06";
-        assert_eq!(super::established(table, 26257), 1);
+        assert_eq!(super::count_established(table, 26257), 1);
     }
 }

@@ -52,7 +52,7 @@ pub(super) async fn act(
         false => None,
     };
     let zone_configs = zone_configs::write(ctx, desired, observed, &plan.zone_configs).await;
-    let persistent = ctx.clusters.with(object.key, |state| state.fails_persistently());
+    let persistent = ctx.clusters.with(object.key, |state| state.is_failing_persistently());
     let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
     Ok((Outcome { applied, step_error, zone_configs }, error))
 }

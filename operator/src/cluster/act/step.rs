@@ -63,15 +63,16 @@ impl StepExecutor<'_> {
             }
             Step::StartDecommission { slot, node_id, generation } => {
                 tracing::info!(%slot, node_id, "starting a decommission");
-                self.change(*node_id, Membership::Decommissioning, Some(*generation)).await
+                self.change_membership(*node_id, Membership::Decommissioning, Some(*generation))
+                    .await
             }
             Step::Recommission { slot, node_id } => {
                 tracing::info!(%slot, node_id, "recommissioning a node");
-                self.change(*node_id, Membership::Active, None).await
+                self.change_membership(*node_id, Membership::Active, None).await
             }
             Step::Finalize { slot, node_id } => {
                 tracing::info!(%slot, node_id, "finalizing a decommission");
-                self.change(*node_id, Membership::Decommissioned, None).await
+                self.change_membership(*node_id, Membership::Decommissioned, None).await
             }
             Step::RemoveSlot { slot, uid, node_id } => {
                 if let Some(node_id) = node_id {
@@ -120,7 +121,7 @@ impl StepExecutor<'_> {
         self.admin.gateway(self.namespace, self.observed).ok_or(StepError::NoGateway)
     }
 
-    async fn change(
+    async fn change_membership(
         &self,
         node_id: u32,
         to: Membership,

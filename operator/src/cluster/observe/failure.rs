@@ -74,7 +74,7 @@ fn exit_failure(declared: Option<&Container>, end: &ContainerStateTerminated) ->
         return PodFailure { kind: PodFailureKind::OutOfMemory, message };
     }
     let code = end.exit_code;
-    let message = match explaining_line(end.message.as_deref().unwrap_or_default()) {
+    let message = match exit_cause_line(end.message.as_deref().unwrap_or_default()) {
         Some(line) => format!("its process exits with status {code}: {line}"),
         None => format!("its process exits with status {code}"),
     };
@@ -82,7 +82,7 @@ fn exit_failure(declared: Option<&Container>, end: &ContainerStateTerminated) ->
 }
 
 /// Picks the log line that explains an exit: the first that starts with `error`, or else the last.
-fn explaining_line(log: &str) -> Option<String> {
+fn exit_cause_line(log: &str) -> Option<String> {
     let lines = || log.lines().map(str::trim).filter(|line| !line.is_empty());
     let error = lines().find(|line| line.get(..5).is_some_and(|w| w.eq_ignore_ascii_case("error")));
     let line = error.or_else(|| lines().next_back())?;

@@ -38,23 +38,28 @@ pub(super) async fn read_objects(
 ) -> Result<Observed, kube::Error> {
     let mut observed = Observed::default();
     let owned = &mut observed.owned;
-    note_owned(
+    record_owned(
         owned,
         cluster,
         Kind::ServiceAccount,
         &list::<ServiceAccount>(client, cluster).await?,
     );
     let services = list::<Service>(client, cluster).await?;
-    note_owned(owned, cluster, Kind::Service, &services);
-    note_owned(owned, cluster, Kind::NetworkPolicy, &list::<NetworkPolicy>(client, cluster).await?);
+    record_owned(owned, cluster, Kind::Service, &services);
+    record_owned(
+        owned,
+        cluster,
+        Kind::NetworkPolicy,
+        &list::<NetworkPolicy>(client, cluster).await?,
+    );
     let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
-    note_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
-    note_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
-    note_owned(owned, cluster, Kind::Deployment, &list::<Deployment>(client, cluster).await?);
+    record_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
+    record_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
+    record_owned(owned, cluster, Kind::Deployment, &list::<Deployment>(client, cluster).await?);
     // Selected by owner, not by label, so that a slot whose labels were removed is still found.
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), cluster.namespace);
     let sets = sets.list(&ListParams::default()).await?.items;
-    note_owned(owned, cluster, Kind::StatefulSet, &sets);
+    record_owned(owned, cluster, Kind::StatefulSet, &sets);
 
     observed.external_address = external_address(&services, cluster);
     let pods = list::<Pod>(client, cluster).await?;
@@ -125,7 +130,7 @@ pub(crate) fn is_owned(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool 
     owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == cluster.uid)
 }
 
-fn note_owned<K: Resource>(
+fn record_owned<K: Resource>(
     owned: &mut BTreeMap<(Kind, String), String>,
     cluster: &ClusterRef<'_>,
     kind: Kind,
