@@ -17,7 +17,7 @@ use crdb_workload::session::Isolation;
 use crdb_workload::target::Target;
 
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
-async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
+async fn start_with_test_clocks(seed: u64, spare: bool) -> Result<Cluster> {
     let (limits, spares) = (random_limits(&binary()?, seed)?, spare.into());
     let options = ClusterOptions { test_clock: true, limits, spares, ..ClusterOptions::default() };
     Cluster::start(&options).await.context("start the cluster")
@@ -30,9 +30,9 @@ async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
     let seed = crdb_testkit::seed();
     // Each fault and each workload runs at least once. The seed decides how they are paired.
     let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
-    ensure!(faults.len() >= NAMES.len() - 1, "not each workload would be there");
+    ensure!(faults.len() >= NAMES.len() - 1, "there are too few faults to cover every workload");
     let first = usize::try_from(seed % faults.len() as u64)?;
-    let mut target = Target::Cluster(with_clocks(seed, true).await?);
+    let mut target = Target::Cluster(start_with_test_clocks(seed, true).await?);
     let mut reports = Vec::new();
     let histories = NAMES.into_iter().filter(|name| *name != oracle::NAME);
     for (n, workload) in histories.cycle().take(faults.len()).enumerate() {
@@ -98,7 +98,7 @@ async fn mean_offset(cluster: &Cluster, n: usize) -> Result<f64> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_whose_clock_offset_is_too_large_stops_and_reports_it() -> Result<()> {
-    let mut cluster = with_clocks(0, false).await?;
+    let mut cluster = start_with_test_clocks(0, false).await?;
     let node = cluster.nodes().first().context("no node")?;
     node.execute_retrying("CREATE TABLE IF NOT EXISTS t (k INT PRIMARY KEY)").await?;
     // An offset within the limit is only reported. To this node, the other clocks are behind.
@@ -111,8 +111,8 @@ async fn a_node_whose_clock_offset_is_too_large_stops_and_reports_it() -> Result
     Timeout::Short.poll("the node reports an offset of 200 ms").until_async(check).await?;
     // Beyond 80 % of `--max-offset`, which is 500 ms, the node must stop.
     cluster.set_clock(2, 450_000_000)?;
-    let (status, text) = cluster.ended(2).await?;
-    ensure!(!status.success(), "it ends with {status}:\n{text}");
+    let (status, text) = cluster.wait_for_exit(2).await?;
+    ensure!(!status.success(), "the node exited with {status}:\n{text}");
     let why = "the clock of this node is more than 400ms off those of 2 of the 2 other nodes";
     ensure!(text.contains(why), "{text}");
     for node in cluster.nodes().iter().take(2) {

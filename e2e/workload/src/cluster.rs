@@ -209,7 +209,7 @@ impl Cluster {
     /// # Errors
     ///
     /// The wait times out.
-    pub async fn ended(&mut self, n: usize) -> Result<(ExitStatus, String)> {
+    pub async fn wait_for_exit(&mut self, n: usize) -> Result<(ExitStatus, String)> {
         let node = self.node(n)?;
         let status = node.exit().await?;
         Ok((status, node.output()))

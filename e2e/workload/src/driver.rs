@@ -160,7 +160,7 @@ impl<W: Workload> Driver<W> {
         self.stop.store(true, Ordering::Release);
     }
 
-    fn process(&self) -> u64 {
+    fn next_process_id(&self) -> u64 {
         self.processes.fetch_add(1, Ordering::Relaxed)
     }
 
@@ -169,7 +169,7 @@ impl<W: Workload> Driver<W> {
         let node = n % self.clients.ports.len().max(1);
         let style = if rng.random_bool(0.5) { Style::Simple } else { Style::Prepared };
         let mut calls: Vec<Call<W::Op>> = Vec::new();
-        let mut process = self.process();
+        let mut process = self.next_process_id();
         let mut session: Option<Session> = None;
         while !self.stop.load(Ordering::Acquire) && self.succeeded() < most {
             let open = match session.take() {
@@ -187,7 +187,7 @@ impl<W: Workload> Driver<W> {
             let (call, kept) = self.call(process, node, open, op).await;
             session = kept;
             if call.outcome == Outcome::Info {
-                process = self.process();
+                process = self.next_process_id();
             }
             calls.push(call);
         }
@@ -221,12 +221,12 @@ impl<W: Workload> Driver<W> {
             self.succeeded.fetch_add(1, Ordering::Relaxed);
         }
         let times = (invoked_at, completed_at);
-        let kept = if outcome == Outcome::Info { None } else { self.clean(session).await };
+        let kept = if outcome == Outcome::Info { None } else { self.reset_session(session).await };
         let call = Call { process, node, invoked, completed, times, outcome, requested, op, error };
         (call, kept)
     }
 
-    async fn clean(&self, mut session: Session) -> Option<Session> {
+    async fn reset_session(&self, mut session: Session) -> Option<Session> {
         if !session.is_clean() {
             timeout(self.clients.call_timeout, session.rollback()).await.ok()?.ok()?;
         }
@@ -241,7 +241,7 @@ impl<W: Workload> Driver<W> {
     pub async fn final_reads(&self) -> Result<Vec<Call<W::Op>>> {
         let mut calls = Vec::new();
         for node in 0..self.clients.ports.len() {
-            let process = self.process();
+            let process = self.next_process_id();
             let style = if node % 2 == 0 { Style::Simple } else { Style::Prepared };
             let mut session: Option<Session> = None;
             let poll = Timeout::Short.poll(format!("the final reads at node {} succeed", node + 1));

@@ -158,7 +158,7 @@ async fn find_planted(args: &Args, seed: u64) -> Result<ExitCode> {
 }
 
 fn plan(args: &Args, workload: &str, nemesis: Faults, seed: u64) -> Plan {
-    let short = args.seconds() < 20 || nemesis.are_brief();
+    let short = args.seconds() < 20 || nemesis.is_instantaneous();
     let timing = if short { FaultTiming::short() } else { FaultTiming::long() };
     Plan {
         nemesis,
@@ -187,7 +187,7 @@ async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Re
         },
         test_clock,
         planted_bug: args.planted_bug.clone(),
-        spares: nemesis.need_a_spare().into(),
+        spares: nemesis.needs_spare_node().into(),
         distance: Duration::from_millis(args.distance_ms),
     };
     Ok(match args.on {

@@ -114,14 +114,14 @@ impl Faults {
 
     /// Whether all kinds are instantaneous, so that a run can have many of them.
     #[must_use]
-    pub fn are_brief(&self) -> bool {
+    pub fn is_instantaneous(&self) -> bool {
         let brief = |kind: &FaultKind| matches!(kind, FaultKind::Splits | FaultKind::Leases);
         self.kinds.iter().all(brief)
     }
 
     /// Whether the cluster needs one node more than a range has replicas.
     #[must_use]
-    pub fn need_a_spare(&self) -> bool {
+    pub fn needs_spare_node(&self) -> bool {
         self.kinds.contains(&FaultKind::Members)
     }
 
@@ -236,7 +236,7 @@ impl<'a> Nemesis<'a> {
         );
         kinds.retain(|kind| !kind.needs_clocks() || self.cluster.has_clocks());
         let deadline = progress.deadline;
-        while !kinds.is_empty() && !progress.is_over_for_faults() {
+        while !kinds.is_empty() && !progress.should_stop_faults() {
             self.wait(self.timing.pause.clone(), deadline).await;
             let place = self.rng.random_range(0..kinds.len());
             let Some(kind) = kinds.get(place).copied() else { break };
@@ -279,7 +279,7 @@ impl<'a> Nemesis<'a> {
         self.fault_log.log.push(Fault { number, time, text });
     }
 
-    fn any_node(&mut self) -> usize {
+    fn random_node(&mut self) -> usize {
         self.rng.random_range(0..self.cluster.size())
     }
 
@@ -294,7 +294,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn kill(&mut self, deadline: Instant) -> Result<()> {
-        let one = self.any_node();
+        let one = self.random_node();
         let victims: Vec<usize> =
             if self.rng.random_bool(0.2) { (0..self.cluster.size()).collect() } else { vec![one] };
         self.log_fault(format!("kill {victims:?}"));
@@ -310,7 +310,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn pause(&mut self, deadline: Instant) -> Result<()> {
-        let victim = self.any_node();
+        let victim = self.random_node();
         self.log_fault(format!("pause {victim}"));
         self.cluster.pause(victim)?;
         self.hold_fault(deadline).await;
@@ -320,7 +320,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn partition(&mut self, deadline: Instant) -> Result<()> {
-        let (size, one) = (self.cluster.size(), self.any_node());
+        let (size, one) = (self.cluster.size(), self.random_node());
         let other = (one + self.rng.random_range(1..size)) % size;
         let others: Vec<usize> = (0..size).filter(|n| *n != one).collect();
         let (what, cuts): (&str, Vec<(usize, usize)>) = match self.rng.random_range(0..4) {
@@ -343,7 +343,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn slow_links(&mut self, deadline: Instant) -> Result<()> {
-        let (victim, size) = (self.any_node(), self.cluster.size());
+        let (victim, size) = (self.random_node(), self.cluster.size());
         let (delay, both) = (self.rng.random_range(SLOW_MS), self.rng.random_bool(0.3));
         let ways = if both { "to and from" } else { "to" };
         self.log_fault(format!("slow {ways} {victim}: {delay} ms"));
@@ -377,7 +377,7 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn strobe(&mut self, deadline: Instant) -> Result<()> {
-        let (victim, offset) = (self.any_node(), self.rng.random_range(0..=MAX_SKEW_NS));
+        let (victim, offset) = (self.random_node(), self.rng.random_range(0..=MAX_SKEW_NS));
         let (offset, step) = (offset * 2 - MAX_SKEW_NS, self.rng.random_range(2..60));
         self.log_fault(format!("strobe {victim} by {} us every {step} ms", offset / 1000));
         let hold = Duration::from_millis(self.rng.random_range(self.timing.hold.clone()));
@@ -415,27 +415,27 @@ impl<'a> Nemesis<'a> {
     async fn move_lease(&mut self) -> Result<()> {
         let place = self.rng.random_range(0..self.tables.len());
         let table = self.tables.get(place).context("no tables")?.name.clone();
-        let ranges = timeout(STATEMENT_TIMEOUT, ranges_of(self.any_port(), &table)).await??;
+        let ranges = timeout(STATEMENT_TIMEOUT, ranges_of(self.random_port(), &table)).await??;
         let place = self.rng.random_range(0..ranges.len());
         let (range, holder) = ranges.get(place).cloned().context("no ranges")?;
         // Choose a node other than the current leaseholder.
         let size = self.cluster.size();
-        let from = holder.unwrap_or_else(|| self.any_node() + 1);
+        let from = holder.unwrap_or_else(|| self.random_node() + 1);
         let target = (from - 1 + self.rng.random_range(1..size.max(2))) % size + 1;
         self.log_fault(format!("lease of r{range} from n{from} to n{target}"));
-        timeout(STATEMENT_TIMEOUT, relocate(self.any_port(), &range, target)).await?
+        timeout(STATEMENT_TIMEOUT, relocate(self.random_port(), &range, target)).await?
     }
 
     /// Runs a statement at a random node.
     async fn statement(&mut self, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
-        let query = query(self.any_port(), sql);
+        let query = query(self.random_port(), sql);
         timeout(STATEMENT_TIMEOUT, query)
             .await
             .map_err(|_| anyhow!("no answer in {STATEMENT_TIMEOUT:?}"))?
     }
 
-    fn any_port(&mut self) -> u16 {
-        let node = self.any_node();
+    fn random_port(&mut self) -> u16 {
+        let node = self.random_node();
         self.cluster.nodes().get(node).map(|node| node.port).unwrap_or_default()
     }
 
@@ -512,8 +512,8 @@ mod tests {
         }
         let two: Faults = "leases+skew".parse().unwrap();
         assert_eq!(two.kinds, [FaultKind::Leases, FaultKind::Skew]);
-        assert!(two.needs_clocks() && !two.are_brief());
-        assert!("splits+leases".parse::<Faults>().unwrap().are_brief());
+        assert!(two.needs_clocks() && !two.is_instantaneous());
+        assert!("splits+leases".parse::<Faults>().unwrap().is_instantaneous());
         assert!("leases+flood".parse::<Faults>().is_err());
     }
 }

@@ -37,7 +37,7 @@ impl SnapshotOutage {
         let mut this = Self { cluster, range, rows };
         this.move_lease(1).await?;
         let first = &*this.cluster.node(1)?;
-        until("the ranges of n3 are under-replicated", async || {
+        time_until("the ranges of n3 are under-replicated", async || {
             Ok(first.metric("ranges_underreplicated").await? > 0)
         })
         .await?;
@@ -54,13 +54,13 @@ impl SnapshotOutage {
     pub async fn move_lease(&mut self, to: usize) -> Result<()> {
         let port = self.cluster.node(2)?.port;
         let moved = async || Ok(relocate(port, &self.range, to).await.is_ok());
-        until("the lease moves", moved).await.map(drop)
+        time_until("the lease moves", moved).await.map(drop)
     }
 
     /// Waits until n2 can count all rows, and returns the time that took.
     pub async fn wait_served(&mut self) -> Result<Duration> {
         let (node, rows) = (&*self.cluster.node(2)?, self.rows.to_string());
-        until("t is served", async || {
+        time_until("t is served", async || {
             match timeout(Timeout::Short.duration(), node.query_value("SELECT count(*) FROM t"))
                 .await?
             {
@@ -78,7 +78,7 @@ impl SnapshotOutage {
     pub async fn wait_receiving(&mut self) -> Result<()> {
         let dir = self.cluster.node(3)?.store.join("db/ingest");
         let has_files = || std::fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some());
-        until("a snapshot arrives", async || Ok(has_files())).await.map(drop)
+        time_until("a snapshot arrives", async || Ok(has_files())).await.map(drop)
     }
 
     /// Waits until n3 has applied the snapshot of `t`, and returns the time that took.
@@ -92,12 +92,15 @@ impl SnapshotOutage {
             let held = own.and_then(|it| it.sums).map_or(0, |sums| sums.val_bytes);
             Ok(held >= bytes)
         };
-        until("n3 catches up", has_rows).await
+        time_until("n3 catches up", has_rows).await
     }
 }
 
 /// Polls until `done` returns true, and returns the time that took.
-async fn until(condition: &str, mut done: impl AsyncFnMut() -> Result<bool>) -> Result<Duration> {
+async fn time_until(
+    condition: &str,
+    mut done: impl AsyncFnMut() -> Result<bool>,
+) -> Result<Duration> {
     let (began, poll) = (Instant::now(), Timeout::Medium.poll(condition));
     while !done().await? {
         poll.retry("not yet").await?;

@@ -174,7 +174,7 @@ impl Node {
     /// Waits for the process to exit.
     pub async fn exit(&mut self) -> Result<ExitStatus> {
         let child = self.child.as_mut().context("the node is not running")?;
-        let exited = async || child.try_wait()?.context("it is still running");
+        let exited = async || child.try_wait()?.context("the node is still running");
         let status = Timeout::Short.poll("the node exits").until_async(exited).await?;
         self.child = None;
         Ok(status)
@@ -226,7 +226,7 @@ impl Node {
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
-        let (head, body) = answer.split_once("\r\n\r\n").context("no HTTP answer")?;
+        let (head, body) = answer.split_once("\r\n\r\n").context("malformed HTTP response")?;
         let code = head.split(' ').nth(1).context("no status")?.parse()?;
         Ok((code, body.to_owned()))
     }

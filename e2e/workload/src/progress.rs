@@ -30,13 +30,13 @@ impl RunProgress {
 
     /// Whether the nemesis should stop injecting faults.
     #[must_use]
-    pub fn is_over_for_faults(&self) -> bool {
+    pub fn should_stop_faults(&self) -> bool {
         let end = if self.has_injected.load(Ordering::Acquire) { self.deadline } else { self.last };
         Instant::now() >= end || self.ended.load(Ordering::Acquire)
     }
 
     /// Waits until the clients should stop.
-    pub(crate) async fn is_over(&self, is_conclusive: impl Fn() -> bool) {
+    pub(crate) async fn wait_until_over(&self, is_conclusive: impl Fn() -> bool) {
         tokio::time::sleep_until(self.deadline).await;
         while Instant::now() < self.last
             && !(self.has_injected.load(Ordering::Acquire) && is_conclusive())

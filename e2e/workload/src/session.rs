@@ -263,7 +263,7 @@ impl Session {
     /// # Errors
     ///
     /// The statement fails, classified by invariant 2.
-    pub async fn rows_of_text(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
+    pub async fn query_unprepared(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
         Ok(outcome.map_err(|error| self.classify(&error))?.0)
     }
@@ -273,7 +273,7 @@ impl Session {
     /// # Errors
     ///
     /// The statement fails, classified by invariant 2.
-    pub async fn execute_text(&mut self, sql: &str) -> Result<u64, Failure> {
+    pub async fn execute_unprepared(&mut self, sql: &str) -> Result<u64, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
         Ok(outcome.map_err(|error| self.classify(&error))?.1)
     }

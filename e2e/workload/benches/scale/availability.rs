@@ -10,7 +10,7 @@ use crdb_workload::process::Node;
 use futures::future::try_join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::membership::until;
+use crate::membership::time_until;
 
 const ROWS: u64 = 120_000;
 const RATE_MIB: u64 = 32;
@@ -61,7 +61,7 @@ async fn decommission_to_distant_node() -> Result<()> {
     };
     // The range starts on three near nodes. The fourth is decommissioned together with one of them.
     let near: Vec<String> = (1..=5).map(|id| id.to_string()).filter(|id| *id != distant).collect();
-    until("the range is on near nodes", async || {
+    time_until("the range is on near nodes", async || {
         let held = replicas().await?;
         let free = near.iter().find(|id| !held.contains(id)).context("no node is free")?;
         if held.contains(&distant) {
@@ -79,7 +79,7 @@ async fn decommission_to_distant_node() -> Result<()> {
     let load = try_join_all((0..CLIENTS).map(|client| insert(first, client, &inserted)));
     let decommission = async {
         let warm = u64::from(INSERTS_PER_SECOND) * 5;
-        until("the load runs", async || Ok(inserted.load(Ordering::Relaxed) >= warm)).await?;
+        time_until("the load runs", async || Ok(inserted.load(Ordering::Relaxed) >= warm)).await?;
         let (began, before) = (Instant::now(), inserted.load(Ordering::Relaxed));
         let command = ["node", "decommission", holder, spare];
         first.command(&command, Duration::from_secs(300)).await?;

@@ -8,7 +8,7 @@ use crdb_workload::process::TestCluster;
 use tokio::time::Instant;
 
 use crate::data;
-use crate::membership::until;
+use crate::membership::time_until;
 
 /// The period over which CPU time is measured.
 const WINDOW: Duration = Duration::from_secs(5);
@@ -31,11 +31,11 @@ pub(crate) async fn run() -> Result<()> {
         node.kill();
         let killed = Instant::now();
         let write = "UPSERT INTO data VALUES (0, 0, 0, '')";
-        until("a write", async || Ok(client.batch_execute(write).await.is_ok())).await?;
+        time_until("a write", async || Ok(client.batch_execute(write).await.is_ok())).await?;
         let failover = killed.elapsed().as_secs_f64();
         node.start()?;
         let is_ready = async || Ok(matches!(node.http_get("/health?ready=1").await, Ok((200, _))));
-        let restart = until("ready", is_ready).await?.as_secs_f64();
+        let restart = time_until("ready", is_ready).await?.as_secs_f64();
         println!("{ranges:>6} {percent:>24.1} {mib:>4} {failover:>11.2} {restart:>10.2}");
         cluster.wait_replicated(3).await?;
     }

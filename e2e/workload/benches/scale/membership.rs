@@ -50,7 +50,7 @@ pub(crate) enum Scenario {
 
 /// Polls until `done` returns true, and returns the time that took. The interval is fixed,
 /// unlike in tests, because the time is a result.
-pub(crate) async fn until(
+pub(crate) async fn time_until(
     what: &str,
     mut done: impl AsyncFnMut() -> Result<bool>,
 ) -> Result<Duration> {
@@ -119,9 +119,9 @@ impl Fixture {
                 self.report("10 s");
                 Ok(())
             }
-            Scenario::HotRanges => self.hot_ranges().await,
+            Scenario::HotRanges => self.measure_hot_ranges().await,
             Scenario::Terminate => self.terminate().await,
-            Scenario::Kill => self.kills().await,
+            Scenario::Kill => self.measure_kills().await,
             Scenario::Leave => self.decommission_one().await,
             Scenario::Cancel => {
                 self.start_decommission(&[4]).await?;
@@ -170,7 +170,7 @@ impl Fixture {
     }
 
     async fn wait_replicated(&self) -> Result<Duration> {
-        until("no range is under-replicated", async || {
+        time_until("no range is under-replicated", async || {
             Ok(self.metrics("ranges_underreplicated ").await?.iter().all(|count| *count == 0))
         })
         .await
@@ -182,7 +182,7 @@ impl Fixture {
             Ok(self.metrics("queue_replicate_addreplica ").await?.iter().sum())
         };
         let (before, mut replicas, mut leases) = (added().await?, Vec::new(), Vec::new());
-        let took = until("the stores are balanced", async || {
+        let took = time_until("the stores are balanced", async || {
             replicas = self.metrics("replicas ").await?;
             leases = self.metrics("replicas_leaseholders ").await?;
             Ok(is_balanced(&replicas, 10) && is_balanced(&leases, 10))
@@ -211,8 +211,10 @@ impl Fixture {
         let first = *nodes.first().context("no node")?;
         let before = self.status(first).await?.replicas;
         self.command(1, "node decommission --wait=none", nodes).await?;
-        until("replicas leave", async || Ok(self.status(first).await?.replicas <= before * 3 / 4))
-            .await?;
+        time_until("replicas leave", async || {
+            Ok(self.status(first).await?.replicas <= before * 3 / 4)
+        })
+        .await?;
         ensure!(self.status(first).await?.membership() == Membership::Decommissioning);
         Ok(())
     }
@@ -222,7 +224,7 @@ impl Fixture {
         self.wait_balanced().await
     }
 
-    async fn start_again(&mut self, n: usize) -> Result<()> {
+    async fn restart(&mut self, n: usize) -> Result<()> {
         let node = self.cluster.node(n)?;
         node.start()?;
         node.connect().await.map(drop)
@@ -255,7 +257,7 @@ impl Fixture {
         for victim in [4, 2] {
             self.cluster.node(victim)?.kill();
             sleep(RECOVERY_WINDOW).await;
-            self.start_again(victim).await?;
+            self.restart(victim).await?;
         }
         self.decommission(1, &[4, 5]).await?;
         self.recommission(&[4, 5]).await
@@ -276,13 +278,13 @@ impl Fixture {
             node.exit().await?;
             sleep(RECOVERY_WINDOW).await;
             self.report(&format!("node {victim}"));
-            self.start_again(victim).await?;
+            self.restart(victim).await?;
             self.wait_replicated().await?;
         }
         Ok(())
     }
 
-    async fn kills(&mut self) -> Result<()> {
+    async fn measure_kills(&mut self) -> Result<()> {
         let mut gaps = Vec::new();
         for _ in 0..KILLS {
             let victim = self.leaseholder().await?;
@@ -291,7 +293,7 @@ impl Fixture {
             self.traffic.take();
             self.cluster.node(victim)?.kill();
             sleep(RECOVERY_WINDOW).await;
-            self.start_again(victim).await?;
+            self.restart(victim).await?;
             self.wait_replicated().await?;
             gaps.push(self.traffic.take().percentile(100).as_millis());
         }
@@ -300,7 +302,7 @@ impl Fixture {
         Ok(())
     }
 
-    async fn hot_ranges(&self) -> Result<()> {
+    async fn measure_hot_ranges(&self) -> Result<()> {
         let (victim, mut readers) = (self.leaseholder().await?, JoinSet::new());
         for key in (0..RANGES).map(|range| self.rows * range / RANGES) {
             let sql =
@@ -311,7 +313,7 @@ impl Fixture {
             }
         }
         let (mut loads, mut highest) = (Vec::new(), 0);
-        let took = until("leases follow the load", async || {
+        let took = time_until("leases follow the load", async || {
             readers.try_join_next().transpose()?.transpose()?;
             loads = self.metrics("rebalancing_queriespersecond ").await?;
             let (most, total) =
@@ -330,7 +332,7 @@ impl Fixture {
         let gib = self.gib_on(4).await?;
         self.cluster.node(4)?.kill();
         let is_dead = async || Ok(self.status(4).await?.liveness() == Liveness::Dead);
-        let dead = until("the node counts as dead", is_dead).await?;
+        let dead = time_until("the node counts as dead", is_dead).await?;
         let took = self.wait_replicated().await?;
         self.report(&format!("dead after {dead:.1?}, {gib:.2} GiB replaced in {took:.1?}"));
         Ok(())

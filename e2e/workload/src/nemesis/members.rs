@@ -33,7 +33,7 @@ impl Nemesis<'_> {
         let sql = format!("ALTER RANGE {range} RELOCATE VOTERS FROM {from} TO {to}");
         self.log_fault(sql.clone());
         let moved =
-            timeout(MOVE_TIMEOUT, query(self.any_port(), &sql)).await.context("timed out")??;
+            timeout(MOVE_TIMEOUT, query(self.random_port(), &sql)).await.context("timed out")??;
         let result = moved.first().and_then(|row| row.get("result")).map(String::as_str);
         ensure!(result == Some("ok"), "a replica of r{range}: {}", result.unwrap_or("no result"));
         Ok(())
@@ -42,7 +42,7 @@ impl Nemesis<'_> {
     /// Decommissions a node and recommissions it, either after completion or half-way, sometimes
     /// with a kill in between.
     pub(super) async fn decommission(&mut self, deadline: Instant) -> Result<()> {
-        let (id, gateway) = (self.any_node() + 1, self.any_node());
+        let (id, gateway) = (self.random_node() + 1, self.random_node());
         let whole = self.rng.random_bool(0.5);
         let wait = if whole { "--wait=all" } else { "--wait=none" };
         self.log_fault(format!("decommission n{id} {wait} at {gateway}"));
@@ -60,7 +60,7 @@ impl Nemesis<'_> {
     }
 
     async fn kill_one(&mut self, deadline: Instant) -> Result<()> {
-        let victim = self.any_node();
+        let victim = self.random_node();
         self.log_fault(format!("kill {victim}"));
         self.cluster.kill(victim)?;
         self.hold_fault(deadline).await;
@@ -73,7 +73,7 @@ impl Nemesis<'_> {
     pub(super) async fn recommission_all(&mut self) -> Result<()> {
         let poll = Timeout::Short.poll("all nodes are recommissioned");
         while let Some(id) = self.decommissioned.first().copied() {
-            let gateway = self.any_node();
+            let gateway = self.random_node();
             let command = ["node", "recommission", &id.to_string()];
             match self.cluster.command(gateway, &command, STATEMENT_TIMEOUT).await {
                 Ok(()) => self.log_fault(format!("recommission n{id} at {gateway}")),

@@ -25,11 +25,13 @@ impl Nemesis<'_> {
     /// Keeps a node down until the raft log is truncated, and kills another node as the first
     /// restarts.
     pub(super) async fn throttle_snapshot(&mut self, deadline: Instant) -> Result<()> {
-        let (size, absent) = (self.cluster.size(), self.any_node());
+        let (size, absent) = (self.cluster.size(), self.random_node());
         let (second, gateway) = ((absent + 1) % size, (absent + 2) % size);
         let port = self.cluster.ports().get(gateway).copied().context("no such node")?;
         let run = async |sql: &str| {
-            timeout(Timeout::Short.duration(), query(port, sql)).await.context("no answer")?
+            timeout(Timeout::Short.duration(), query(port, sql))
+                .await
+                .context("the statement timed out")?
         };
         let ballast = format!("{}_ballast", self.tables.last().context("no tables")?.name);
         let rows = |from, to| {

@@ -208,7 +208,7 @@ mod tests {
         assert_eq!(states.check(&since, of(5)), None);
         assert!(states.check(&since, of(3)).expect("half").contains("never existed"));
         states.acknowledge();
-        assert_eq!(states.check(&since, of(0)), None, "it began before");
+        assert_eq!(states.check(&since, of(0)), None, "the read began before the commit");
         let since = states.now();
         assert!(states.check(&since, of(0)).expect("stale").contains("an old state"));
         states.propose(of(9));

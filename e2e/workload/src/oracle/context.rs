@@ -97,6 +97,6 @@ impl RunContext {
 
     /// Runs a query at `node` on a new connection.
     pub(super) async fn query(&self, node: usize, sql: &str) -> Result<Vec<Row>, Failure> {
-        self.connect(node, Style::Simple).await?.rows_of_text(sql).await
+        self.connect(node, Style::Simple).await?.query_unprepared(sql).await
     }
 }

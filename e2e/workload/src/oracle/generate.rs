@@ -92,7 +92,7 @@ impl Generator {
     }
 
     /// Scales large statements down. Under tiny limits, full sizes only make a run slow.
-    pub(super) fn divided_by(self, divisor: usize) -> Generator {
+    pub(super) fn scaled_down(self, divisor: usize) -> Generator {
         Generator { divisor, ..self }
     }
 
@@ -111,7 +111,7 @@ impl Generator {
         let mut open = Transaction::begin(table);
         let mut steps = Vec::new();
         if self.rng.random_bool(0.06) {
-            self.row_by_row(&mut open, &mut steps);
+            self.single_row_inserts(&mut open, &mut steps);
         } else {
             for _ in 0..self.rng.random_range(1..=10) {
                 let statement = self.statement(&open);
@@ -177,7 +177,7 @@ impl Generator {
     }
 
     /// Generates many single-row INSERTs, which together exceed the limits of a batch.
-    fn row_by_row(&mut self, open: &mut Transaction, steps: &mut Vec<Step>) {
+    fn single_row_inserts(&mut self, open: &mut Transaction, steps: &mut Vec<Step>) {
         let (count, bytes) = *[(300, 20_000), (600, 8_000), (1500, 30)]
             .choose(&mut self.rng)
             .unwrap_or(&(300, 20_000));
@@ -244,7 +244,7 @@ impl Generator {
             )),
             3 => Statement::Update(Rows::All, Change::Cut(self.rng.random_range(1..100))),
             4 => {
-                let fill = self.fill_of_rows(open, Rows::All, TABLE_BYTES / 8);
+                let fill = self.value_pattern_for_rows(open, Rows::All, TABLE_BYTES / 8);
                 Statement::Update(Rows::All, Change::Fill(self.number(), fill))
             }
             _ => Statement::Delete(Rows::Every(self.rng.random_range(1..3), 0)),
@@ -306,7 +306,7 @@ impl Generator {
 
     /// Draws a value pattern for existing rows, so that together they get at most about `most`
     /// bytes.
-    fn fill_of_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
+    fn value_pattern_for_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
         let count = open.table().rows().keys().filter(|k| rows.matches_row(**k)).count().max(1);
         let (_, bytes) = self.size();
         self.value_pattern(bytes.min(most / self.divisor / count).max(1))
@@ -322,7 +322,7 @@ impl Generator {
     }
 
     /// Draws distinct keys, either close together or far apart.
-    fn some_keys(&mut self, count: usize) -> Vec<i64> {
+    fn distinct_keys(&mut self, count: usize) -> Vec<i64> {
         let first = self.rng.random_range(0..KEY_COUNT);
         let step = *[1, 1, 3, 7, 501].choose(&mut self.rng).unwrap_or(&1);
         // The steps are coprime to `KEY_COUNT`, so no key repeats.
@@ -336,7 +336,7 @@ impl Generator {
         let (n, fill, conflict) = (self.number(), self.value_pattern(bytes), self.conflict());
         // Literal values count towards the size limit of the message.
         let written_out = count * bytes < VALUE_BYTES_ACCEPTED / 2 && self.rng.random_bool(0.5);
-        Statement::Insert { keys: self.some_keys(count), n, fill, conflict, written_out }
+        Statement::Insert { keys: self.distinct_keys(count), n, fill, conflict, written_out }
     }
 
     fn series(&mut self) -> Statement {
@@ -352,7 +352,7 @@ impl Generator {
     /// Generates a COPY, usually of new keys only, because one duplicate fails the whole statement.
     fn copy(&mut self, open: &Transaction) -> Statement {
         let (count, bytes) = self.size();
-        let mut keys = self.some_keys(count);
+        let mut keys = self.distinct_keys(count);
         if self.rng.random_bool(0.9) {
             keys.retain(|k| !open.table().rows().contains_key(k));
         }
@@ -384,7 +384,7 @@ impl Generator {
         let matched = open.table().rows().keys().filter(|k| rows.matches_row(**k)).count().max(1);
         let change = match self.rng.random_range(0..10) {
             0..5 => {
-                let fill = self.fill_of_rows(open, rows, TABLE_BYTES / 2);
+                let fill = self.value_pattern_for_rows(open, rows, TABLE_BYTES / 2);
                 Change::Fill(self.number(), fill)
             }
             5..7 => Change::Add(self.number()),
@@ -457,7 +457,7 @@ mod tests {
 
     #[test]
     fn no_key_comes_twice_however_many_are_asked_for() {
-        let mut keys = Generator::new(1, Keys::Short, true).some_keys(20_000);
+        let mut keys = Generator::new(1, Keys::Short, true).distinct_keys(20_000);
         let count = keys.len();
         keys.sort_unstable();
         keys.dedup();

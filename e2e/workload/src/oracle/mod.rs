@@ -82,7 +82,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
         ports: target.ports(),
         clients,
         dialect: if on_cluster { Dialect::Crdb } else { Dialect::Postgres },
-        may_fail: has_tiny_limits || !(plan.nemesis.is_none() || plan.nemesis.are_brief()),
+        may_fail: has_tiny_limits || !(plan.nemesis.is_none() || plan.nemesis.is_instantaneous()),
         divisor: if has_tiny_limits { TINY_LIMITS_DIVISOR } else { 1 },
         stop: AtomicBool::new(false),
         counters: Mutex::default(),
@@ -140,7 +140,7 @@ async fn run_streams(
         let kinds = kinds(&counters).values().all(|committed| *committed);
         kinds && counters.ended >= plan.min_calls / CALLS_PER_TRANSACTION
     };
-    let over = progress.is_over(is_conclusive);
+    let over = progress.wait_until_over(is_conclusive);
     tokio::pin!(over);
     loop {
         tokio::select! {
@@ -242,7 +242,7 @@ mod tests {
 
     /// Simulates a database that drops a transaction's writes beyond `most` bytes, and returns its
     /// rows.
-    fn lossy(before: &Table, after: &Table, most: usize) -> Vec<ActualRow> {
+    fn lossy_commit(before: &Table, after: &Table, most: usize) -> Vec<ActualRow> {
         let mut rows = before.rows().clone();
         rows.retain(|k, _| after.rows().contains_key(k));
         let mut written = 0;
@@ -260,12 +260,12 @@ mod tests {
     }
 
     /// Counts the transactions, of 200, after which such a lossy database differs from the model.
-    fn found(most: usize) -> usize {
+    fn count_detected_losses(most: usize) -> usize {
         let (mut generator, mut table) = (Generator::new(5, Keys::Long, true), Table::default());
         let mut found = 0;
         for _ in 0..200 {
             let after = generator.next(&table).after;
-            let seen = lossy(&table, &after, most);
+            let seen = lossy_commit(&table, &after, most);
             found += usize::from(differences(&after, Keys::Long, &seen).is_some());
             table = after;
         }
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn a_database_that_loses_the_end_of_large_transactions_is_rejected() {
-        assert_eq!(found(usize::MAX), 0);
-        assert!(found(4 << 20) > 5);
+        assert_eq!(count_detected_losses(usize::MAX), 0);
+        assert!(count_detected_losses(4 << 20) > 5);
     }
 }

@@ -223,12 +223,12 @@ pub(super) enum Sql {
 }
 
 /// Returns the query for a table's row count, sum of `n` and total value length.
-pub(super) fn summary_of(table: &str) -> String {
+pub(super) fn summary_query(table: &str) -> String {
     format!("SELECT count(*), coalesce(sum(n), 0), coalesce(sum(length(v)), 0) FROM {table}")
 }
 
 /// Returns the query for all rows of a table.
-pub(super) fn contents_of(table: &str, keys: Keys) -> String {
+pub(super) fn contents_query(table: &str, keys: Keys) -> String {
     format!("SELECT {}, n, v FROM {table}", keys.names())
 }
 
@@ -326,7 +326,7 @@ impl Statement {
             Statement::Savepoint(n) => format!("SAVEPOINT s{n}"),
             Statement::RollbackTo(n) => format!("ROLLBACK TO SAVEPOINT s{n}"),
             Statement::Release(n) => format!("RELEASE SAVEPOINT s{n}"),
-            Statement::Read => summary_of(table),
+            Statement::Read => summary_query(table),
         })
     }
 

@@ -22,7 +22,7 @@ use super::compare::{ActualRow, StateHistory, differences};
 use super::context::{RunContext, SqlState};
 use super::generate::{Generator, KEY_COUNT, Script, Step};
 use super::model::{Expected, Summary, Table};
-use super::statement::{Dialect, Keys, Sql, contents_of, summary_of};
+use super::statement::{Dialect, Keys, Sql, contents_query, summary_query};
 use crate::session::{Failure, Row, Session, Style};
 
 /// The timeout for one attempt of a transaction. It may write thousands of rows, in half of the
@@ -97,11 +97,11 @@ fn check(step: &Step, answer: Result<StatementResult, Failure>) -> Result<(), Tx
 /// Parses the result of a summary query.
 pub(super) fn summary(rows: &[Row]) -> Result<Summary, Failure> {
     let row = rows.first().ok_or_else(|| Failure::Info("a count without a row".to_owned()))?;
-    let number = |column| u64::try_from(row.int(column)?).map_err(|_| negative(row));
+    let number = |column| u64::try_from(row.int(column)?).map_err(|_| negative_value_failure(row));
     Ok(Summary { count: number(0)?, numbers: row.int(1)?, lengths: number(2)? })
 }
 
-fn negative(row: &Row) -> Failure {
+fn negative_value_failure(row: &Row) -> Failure {
     Failure::Info(format!("a negative number in {row:?}"))
 }
 
@@ -146,7 +146,7 @@ impl Stream {
         let mut rng = StdRng::seed_from_u64(seed);
         let keys = if rng.random_bool(0.5) { Keys::Short } else { Keys::Long };
         let refuses = context.dialect == Dialect::Crdb;
-        let generator = Generator::new(rng.random(), keys, refuses).divided_by(context.divisor);
+        let generator = Generator::new(rng.random(), keys, refuses).scaled_down(context.divisor);
         states.restart(name);
         Stream {
             context,
@@ -200,7 +200,7 @@ impl Stream {
         let opened = async {
             let mut session = self.context.connect(node, style).await?;
             let set = format!("SET default_transaction_isolation = '{level}'");
-            session.execute_text(&set).await?;
+            session.execute_unprepared(&set).await?;
             Ok::<_, Failure>(session)
         };
         match timeout(ATTEMPT_TIMEOUT, opened).await {
@@ -225,7 +225,7 @@ impl Stream {
         self.states.propose(script.after.summary());
         let began = Instant::now();
         let ended = self.run_with_retries(&mut session, &script).await;
-        self.note(&script, &ended, began.elapsed());
+        self.log_transaction(&script, &ended, began.elapsed());
         self.context.counters.lock().count(&script, matches!(ended, TxnOutcome::Committed));
         (session, self.apply_outcome(script, ended).await)
     }
@@ -289,7 +289,7 @@ impl Stream {
                 ended,
                 TxnOutcome::Committed | TxnOutcome::RolledBack | TxnOutcome::Failed(_)
             );
-            if may_go_on && (open.is_clean() || rolled_back(&mut open).await) {
+            if may_go_on && (open.is_clean() || try_rollback(&mut open).await) {
                 *session = Some(open);
             }
             match &ended {
@@ -336,9 +336,9 @@ impl Stream {
         let sql = step.statement.sql(&self.table, self.generator.keys(), self.context.dialect);
         match sql {
             Sql::Text(sql) if matches!(step.expected, Expected::Summary(_)) => {
-                Ok(StatementResult::Rows(session.rows_of_text(&sql).await?))
+                Ok(StatementResult::Rows(session.query_unprepared(&sql).await?))
             }
-            Sql::Text(sql) => Ok(StatementResult::Changed(session.execute_text(&sql).await?)),
+            Sql::Text(sql) => Ok(StatementResult::Changed(session.execute_unprepared(&sql).await?)),
             Sql::Parameters(sql, values) => {
                 Ok(StatementResult::Changed(session.execute(&sql, &values).await?))
             }
@@ -351,7 +351,7 @@ impl Stream {
         let Some(mut open) = session.take() else { return };
         let (table, k) = (&self.table, self.rng.random_range(0..KEY_COUNT));
         let sql = format!("ALTER TABLE {table} SPLIT AT VALUES ({k})");
-        if let Ok(Ok(_)) = timeout(ATTEMPT_TIMEOUT, open.rows_of_text(&sql)).await {
+        if let Ok(Ok(_)) = timeout(ATTEMPT_TIMEOUT, open.query_unprepared(&sql)).await {
             self.context.counters.lock().splits += 1;
             self.log.push(sql);
             *session = Some(open);
@@ -392,7 +392,7 @@ impl Stream {
     }
 
     async fn compare_summary(&mut self) -> Result<(), String> {
-        let rows = self.query(None, &summary_of(&self.table)).await?;
+        let rows = self.query(None, &summary_query(&self.table)).await?;
         let (seen, expected) =
             (summary(&rows).map_err(|error| error.to_string())?, self.model.summary());
         self.context.counters.lock().rows_compared += expected.count;
@@ -415,7 +415,7 @@ impl Stream {
 
     async fn read_contents(&mut self, node: Option<usize>) -> Result<Vec<ActualRow>, String> {
         let keys = self.generator.keys();
-        let rows = self.query(node, &contents_of(&self.table, keys)).await?;
+        let rows = self.query(node, &contents_query(&self.table, keys)).await?;
         contents(&rows, keys).map_err(|error| error.to_string())
     }
 
@@ -444,7 +444,7 @@ impl Stream {
         Err(format!("a statement failed with an error that no fault explains: {failure}"))
     }
 
-    fn note(&mut self, script: &Script, ended: &TxnOutcome, took: Duration) {
+    fn log_transaction(&mut self, script: &Script, ended: &TxnOutcome, took: Duration) {
         let show = |step: &Step| {
             let sql = step.statement.abbreviated(&self.table, self.generator.keys());
             match &step.expected {
@@ -486,7 +486,7 @@ impl Stream {
 }
 
 /// Rolls back the open transaction, and returns whether that succeeded.
-async fn rolled_back(session: &mut Session) -> bool {
+async fn try_rollback(session: &mut Session) -> bool {
     matches!(timeout(ATTEMPT_TIMEOUT, session.rollback()).await, Ok(Ok(())))
 }
 
@@ -496,7 +496,7 @@ pub(super) async fn observe(context: Arc<RunContext>, states: Arc<StateHistory>,
     while !context.is_over() {
         tokio::time::sleep(Duration::from_millis(rng.random_range(20..300))).await;
         let since = states.now();
-        let sql = summary_of(&since.table);
+        let sql = summary_query(&since.table);
         let asked = context.query(rng.random_range(0..context.ports.len()), &sql);
         // Ignore failed reads. The streams check which errors are allowed.
         let Ok(Ok(rows)) = timeout(ATTEMPT_TIMEOUT, asked).await else { continue };

@@ -134,7 +134,7 @@ impl Workload for AsOf {
                 // An empty result has no timestamp, but the set was then also empty at the
                 // requested time.
                 let (mut seen, mut at) = (BTreeSet::new(), asked);
-                for row in session.rows_of_text(&sql).await? {
+                for row in session.query_unprepared(&sql).await? {
                     seen.insert(row.int(0)?);
                     at = nanos(row.text(1))?;
                 }
@@ -248,7 +248,7 @@ mod tests {
         Op::Read { set: 0, asked, at, bounded, seen: seen.iter().copied().collect() }
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -262,29 +262,29 @@ mod tests {
             .ok(read(11, &[1]))
             .ok(read(11, &[1]))
             .ok(read(12, &[1, 2]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn a_follower_that_serves_too_early_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(add(1, 10)).ok(read(11, &[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(add(1, 10)).ok(read(11, &[]))).is_valid());
         let two = HistoryBuilder::new().info(add(1, 0)).ok(read(11, &[])).ok(read(11, &[1]));
-        assert!(!of(two).is_valid());
+        assert!(!verdict_of(two).is_valid());
     }
 
     #[test]
     fn a_time_that_was_not_asked_for_is_found() {
-        assert!(of(HistoryBuilder::new().ok(served(10, 11, true, &[]))).is_valid());
-        assert!(!of(HistoryBuilder::new().ok(served(10, 9, true, &[]))).is_valid());
-        assert!(!of(HistoryBuilder::new().ok(served(10, 11, false, &[]))).is_valid());
+        assert!(verdict_of(HistoryBuilder::new().ok(served(10, 11, true, &[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(served(10, 9, true, &[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(served(10, 11, false, &[]))).is_valid());
     }
 
     #[test]
     fn a_vanished_premature_or_failed_element_is_found() {
         let vanishes = HistoryBuilder::new().info(add(1, 0)).ok(read(11, &[1])).ok(read(12, &[]));
-        assert!(!of(vanishes).is_valid());
-        assert!(!of(HistoryBuilder::new().ok(add(1, 10)).ok(read(9, &[1]))).is_valid());
-        assert!(!of(HistoryBuilder::new().fail(add(1, 10)).ok(read(11, &[1]))).is_valid());
+        assert!(!verdict_of(vanishes).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(add(1, 10)).ok(read(9, &[1]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().fail(add(1, 10)).ok(read(11, &[1]))).is_valid());
     }
 }

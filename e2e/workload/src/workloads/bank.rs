@@ -214,7 +214,7 @@ mod tests {
         Op::Transfer { from, to, amount, relative: false }
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -226,32 +226,34 @@ mod tests {
             .ok(balances(&[(0, -5), (1, 5)]))
             .info(transfer(2, 3, 1))
             .ok(balances(&[(0, -5), (1, 5), (2, -1), (3, 1)]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn half_a_transfer_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(balances(&[(0, -5)]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(balances(&[(0, -5)]))).is_valid());
     }
 
     #[test]
     fn debt_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(balances(&[(0, -101), (1, 101)]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(balances(&[(0, -101), (1, 101)]))).is_valid());
     }
 
     #[test]
     fn a_transfer_lost_or_doubled_is_found_in_the_end() {
-        assert!(!of(HistoryBuilder::new().ok(transfer(0, 1, 5)).ok(balances(&[]))).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().ok(transfer(0, 1, 5)).ok(balances(&[]))).is_valid()
+        );
         let doubled =
             HistoryBuilder::new().ok(transfer(0, 1, 5)).ok(balances(&[(0, -10), (1, 10)]));
-        assert!(!of(doubled).is_valid());
+        assert!(!verdict_of(doubled).is_valid());
     }
 
     #[test]
     fn an_effect_of_a_failure_is_found_in_the_end() {
         let history =
             HistoryBuilder::new().fail(transfer(0, 1, 5)).ok(balances(&[(0, -5), (1, 5)]));
-        assert!(!of(history).is_valid());
+        assert!(!verdict_of(history).is_valid());
     }
 }

@@ -166,14 +166,14 @@ mod tests {
         Op::Read(0, seen.iter().copied().collect())
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
     fn a_valid_history_is_accepted() {
         let history = HistoryBuilder::new().ok(Op::Write(1)).ok(Op::Write(2)).ok(read(&[1, 2]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
         assert_eq!(verdict.notes, ["0 inversions in real time across keys"]);
     }
@@ -191,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_stale_read_and_a_refused_row_are_found() {
-        assert!(!of(HistoryBuilder::new().ok(Op::Write(1)).ok(read(&[]))).is_valid());
-        assert!(!of(HistoryBuilder::new().fail(Op::Write(1)).ok(read(&[1]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(Op::Write(1)).ok(read(&[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().fail(Op::Write(1)).ok(read(&[1]))).is_valid());
     }
 }

@@ -184,34 +184,37 @@ mod tests {
         Op::Read { pair: 0, seen: seen.to_vec(), also: also.to_vec() }
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
     fn a_valid_history_is_accepted() {
         let history = HistoryBuilder::new().ok(insert(0)).fail(insert(1)).overlapping(2);
-        let verdict = of(history.ok(read(&[0], &[0])).info(insert(3)));
+        let verdict = verdict_of(history.ok(read(&[0], &[0])).info(insert(3)));
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn two_commits_of_a_pair_are_found() {
-        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(insert(1)).overlapping(2)).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().ok(insert(0)).ok(insert(1)).overlapping(2))
+                .is_valid()
+        );
         let unknown =
             HistoryBuilder::new().ok(insert(0)).info(insert(1)).ok(read(&[0, 1], &[0, 1]));
-        assert!(!of(unknown).is_valid());
+        assert!(!verdict_of(unknown).is_valid());
     }
 
     #[test]
     fn a_lost_row_and_a_refused_row_are_found() {
-        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(read(&[], &[]))).is_valid());
-        assert!(!of(HistoryBuilder::new().fail(insert(0)).ok(read(&[0], &[0]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(insert(0)).ok(read(&[], &[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().fail(insert(0)).ok(read(&[0], &[0]))).is_valid());
     }
 
     #[test]
     fn half_a_transaction_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(read(&[0], &[]))).is_valid());
-        assert!(!of(HistoryBuilder::new().info(insert(0)).ok(read(&[], &[0]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(insert(0)).ok(read(&[0], &[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().info(insert(0)).ok(read(&[], &[0]))).is_valid());
     }
 }

@@ -207,7 +207,7 @@ impl ListAppend {
                 Ok(step)
             }
             Step::RolledBack(list, element) => {
-                session.rows_of_text("SAVEPOINT s").await?;
+                session.query_unprepared("SAVEPOINT s").await?;
                 let outcome = if element % 2 == 0 {
                     self.overwrite(session, list, element).await
                 } else {
@@ -218,8 +218,8 @@ impl ListAppend {
                     Ok(()) | Err(Failure::Fail(_)) => {}
                     Err(unknown) => return Err(unknown),
                 }
-                session.rows_of_text("ROLLBACK TO SAVEPOINT s").await?;
-                session.rows_of_text("RELEASE SAVEPOINT s").await?;
+                session.query_unprepared("ROLLBACK TO SAVEPOINT s").await?;
+                session.query_unprepared("RELEASE SAVEPOINT s").await?;
                 Ok(step)
             }
         }
@@ -234,13 +234,13 @@ impl ListAppend {
         list: i64,
         element: i64,
     ) -> Result<(), Failure> {
-        session.rows_of_text("SET LOCAL statement_timeout = '15ms'").await?;
+        session.query_unprepared("SET LOCAL statement_timeout = '15ms'").await?;
         let (table, other) = (self.table(list), list + TABLES);
         let sql = format!(
             "UPSERT INTO {table} (k, v, pad) VALUES ({list}, '{element}', NULL), \
              ({other}, '{OVERWRITTEN}', NULL)"
         );
-        session.rows_of_text(&sql).await?;
+        session.query_unprepared(&sql).await?;
         Ok(())
     }
 
@@ -354,7 +354,7 @@ mod tests {
         Step::Read(list, Some(seen.to_vec()))
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -366,7 +366,7 @@ mod tests {
             .info(vec![append(0, 3)])
             .ok(vec![read(0, &[1, 3]), append(1, 1)])
             .ok(vec![read(0, &[1, 3]), read(1, &[1])]);
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
         assert_eq!(verdict.notes, ["also strictly serializable"]);
     }
@@ -378,13 +378,13 @@ mod tests {
             .ok(vec![read(1, &[]), append(0, 1)])
             .overlapping(2)
             .ok(vec![read(0, &[1]), read(1, &[1])]);
-        assert_eq!(of(history).validity, Validity::Invalid);
+        assert_eq!(verdict_of(history).validity, Validity::Invalid);
     }
 
     #[test]
     fn a_read_of_a_failed_append_is_found() {
         let history = HistoryBuilder::new().fail(vec![append(0, 1)]).ok(vec![read(0, &[1])]);
-        assert_eq!(of(history).validity, Validity::Invalid);
+        assert_eq!(verdict_of(history).validity, Validity::Invalid);
     }
 
     #[test]
@@ -394,13 +394,13 @@ mod tests {
             .ok(vec![append(0, 1), rolled_back(), read(0, &[1])])
             .ok(vec![rolled_back()])
             .ok(vec![read(0, &[1])]);
-        let verdict = of(right);
+        let verdict = verdict_of(right);
         assert!(verdict.is_valid(), "{verdict:?}");
         let wrong = HistoryBuilder::new()
             .ok(vec![append(0, 1), rolled_back()])
             .ok(vec![append(0, 3)])
             .ok(vec![read(0, &[1, 2, 3])]);
-        assert_eq!(of(wrong).validity, Validity::Invalid);
+        assert_eq!(verdict_of(wrong).validity, Validity::Invalid);
     }
 
     #[test]
@@ -410,12 +410,12 @@ mod tests {
             .ok(vec![append(0, 2)])
             .ok(vec![read(0, &[1, 2])])
             .ok(vec![read(0, &[2])]);
-        assert_eq!(of(history).validity, Validity::Invalid);
+        assert_eq!(verdict_of(history).validity, Validity::Invalid);
     }
 
     #[test]
     fn an_empty_history_is_inconclusive() {
-        assert_eq!(of(HistoryBuilder::new()).validity, Validity::Unknown);
+        assert_eq!(verdict_of(HistoryBuilder::new()).validity, Validity::Unknown);
     }
 
     fn simulated(isolation: Isolation, seed: u64) -> Verdict {

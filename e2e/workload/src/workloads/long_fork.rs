@@ -129,7 +129,7 @@ mod tests {
         Op::Read(0, seen.to_vec())
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -141,7 +141,7 @@ mod tests {
             .ok(read([true, false, false]))
             .ok(read([true, true, false]))
             .overlapping(3);
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
@@ -153,13 +153,15 @@ mod tests {
             .ok(read([true, false, false]))
             .ok(read([false, true, false]))
             .overlapping(4);
-        assert!(!of(history).is_valid());
+        assert!(!verdict_of(history).is_valid());
     }
 
     #[test]
     fn a_stale_read_and_a_refused_row_are_found() {
-        assert!(!of(HistoryBuilder::new().ok(Op::Write(0)).ok(read([false; 3]))).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().ok(Op::Write(0)).ok(read([false; 3]))).is_valid()
+        );
         let refused = HistoryBuilder::new().fail(Op::Write(0)).ok(read([true, false, false]));
-        assert!(!of(refused).is_valid());
+        assert!(!verdict_of(refused).is_valid());
     }
 }

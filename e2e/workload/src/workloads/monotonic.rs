@@ -197,7 +197,7 @@ mod tests {
         Op::Add { counter: 0, id, value }
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -211,7 +211,7 @@ mod tests {
             .overlapping(3)
             .ok(add(5, 4))
             .ok(Op::Read(0, vec![(1, 1), (2, 3), (3, 2), (5, 4)]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
@@ -219,28 +219,32 @@ mod tests {
     fn a_value_twice_is_found() {
         let read = Op::Read(0, vec![(1, 1), (2, 1)]);
         assert!(
-            !of(HistoryBuilder::new().ok(add(1, 1)).ok(add(2, 1)).overlapping(2).ok(read))
+            !verdict_of(HistoryBuilder::new().ok(add(1, 1)).ok(add(2, 1)).overlapping(2).ok(read))
                 .is_valid()
         );
     }
 
     #[test]
     fn a_value_that_steps_back_in_real_time_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(add(1, 2)).ok(add(2, 1))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(add(1, 2)).ok(add(2, 1))).is_valid());
     }
 
     #[test]
     fn a_gap_is_found() {
         assert!(
-            !of(HistoryBuilder::new().info(add(1, 0)).ok(Op::Read(0, vec![(1, 2)]))).is_valid()
+            !verdict_of(HistoryBuilder::new().info(add(1, 0)).ok(Op::Read(0, vec![(1, 2)])))
+                .is_valid()
         );
     }
 
     #[test]
     fn a_lost_row_and_a_refused_row_are_found() {
-        assert!(!of(HistoryBuilder::new().ok(add(1, 1)).ok(Op::Read(0, vec![]))).is_valid());
         assert!(
-            !of(HistoryBuilder::new().fail(add(1, 0)).ok(Op::Read(0, vec![(1, 1)]))).is_valid()
+            !verdict_of(HistoryBuilder::new().ok(add(1, 1)).ok(Op::Read(0, vec![]))).is_valid()
+        );
+        assert!(
+            !verdict_of(HistoryBuilder::new().fail(add(1, 0)).ok(Op::Read(0, vec![(1, 1)])))
+                .is_valid()
         );
     }
 }

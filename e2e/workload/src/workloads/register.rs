@@ -186,7 +186,7 @@ mod tests {
         Op::Write { key: 7, value }
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -202,23 +202,27 @@ mod tests {
             .ok(read(2))
             .ok(read(4))
             .ok(Op::Read { key: 8, value: 0 });
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn a_stale_read_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(write(1)).ok(write(2)).ok(read(1))).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().ok(write(1)).ok(write(2)).ok(read(1))).is_valid()
+        );
     }
 
     #[test]
     fn an_effect_of_a_failure_is_found() {
-        assert!(!of(HistoryBuilder::new().fail(write(1)).ok(read(1))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().fail(write(1)).ok(read(1))).is_valid());
     }
 
     #[test]
     fn a_lost_update_is_found() {
         let swap = |new| Op::Swap { key: 7, old: 0, new, written: true };
-        assert!(!of(HistoryBuilder::new().ok(swap(1)).ok(swap(2)).overlapping(2)).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().ok(swap(1)).ok(swap(2)).overlapping(2)).is_valid()
+        );
     }
 }

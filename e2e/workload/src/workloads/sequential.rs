@@ -111,7 +111,7 @@ mod tests {
     use super::*;
     use crate::history::builder::HistoryBuilder;
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -124,7 +124,7 @@ mod tests {
             .ok(Op::Read(1, vec![true, true, false, false]))
             .overlapping(2)
             .ok(Op::Read(2, vec![false; 4]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
@@ -133,13 +133,13 @@ mod tests {
         let history = HistoryBuilder::new()
             .info(Op::Write(0))
             .ok(Op::Read(0, vec![true, false, true, false]));
-        assert!(!of(history).is_valid());
+        assert!(!verdict_of(history).is_valid());
     }
 
     #[test]
     fn a_stale_read_is_found() {
         let history =
             HistoryBuilder::new().ok(Op::Write(0)).ok(Op::Read(0, vec![true, true, true, false]));
-        assert!(!of(history).is_valid());
+        assert!(!verdict_of(history).is_valid());
     }
 }

@@ -141,7 +141,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
         }
     }
     for list in due.values_mut() {
-        earliest(list);
+        keep_earliest(list);
     }
     for call in calls.iter().filter(|call| call.is_ok()) {
         let Op::Read(set, seen) = &call.op else { continue };
@@ -173,7 +173,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 }
 
 /// Keeps only the earliest event number of each element.
-fn earliest(list: &mut Vec<(u64, i64)>) {
+fn keep_earliest(list: &mut Vec<(u64, i64)>) {
     let mut first = BTreeMap::new();
     for (number, element) in list.iter() {
         let entry = first.entry(*element).or_insert(*number);
@@ -195,7 +195,7 @@ mod tests {
         Op::Read(0, seen.to_vec())
     }
 
-    fn of(history: HistoryBuilder<Op>) -> Verdict {
+    fn verdict_of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
@@ -212,28 +212,30 @@ mod tests {
             .ok(read(&[1, 3]))
             .overlapping(2)
             .ok(read(&[1, 3, 5]));
-        let verdict = of(history);
+        let verdict = verdict_of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn a_lost_element_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(add(1)).ok(read(&[]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(add(1)).ok(read(&[]))).is_valid());
     }
 
     #[test]
     fn an_element_that_comes_and_goes_is_found() {
-        assert!(!of(HistoryBuilder::new().info(add(1)).ok(read(&[1])).ok(read(&[]))).is_valid());
+        assert!(
+            !verdict_of(HistoryBuilder::new().info(add(1)).ok(read(&[1])).ok(read(&[]))).is_valid()
+        );
     }
 
     #[test]
     fn an_element_that_failed_is_found() {
-        assert!(!of(HistoryBuilder::new().fail(add(1)).ok(read(&[1]))).is_valid());
-        assert!(!of(HistoryBuilder::new().ok(read(&[1]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().fail(add(1)).ok(read(&[1]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(read(&[1]))).is_valid());
     }
 
     #[test]
     fn an_element_read_twice_is_found() {
-        assert!(!of(HistoryBuilder::new().ok(add(1)).ok(read(&[1, 1]))).is_valid());
+        assert!(!verdict_of(HistoryBuilder::new().ok(add(1)).ok(read(&[1, 1]))).is_valid());
     }
 }
