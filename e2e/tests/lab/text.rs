@@ -45,7 +45,8 @@ fn commands(mut text: &str) -> Result<Vec<Action>> {
             false if is_sql => ";\n",
             false => "\n",
         };
-        let (command, rest) = text.split_once(end).with_context(|| format!("no end: {line}"))?;
+        let (command, rest) =
+            text.split_once(end).with_context(|| format!("unterminated command: {line}"))?;
         let command = format!("{command}{end}");
         actions.push(if is_sql { Action::Sql(command) } else { Action::Shell(command) });
         text = rest;

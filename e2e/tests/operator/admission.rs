@@ -10,16 +10,20 @@ use serde_json::{Value, json};
 
 use crate::fixture::{Fixture, REQUEUE_WAITING, spec};
 
-fn refused<T: std::fmt::Debug>(result: Result<T, kube::Error>, text: &str) {
+fn assert_refused<T: std::fmt::Debug>(result: Result<T, kube::Error>, text: &str) {
     match result {
         Err(kube::Error::Api(status)) => {
-            assert!(status.message.contains(text), "refused otherwise: {}", status.message);
+            assert!(
+                status.message.contains(text),
+                "rejected with a different message: {}",
+                status.message
+            );
         }
         other => panic!("not refused with `{text}`: {other:?}"),
     }
 }
 
-fn with(pointer: &str, value: Value) -> Value {
+fn spec_with(pointer: &str, value: Value) -> Value {
     let mut spec = spec(&[("a", 1)]);
     spec[pointer] = value;
     spec
@@ -37,60 +41,61 @@ fn flag(flag: &str) -> Value {
 #[tokio::test]
 async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     let fixture = Fixture::new("refused-at-creation").await?;
-    let mut unlisted = with("pools", json!([{"name": "a", "nodes": 1, "region": "elsewhere"}]));
+    let mut unlisted =
+        spec_with("pools", json!([{"name": "a", "nodes": 1, "region": "elsewhere"}]));
     unlisted["topology"] = json!({"regions": [{"name": "r1", "zones": ["r1-a"]}]});
     let cases = [
         (unlisted, "every pool's region must be listed"),
-        (with("profile", json!("Production")), "only profile Dev is accepted"),
-        (with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
-        (with("tls", json!({"mode": "OperatorCA"})), "only tls.mode Disabled is accepted"),
-        (with("tls", json!({})), "spec.tls.mode: Required value"),
+        (spec_with("profile", json!("Production")), "only profile Dev is accepted"),
+        (spec_with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
+        (spec_with("tls", json!({"mode": "OperatorCA"})), "only tls.mode Disabled is accepted"),
+        (spec_with("tls", json!({})), "spec.tls.mode: Required value"),
         (
-            with("deletionPolicy", json!({"whenDeleted": "Archive"})),
+            spec_with("deletionPolicy", json!({"whenDeleted": "Archive"})),
             "spec.deletionPolicy.whenDeleted: Unsupported value",
         ),
-        (with("loadBalancer", json!({"envoy": {}})), "envoy belongs to type Envoy"),
+        (spec_with("loadBalancer", json!({"envoy": {}})), "envoy belongs to type Envoy"),
         (
-            with("loadBalancer", json!({"service": {"type": "LoadBalancer"}})),
+            spec_with("loadBalancer", json!({"service": {"type": "LoadBalancer"}})),
             "needs loadBalancerSourceRanges",
         ),
-        (with("loadBalancer", json!({"type": "Nginx"})), "Unsupported value"),
+        (spec_with("loadBalancer", json!({"type": "Nginx"})), "Unsupported value"),
         (
-            with("pools", json!([{"name": "a", "nodes": 1, "region": "r1"}])),
+            spec_with("pools", json!([{"name": "a", "nodes": 1, "region": "r1"}])),
             "every pool's region must be listed",
         ),
         (
-            with("pools", json!([{"name": "a", "nodes": 1}, {"name": "a", "nodes": 1}])),
+            spec_with("pools", json!([{"name": "a", "nodes": 1}, {"name": "a", "nodes": 1}])),
             "Duplicate value",
         ),
-        (with("pools", json!([{"name": "a", "nodes": 0}])), "needs at least one node"),
-        (with("pools", json!([{"name": "a", "nodes": 100}])), "less than or equal to 99"),
-        (with("decommission", json!([{"nodeID": 2}])), "clusterID: Required value"),
+        (spec_with("pools", json!([{"name": "a", "nodes": 0}])), "needs at least one node"),
+        (spec_with("pools", json!([{"name": "a", "nodes": 100}])), "less than or equal to 99"),
+        (spec_with("decommission", json!([{"nodeID": 2}])), "clusterID: Required value"),
         (
-            with(
+            spec_with(
                 "decommission",
                 json!([{"nodeID": 2, "clusterID": "c"}, {"nodeID": 2, "clusterID": "c"}]),
             ),
             "Duplicate value",
         ),
-        (with("version", json!("latest")), "spec.version"),
-        (with("nodeDefaults", size(json!("0"))), "size"),
-        (with("nodeDefaults", size(json!(0))), "size"),
-        (with("nodeDefaults", size(json!(-5))), "size"),
-        (with("nodeDefaults", flag("--join=elsewhere")), "belong to the operator"),
-        (with("nodeDefaults", flag("--locality-file=/x")), "belong to the operator"),
-        (with("nodeDefaults", flag("--nosuch")), "or do not exist"),
-        (with("nodeDefaults", flag("--max-offset=banana")), "with a number and its unit"),
-        (with("nodeLoss", json!({"graceSeconds": 1})), "greater than or equal to 30"),
+        (spec_with("version", json!("latest")), "spec.version"),
+        (spec_with("nodeDefaults", size(json!("0"))), "size"),
+        (spec_with("nodeDefaults", size(json!(0))), "size"),
+        (spec_with("nodeDefaults", size(json!(-5))), "size"),
+        (spec_with("nodeDefaults", flag("--join=elsewhere")), "belong to the operator"),
+        (spec_with("nodeDefaults", flag("--locality-file=/x")), "belong to the operator"),
+        (spec_with("nodeDefaults", flag("--nosuch")), "or do not exist"),
+        (spec_with("nodeDefaults", flag("--max-offset=banana")), "with a number and its unit"),
+        (spec_with("nodeLoss", json!({"graceSeconds": 1})), "greater than or equal to 30"),
     ];
     for (spec, text) in cases {
-        refused(fixture.create("c", spec).await, text);
+        assert_refused(fixture.create("c", spec).await, text);
     }
-    refused(fixture.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
+    assert_refused(fixture.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
     // The default profile is Production, which is rejected too.
     let mut silent = spec(&[("a", 1)]);
     silent.as_object_mut().expect("an object").remove("profile");
-    refused(fixture.create("c", silent).await, "only profile Dev is accepted");
+    assert_refused(fixture.create("c", silent).await, "only profile Dev is accepted");
     assert_eq!(fixture.names::<CrdbCluster>().await?, [""; 0]);
     fixture.create("c", spec(&[("a", 1)])).await?;
     Ok(())
@@ -103,7 +108,7 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     fixture.create("c", spec(&[("a", 2), ("b", 1)])).await?;
     let pools = |pools: Value| json!({"spec": {"pools": pools}});
     let without = pools(json!([{"name": "a", "nodes": 2}]));
-    refused(fixture.change("c", without.clone()).await, "once its nodes is 0");
+    assert_refused(fixture.change("c", without.clone()).await, "once its nodes is 0");
     fixture
         .change("c", pools(json!([{"name": "a", "nodes": 1}, {"name": "b", "nodes": 0}])))
         .await?;
@@ -122,11 +127,11 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     });
     let api = fixture.api::<CrdbCluster>();
     api.patch_status("c", &PatchParams::default(), &Patch::Merge(&status)).await?;
-    refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
+    assert_refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "12Gi"}}}}});
-    refused(fixture.change("c", storage).await, "storage of an initialized cluster");
+    assert_refused(fixture.change("c", storage).await, "storage of an initialized cluster");
     let image = json!({"spec": {"image": {"repository": "other"}}});
-    refused(fixture.change("c", image).await, "spec.image of an initialized cluster");
+    assert_refused(fixture.change("c", image).await, "spec.image of an initialized cluster");
     let more = pools(json!([{"name": "a", "nodes": 3}, {"name": "c", "nodes": 1}]));
     fixture.change("c", more).await?;
     Ok(())
@@ -140,17 +145,20 @@ async fn rejected_requests_do_not_disturb_a_running_cluster() -> Result<()> {
     fixture.run(&[])?;
     fixture.create("c", spec(&[("a", 1), ("b", 1)])).await?;
     fixture.settled("c").await?;
-    fixture.controllers_caught_up().await?;
+    fixture.wait_for_controllers().await?;
     let before = fixture.stable_versions().await?;
 
     let one_pool = json!({"spec": {"pools": [{"name": "a", "nodes": 1}]}});
-    refused(fixture.change("c", one_pool).await, "a pool can be removed once its nodes is 0");
+    assert_refused(
+        fixture.change("c", one_pool).await,
+        "a pool can be removed once its nodes is 0",
+    );
     let version = json!({"spec": {"version": "v9.9.9"}});
-    refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
+    assert_refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
     let params = DeleteParams::default();
-    refused(fixture.api::<CrdbCluster>().delete("c", &params).await, "is protected");
+    assert_refused(fixture.api::<CrdbCluster>().delete("c", &params).await, "is protected");
     let claims = fixture.api::<PersistentVolumeClaim>();
-    refused(claims.delete("data-c-a-1-0", &params).await, "may hold data of cluster c");
+    assert_refused(claims.delete("data-c-a-1-0", &params).await, "may hold data of cluster c");
 
     assert_eq!(fixture.stable_versions().await?, before);
     fixture.settled("c").await.map(drop)
@@ -164,20 +172,26 @@ async fn deletion_is_protected() -> Result<()> {
     fixture.create("c", spec(&[("a", 1)])).await?;
     fixture.settled("c").await?;
     let clusters = fixture.api::<CrdbCluster>();
-    refused(clusters.delete("c", &DeleteParams::default()).await, "cluster c is protected");
+    assert_refused(clusters.delete("c", &DeleteParams::default()).await, "cluster c is protected");
     let claims = fixture.api::<PersistentVolumeClaim>();
     let claim = "data-c-a-1-0";
-    refused(claims.delete(claim, &DeleteParams::default()).await, "may hold data of cluster c");
+    assert_refused(
+        claims.delete(claim, &DeleteParams::default()).await,
+        "may hold data of cluster c",
+    );
     let dry_run = DeleteParams::default().dry_run();
     let definitions = Api::<CustomResourceDefinition>::all(fixture.client.clone());
-    refused(definitions.delete("crdbclusters.crdb.dev", &dry_run).await, "stops every database");
+    assert_refused(
+        definitions.delete("crdbclusters.crdb.dev", &dry_run).await,
+        "stops every database",
+    );
     // The admission policy reads a namespace's clusters from a cache.
     let namespaces = Api::<Namespace>::all(fixture.client.clone());
     let refusal = fixture.until("the namespace is protected", async || {
         let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
         outcome.err().context("the namespace can be deleted")
     });
-    refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
+    assert_refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
     fixture.change("c", json!({"spec": {"deletionProtection": false}})).await?;
     fixture
         .until("the namespace can be deleted", async || {

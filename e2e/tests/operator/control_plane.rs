@@ -56,7 +56,7 @@ impl SharedControlPlane {
     }
 
     /// Counts the API requests of all operators so far, from the audit log.
-    pub(crate) fn calls_of_operator(&self) -> Result<usize> {
+    pub(crate) fn operator_request_count(&self) -> Result<usize> {
         Ok(std::fs::read_to_string(self.log("audit"))?.lines().count())
     }
 

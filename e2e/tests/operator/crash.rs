@@ -22,7 +22,7 @@ async fn converges_after_crashes_at(point: &str) -> Result<()> {
         assert_eq!(fixture.operator_exit().await?, AT_FAULT_POINT);
     }
     fixture.run(&[])?;
-    fixture.reason("prod", crdb_api::conditions::DEGRADED, "ImagePullFailed").await?;
+    fixture.wait_for_reason("prod", crdb_api::conditions::DEGRADED, "ImagePullFailed").await?;
     fixture.kill_operator();
     fixture.change("prod", json!({"spec": {"image": {"repository": "crdb-node"}}})).await?;
     // Each run crashes once: while replacing the pods, then while bootstrapping.

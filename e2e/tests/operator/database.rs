@@ -175,7 +175,7 @@ impl Database {
     }
 
     /// Backdates the last heartbeat of every stopped node by `by`.
-    pub(crate) fn age(&self, by: Duration) {
+    pub(crate) fn backdate_heartbeats(&self, by: Duration) {
         let by = u64::try_from(by.as_nanos()).unwrap_or(0);
         for store in self.state().stores.values_mut().filter(|store| store.silent_since > 0) {
             store.silent_since -= by;
@@ -322,7 +322,7 @@ impl Admin for Node {
         let request = request.into_inner();
         let response = async { self.database.state().memberships.preflight(&request) };
         let what = format!("DecommissionPreflight {:?}", request.nodes);
-        Ok(Response::new(self.database.points.around(&what, response).await))
+        Ok(Response::new(self.database.points.with_crash_points(&what, response).await))
     }
 
     async fn decommission(
@@ -336,7 +336,7 @@ impl Admin for Node {
             result
         };
         let what = format!("Decommission {:?} {:?}", change.nodes, change.target());
-        self.database.points.around(&what, done).await.map(Response::new)
+        self.database.points.with_crash_points(&what, done).await.map(Response::new)
     }
 
     async fn decommission_progress(
@@ -346,7 +346,7 @@ impl Admin for Node {
         let request = request.into_inner();
         let response = async { self.database.state().memberships.progress(&request) };
         let what = format!("DecommissionProgress {:?}", request.nodes);
-        Ok(Response::new(self.database.points.around(&what, response).await))
+        Ok(Response::new(self.database.points.with_crash_points(&what, response).await))
     }
 
     async fn drain(

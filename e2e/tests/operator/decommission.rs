@@ -48,17 +48,17 @@ async fn one_command_decommissions_any_node() -> Result<()> {
     let fixture = cluster("leaves", 4).await?;
     let before = fixture.versions_of::<Pod>().await?;
     // Hold the replicas, so that the plugin cannot miss this stage.
-    fixture.database.hold(true);
+    fixture.database.pause_replica_moves(true);
     let plugin = fixture.start_plugin(&["decommission", "node-2", "-y"])?;
-    plugin.printed("MovingReplicas").await?;
-    fixture.database.hold(false);
+    plugin.wait_for_output("MovingReplicas").await?;
+    fixture.database.pause_replica_moves(false);
     let (code, text) = plugin.finish().await?;
     assert_eq!(code, Some(0), "{text}");
     for part in ["n2 (prod-a-2) can be removed", "MovingReplicas", "volume data-prod-a-2-0 kept"] {
         assert!(text.contains(part), "{part} is not in {text}");
     }
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.as_ref().map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
     assert_eq!(budget(&fixture).await?, Some(IntOrString::Int(2)));
@@ -83,13 +83,13 @@ async fn one_command_decommissions_any_node() -> Result<()> {
     // Scaling up uses a new slot number.
     let (code, text) = fixture.plugin(&["scale", "a=4", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0", "prod-a-5-0"]).await
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0", "prod-a-5-0"]).await
 }
 
 #[tokio::test]
 async fn a_decommissioning_node_is_recommissioned() -> Result<()> {
     let fixture = cluster("stays", 4).await?;
-    fixture.database.hold(true);
+    fixture.database.pause_replica_moves(true);
     let (code, text) = fixture.plugin(&["decommission", "2", "-y", "--timeout=1s"]).await?;
     assert_eq!(code, Some(4), "{text}");
     fixture
@@ -102,19 +102,19 @@ async fn a_decommissioning_node_is_recommissioned() -> Result<()> {
     assert_eq!(code, Some(0), "{text}");
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Active)]);
     fixture.settled("prod").await?;
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0", "prod-a-4-0"]).await
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0", "prod-a-4-0"]).await
 }
 
 /// A decommission that the database refuses changes neither the database nor the spec.
 #[tokio::test]
 async fn a_refused_decommission_changes_nothing() -> Result<()> {
     let fixture = cluster("refused", 3).await?;
-    fixture.database.refuse("likely not enough nodes in cluster");
+    fixture.database.fail_preflight("likely not enough nodes in cluster");
     // Through the spec: the status gives the reason, and nothing happens.
     let id = fixture.database.cluster_id().context("an id")?;
     let entry = json!({"spec": {"decommission": [{"nodeID": 2, "clusterID": id}]}});
     fixture.change("prod", entry).await?;
-    let status = fixture.reason("prod", conditions::DECOMMISSIONING, "Blocked").await?;
+    let status = fixture.wait_for_reason("prod", conditions::DECOMMISSIONING, "Blocked").await?;
     let condition =
         conditions::find(&status.conditions, conditions::DECOMMISSIONING).context("set")?;
     assert!(
@@ -180,7 +180,7 @@ async fn a_pool_is_removed() -> Result<()> {
     fixture.change("prod", json!({"spec": {"pools": empty}})).await?;
     let without = json!([{"name": "a", "nodes": 3}]);
     fixture.change("prod", json!({"spec": {"pools": without}})).await?;
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0"]).await?;
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-3-0"]).await?;
     let membership_changes = fixture.database.membership_changes();
     assert_eq!(
         membership_changes.iter().map(|(_, to)| *to).collect::<Vec<_>>(),
@@ -199,7 +199,7 @@ async fn the_delete_policy_removes_a_decommissioned_volume() -> Result<()> {
     let (code, text) = fixture.plugin(&["decommission", "n3", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
     let expected = ["data-prod-a-1-0", "data-prod-a-2-0", "data-prod-a-4-0"];
-    fixture.exactly::<PersistentVolumeClaim>(&expected).await
+    fixture.wait_for_exactly::<PersistentVolumeClaim>(&expected).await
 }
 
 /// The nodes' caches wrongly report a node as decommissioned. The operator checks the stored
@@ -212,7 +212,7 @@ async fn a_stale_membership_deletes_nothing() -> Result<()> {
     let sets = fixture.api::<StatefulSet>().get("prod-a-2").await?.uid();
     let claim = fixture.api::<PersistentVolumeClaim>().get("data-prod-a-2-0").await?.uid();
     fixture.database.report_stale_membership(2, Decommissioned);
-    let status = fixture.reason("prod", conditions::DEGRADED, "ReconcileError").await?;
+    let status = fixture.wait_for_reason("prod", conditions::DEGRADED, "ReconcileError").await?;
     let condition = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     assert!(
         condition.message.contains("nothing is deleted: n2 is Active and has 6"),
@@ -248,9 +248,9 @@ async fn decommission_survives_crashes_at(name: &str, points: &[&str]) -> Result
     fixture.wait("prod", "decommissioned", |status| is_decommissioned(status, 2)).await?;
     fixture.settled("prod").await?;
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
     let claims = ["data-prod-a-1-0", "data-prod-a-3-0", "data-prod-a-4-0"];
-    fixture.exactly::<PersistentVolumeClaim>(&claims).await
+    fixture.wait_for_exactly::<PersistentVolumeClaim>(&claims).await
 }
 
 #[tokio::test]
@@ -281,11 +281,11 @@ async fn a_restart_replaces_each_pod_once() -> Result<()> {
     let limits = json!({"limits": {"memory": "2Gi"}});
     fixture.change("prod", json!({"spec": {"nodeDefaults": {"resources": limits}}})).await?;
     let plugin = fixture.start_plugin(&["restart", "-y"])?;
-    plugin.printed("1 of 2 nodes were restarted").await?;
+    plugin.wait_for_output("1 of 2 nodes were restarted").await?;
     let replaced = async || {
         let pod = pods.get("prod-a-1-0").await?;
-        ensure!(!before.contains(&pod.uid()), "it is the old pod");
-        ready_since(&pod, "True").context("it is not ready")
+        ensure!(!before.contains(&pod.uid()), "the pod has not been replaced");
+        ready_since(&pod, "True").context("the pod is not Ready")
     };
     fixture.until("the first pod is replaced", replaced).await?;
     assert_eq!(uids(&fixture).await?[1], before[1], "the second pod must wait");

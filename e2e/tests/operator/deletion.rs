@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::fixture::{Fixture, spec};
 
 /// Creates a settled two-node cluster `prod` with the policy `whenDeleted: Delete`.
-async fn disposable(name: &str) -> Result<Fixture> {
+async fn cluster_with_delete_policy(name: &str) -> Result<Fixture> {
     let mut fixture = Fixture::new(name).await?;
     fixture.run(&[])?;
     let mut spec = spec(&[("a", 2)]);
@@ -22,14 +22,14 @@ async fn disposable(name: &str) -> Result<Fixture> {
 
 /// Waits until the CrdbCluster is gone, and counts the remaining claims.
 async fn surviving_claims(fixture: &Fixture) -> Result<usize> {
-    fixture.exactly::<CrdbCluster>(&[]).await?;
+    fixture.wait_for_exactly::<CrdbCluster>(&[]).await?;
     let claims = fixture.api::<PersistentVolumeClaim>().list(&ListParams::default()).await?;
     Ok(claims.iter().filter(|claim| claim.metadata.deletion_timestamp.is_none()).count())
 }
 
 #[tokio::test]
 async fn the_delete_policy_removes_the_volumes() -> Result<()> {
-    let fixture = disposable("deleted").await?;
+    let fixture = cluster_with_delete_policy("deleted").await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
     assert_eq!(surviving_claims(&fixture).await?, 0);
     Ok(())
@@ -37,7 +37,7 @@ async fn the_delete_policy_removes_the_volumes() -> Result<()> {
 
 #[tokio::test]
 async fn a_switch_to_retain_counts_although_the_operator_was_down() -> Result<()> {
-    let mut fixture = disposable("retained").await?;
+    let mut fixture = cluster_with_delete_policy("retained").await?;
     fixture.kill_operator();
     fixture.change("prod", json!({"spec": {"deletionPolicy": {"whenDeleted": "Retain"}}})).await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
@@ -48,7 +48,7 @@ async fn a_switch_to_retain_counts_although_the_operator_was_down() -> Result<()
 
 #[tokio::test]
 async fn orphaned_nodes_keep_their_volumes() -> Result<()> {
-    let fixture = disposable("orphaned").await?;
+    let fixture = cluster_with_delete_policy("orphaned").await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::orphan()).await?;
     assert_eq!(surviving_claims(&fixture).await?, 2);
     Ok(())

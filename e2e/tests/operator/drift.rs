@@ -92,6 +92,6 @@ async fn lost_labels_come_back() -> Result<()> {
     let claim = "data-prod-a-2-0";
     until::<PersistentVolumeClaim>(&fixture, claim, |found| label(found.labels())).await?;
     let status = fixture.settled("prod").await?;
-    assert_eq!(status.pools[0].last_slot, 2, "no slot was made in place of one without labels");
+    assert_eq!(status.pools[0].last_slot, 2, "a slot that lost its labels must not be replaced");
     Ok(())
 }

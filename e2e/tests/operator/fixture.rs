@@ -119,7 +119,7 @@ impl Fixture {
     }
 
     /// Routes the operator's API requests through the crash point proxy, from its next start on.
-    pub(crate) async fn stop_at_points(&mut self) -> Result<()> {
+    pub(crate) async fn enable_crash_points(&mut self) -> Result<()> {
         let (client, points) = (self.plane.operator().await?, self.database.points.clone());
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let server = format!("http://{}", listener.local_addr()?);
@@ -165,7 +165,7 @@ impl Fixture {
     /// Waits until the operator exits, and returns its exit status.
     pub(crate) async fn operator_exit(&mut self) -> Result<Option<i32>> {
         let operator = self.operator.as_mut().context("the operator was not started")?;
-        let exited = async || operator.exited()?.context("it is still running");
+        let exited = async || operator.exited()?.context("the process is still running");
         let status = Timeout::Short.poll("the operator exits").until_async(exited).await;
         Ok(status.with_context(|| self.report())?.code())
     }
@@ -197,7 +197,7 @@ impl Fixture {
     }
 
     /// Waits until the running operator has finished `count` reconciles since its start.
-    pub(crate) async fn reconciled(&self, count: u64) -> Result<()> {
+    pub(crate) async fn wait_for_reconciles(&self, count: u64) -> Result<()> {
         self.until(&format!("{count} reconciles have finished"), async || {
             let finished = self.reconciles().await?;
             ensure!(finished >= count, "{finished} have");
@@ -277,7 +277,7 @@ impl Fixture {
     }
 
     /// Waits until a condition has the given reason.
-    pub(crate) async fn reason(
+    pub(crate) async fn wait_for_reason(
         &self,
         name: &str,
         type_: &str,
@@ -291,7 +291,7 @@ impl Fixture {
 
     /// Waits until the statuses of all StatefulSets and disruption budgets show every pod as ready.
     /// After that, kube-controller-manager has no reason to write them again.
-    pub(crate) async fn controllers_caught_up(&self) -> Result<()> {
+    pub(crate) async fn wait_for_controllers(&self) -> Result<()> {
         self.until("the Kubernetes controllers have caught up", async || {
             let sets = self.api::<StatefulSet>().list(&ListParams::default()).await?.items;
             for status in sets.iter().map(|set| set.status.clone().unwrap_or_default()) {
@@ -315,7 +315,7 @@ impl Fixture {
     }
 
     /// Waits until exactly the `expected` objects of one kind exist.
-    pub(crate) async fn exactly<K: Namespaced>(&self, expected: &[&str]) -> Result<()> {
+    pub(crate) async fn wait_for_exactly<K: Namespaced>(&self, expected: &[&str]) -> Result<()> {
         self.until(&format!("the {} are {expected:?}", K::plural(&())), async || {
             let found = self.names::<K>().await?;
             ensure!(found == expected, "{found:?}");
@@ -342,7 +342,7 @@ impl Fixture {
     pub(crate) async fn stable_versions(&self) -> Result<Vec<(String, String)>> {
         self.until("the objects stop changing", async || {
             let before = self.versions().await?;
-            self.reconciled(self.reconciles().await? + 3).await?;
+            self.wait_for_reconciles(self.reconciles().await? + 3).await?;
             let after = self.versions().await?;
             ensure!(after == before, "{before:?} became {after:?}");
             Ok(after)
@@ -375,7 +375,7 @@ impl Plugin {
     }
 
     /// Waits until the plugin has printed `text`.
-    pub(crate) async fn printed(&self, text: &str) -> Result<()> {
+    pub(crate) async fn wait_for_output(&self, text: &str) -> Result<()> {
         let check = async || {
             let output = self.output()?;
             ensure!(output.contains(text), "{output}");

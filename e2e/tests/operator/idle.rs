@@ -67,13 +67,17 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
     Ok(databases)
 }
 
-async fn figures(plane: &SharedControlPlane, operator: &Process, clusters: usize) -> Result<()> {
+async fn print_usage(
+    plane: &SharedControlPlane,
+    operator: &Process,
+    clusters: usize,
+) -> Result<()> {
     // Let the reconciles that follow the last status change finish before measuring.
     tokio::time::sleep(Duration::from_secs(10)).await;
-    let (calls, before) = (plane.calls_of_operator()?, operator.usage()?);
+    let (calls, before) = (plane.operator_request_count()?, operator.usage()?);
     tokio::time::sleep(WATCHED).await;
-    let (calls_after, after) = (plane.calls_of_operator()?, operator.usage()?);
-    let cpu = after.cpu.checked_sub(before.cpu).context("time goes on")?;
+    let (calls_after, after) = (plane.operator_request_count()?, operator.usage()?);
+    let cpu = after.cpu.checked_sub(before.cpu).context("the CPU time decreased")?;
     let millicores = cpu.as_millis() * 1000 / WATCHED.as_millis();
     let (calls, memory) = (calls_after - calls, after.memory_bytes >> 20);
     eprintln!(
@@ -100,10 +104,10 @@ async fn idle() -> Result<()> {
     let env = [("KUBECONFIG", plane.kubeconfig("operator").display().to_string())];
     let operator = Process::start(&binary("crdb-operator")?, &args, &env, &plane.log("idle"))?;
     let mut databases = grow(&client, port, 0, 1).await?;
-    figures(plane, &operator, 1).await?;
+    print_usage(plane, &operator, 1).await?;
     // In batches, because starting 49 clusters at once starves the API server.
     for from in (1..50).step_by(7) {
         databases.extend(grow(&client, port, from, from + 7).await?);
     }
-    figures(plane, &operator, 50).await
+    print_usage(plane, &operator, 50).await
 }

@@ -31,12 +31,12 @@ async fn settled(name: &str, spec: Value) -> Result<Fixture> {
     fixture.create("prod", spec).await?;
     fixture.settled("prod").await?;
     fixture.kill_operator();
-    fixture.stop_at_points().await?;
+    fixture.enable_crash_points().await?;
     Ok(fixture)
 }
 
 /// Kills and restarts the operator at each new crash point, until the cluster reaches `end`.
-async fn converges(fixture: &mut Fixture, end: &FinalState) -> Result<()> {
+async fn crash_until_converged(fixture: &mut Fixture, end: &FinalState) -> Result<()> {
     let begun = Instant::now();
     let mut points: Vec<String> = Vec::new();
     fixture.database.points.arm();
@@ -52,7 +52,7 @@ async fn converges(fixture: &mut Fixture, end: &FinalState) -> Result<()> {
         // A finished reconcile shows that this process has passed its points.
         let reconciled = fixture.reconciles().await.is_ok_and(|reconciles| reconciles > 0);
         let missing = if reconciled {
-            missing(fixture, end).await?
+            divergence(fixture, end).await?
         } else {
             Some("no reconcile has finished".to_owned())
         };
@@ -68,7 +68,7 @@ async fn converges(fixture: &mut Fixture, end: &FinalState) -> Result<()> {
 }
 
 /// Describes how the cluster differs from `end`, or returns `None` if it matches.
-async fn missing(fixture: &Fixture, end: &FinalState) -> Result<Option<String>> {
+async fn divergence(fixture: &Fixture, end: &FinalState) -> Result<Option<String>> {
     let cluster = fixture.api::<CrdbCluster>().get("prod").await?;
     let status = cluster.status.unwrap_or_default();
     if !is_settled(&status) {
@@ -109,7 +109,8 @@ async fn while_a_node_is_removed() -> Result<()> {
     fixture.change("prod", json!({"spec": {"decommission": [entry]}})).await?;
     let slots = &["prod-a-1", "prod-a-3", "prod-a-4"];
     let membership_changes = &[(2, Decommissioning), (2, Decommissioned)];
-    converges(&mut fixture, &FinalState { slots, volumes: slots, membership_changes }).await
+    crash_until_converged(&mut fixture, &FinalState { slots, volumes: slots, membership_changes })
+        .await
 }
 
 #[tokio::test]
@@ -122,7 +123,7 @@ async fn while_a_node_is_replaced() -> Result<()> {
         volumes: &["prod-a-1", "prod-a-2", "prod-a-3", "prod-a-4"],
         membership_changes: &[(2, Decommissioning), (2, Decommissioned)],
     };
-    converges(&mut fixture, &end).await
+    crash_until_converged(&mut fixture, &end).await
 }
 
 #[tokio::test]
@@ -134,14 +135,15 @@ async fn while_a_pool_shrinks() -> Result<()> {
     let slots = &["prod-a-1", "prod-a-2", "prod-a-3"];
     let membership_changes =
         &[(5, Decommissioning), (5, Decommissioned), (4, Decommissioning), (4, Decommissioned)];
-    converges(&mut fixture, &FinalState { slots, volumes: slots, membership_changes }).await
+    crash_until_converged(&mut fixture, &FinalState { slots, volumes: slots, membership_changes })
+        .await
 }
 
 /// Simulates a machine that failed a minute ago, so that the test need not wait for the grace
 /// period.
 async fn lose_machine(fixture: &Fixture, pod: &str) -> Result<()> {
     fixture.database.cut_off(pod);
-    fixture.database.age(Duration::from_secs(60));
+    fixture.database.backdate_heartbeats(Duration::from_secs(60));
     let pods = fixture.api::<Pod>();
     backdate_ready(&pods, pod, "True").await
 }
@@ -159,5 +161,5 @@ async fn while_a_lost_node_is_replaced() -> Result<()> {
         volumes: &["prod-a-1", "prod-a-2", "prod-a-3", "prod-a-4"],
         membership_changes: &[(3, Decommissioning), (3, Decommissioned)],
     };
-    converges(&mut fixture, &end).await
+    crash_until_converged(&mut fixture, &end).await
 }

@@ -111,10 +111,10 @@ async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<(
             continue;
         }
         let status = match image(&pod).contains(BAD_IMAGE) {
-            true => bad_status(),
+            true => image_pull_failure(),
             false => start(claim, &pod, namespace, database)?,
         };
-        if !holds(&pod, &status) {
+        if !has_status(&pod, &status) {
             let params = PatchParams::default();
             let patch = json!({"status": status});
             pods.patch_status(&pod.name_any(), &params, &Patch::Merge(&patch)).await?;
@@ -176,7 +176,7 @@ fn unschedulable() -> Value {
     json!({"phase": "Pending", "conditions": [condition]})
 }
 
-fn bad_status() -> Value {
+fn image_pull_failure() -> Value {
     json!({
         "phase": "Pending",
         "containerStatuses": [{
@@ -188,7 +188,7 @@ fn bad_status() -> Value {
 }
 
 /// Whether the pod already has the given status.
-fn holds(pod: &Pod, status: &Value) -> bool {
+fn has_status(pod: &Pod, status: &Value) -> bool {
     let found = serde_json::to_value(&pod.status).unwrap_or_default();
     let ready = |value: &Value| {
         let list = value["conditions"].as_array().cloned().unwrap_or_default();

@@ -49,7 +49,12 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
         let spec = pod.spec.context("a pod")?;
         assert_eq!(spec.automount_service_account_token, Some(false));
     }
-    marked(&fixture, "data-prod-a-1-0", &status.cluster_id.clone().unwrap_or_default()).await?;
+    wait_for_volume_mark(
+        &fixture,
+        "data-prod-a-1-0",
+        &status.cluster_id.clone().unwrap_or_default(),
+    )
+    .await?;
 
     // Events are published after the status that causes them.
     let published = async || {
@@ -80,7 +85,7 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
     Ok(())
 }
 
-async fn marked(fixture: &Fixture, claim: &str, cluster_id: &str) -> Result<()> {
+async fn wait_for_volume_mark(fixture: &Fixture, claim: &str, cluster_id: &str) -> Result<()> {
     let check = async || {
         let claim = fixture.api::<PersistentVolumeClaim>().get(claim).await?;
         let annotations = claim.annotations();
@@ -99,19 +104,19 @@ async fn colliding_names_are_reported_and_nothing_is_forced() -> Result<()> {
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("east-a", 1)])).await?;
     fixture.settled("prod").await?;
-    fixture.controllers_caught_up().await?;
+    fixture.wait_for_controllers().await?;
     let before = fixture.versions_of::<StatefulSet>().await?;
     let pods = fixture.versions_of::<Pod>().await?;
     fixture.create("prod-east", spec(&[("a", 1)])).await?;
-    let status = fixture.reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
+    let status = fixture.wait_for_reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     assert_eq!(degraded.status, "True");
     for word in ["StatefulSet prod-east-a-1", "CrdbCluster prod", "nothing is changed"] {
         assert!(degraded.message.contains(word), "{word} in {}", degraded.message);
     }
     // Further reconciles do not try another slot number instead.
-    fixture.reconciled(fixture.reconciles().await? + 3).await?;
-    let status = fixture.reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
+    fixture.wait_for_reconciles(fixture.reconciles().await? + 3).await?;
+    let status = fixture.wait_for_reason("prod-east", conditions::DEGRADED, "NameConflict").await?;
     assert_eq!(status.pools[0].last_slot, 0);
     assert!(!conditions::is_true(&status.conditions, conditions::AVAILABLE), "{status:?}");
     assert_eq!(fixture.versions_of::<Pod>().await?, pods);
@@ -131,12 +136,12 @@ async fn a_restarted_operator_changes_no_object() -> Result<()> {
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("a", 3)])).await?;
     fixture.settled("prod").await?;
-    fixture.controllers_caught_up().await?;
+    fixture.wait_for_controllers().await?;
     let before = fixture.stable_versions().await?;
 
     fixture.kill_operator();
     fixture.run(&[])?;
-    fixture.reconciled(2).await?;
+    fixture.wait_for_reconciles(2).await?;
     assert_eq!(fixture.versions().await?, before);
     Ok(())
 }
@@ -151,11 +156,11 @@ async fn a_cluster_that_is_declared_again_adopts_its_volumes() -> Result<()> {
     fixture.create("prod", open.clone()).await?;
     let first = fixture.settled("prod").await?;
     let id = first.cluster_id.context("an id")?;
-    marked(&fixture, "data-prod-a-1-0", &id).await?;
-    marked(&fixture, "data-prod-a-2-0", &id).await?;
+    wait_for_volume_mark(&fixture, "data-prod-a-1-0", &id).await?;
+    wait_for_volume_mark(&fixture, "data-prod-a-2-0", &id).await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
-    fixture.exactly::<StatefulSet>(&[]).await?;
-    fixture.exactly::<Pod>(&[]).await?;
+    fixture.wait_for_exactly::<StatefulSet>(&[]).await?;
+    fixture.wait_for_exactly::<Pod>(&[]).await?;
     assert_eq!(fixture.versions_of::<PersistentVolumeClaim>().await?.len(), 2);
     fixture.create("prod", open).await?;
     let second = fixture.settled("prod").await?;
@@ -172,7 +177,7 @@ async fn correcting_the_image_replaces_the_pod() -> Result<()> {
     let mut wrong = spec(&[("a", 1)]);
     wrong["image"] = json!({"repository": BAD_IMAGE});
     fixture.create("prod", wrong).await?;
-    fixture.reason("prod", conditions::DEGRADED, "ImagePullFailed").await?;
+    fixture.wait_for_reason("prod", conditions::DEGRADED, "ImagePullFailed").await?;
     fixture.change("prod", json!({"spec": {"image": {"repository": "crdb-node"}}})).await?;
     fixture.settled("prod").await?;
     Ok(())
@@ -188,14 +193,17 @@ async fn correcting_the_storage_class_replaces_the_claim() -> Result<()> {
     let mut wrong = spec(&[("a", 1)]);
     wrong["nodeDefaults"] = storage(NO_CLASS);
     fixture.create("prod", wrong).await?;
-    let status = fixture.reason("prod", conditions::READY, "VolumePending").await?;
+    let status = fixture.wait_for_reason("prod", conditions::READY, "VolumePending").await?;
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
     assert!(ready.message.contains("storage class no-such-class"), "{}", ready.message);
     // The operator compares creation times, which have a resolution of one second.
     let claim = fixture.api::<PersistentVolumeClaim>().get("data-prod-a-1-0").await?;
     let created = claim.creation_timestamp().context("a creation time")?.0;
     let older = async || {
-        ensure!(Timestamp::now().as_second() > created.as_second(), "it is from {created}");
+        ensure!(
+            Timestamp::now().as_second() > created.as_second(),
+            "the claim was created at {created}"
+        );
         Ok(())
     };
     fixture.until("the claim is from an earlier second", older).await?;
@@ -216,11 +224,11 @@ async fn a_paused_cluster_is_left_alone() -> Result<()> {
     let mut paused = spec(&[("a", 1)]);
     paused["reconcile"] = json!("Paused");
     fixture.create("prod", paused).await?;
-    fixture.reason("prod", conditions::READY, "Paused").await?;
+    fixture.wait_for_reason("prod", conditions::READY, "Paused").await?;
     let before = fixture.stable_versions().await?;
     // Only the timer may trigger reconciles, so three take more than one interval.
     let start = Instant::now();
-    fixture.reconciled(fixture.reconciles().await? + 3).await?;
+    fixture.wait_for_reconciles(fixture.reconciles().await? + 3).await?;
     ensure!(start.elapsed() >= REQUEUE_WAITING, "each reconcile triggers the next");
     assert_eq!(fixture.versions().await?, before);
     assert!(fixture.versions_of::<StatefulSet>().await?.is_empty());
@@ -246,7 +254,7 @@ async fn a_rejected_write_is_reported_and_retried() -> Result<()> {
     quotas.patch_status("none", &PatchParams::default(), &Patch::Merge(&holds)).await?;
     fixture.run(&[])?;
     fixture.create("prod", spec(&[("a", 1)])).await?;
-    let status = fixture.reason("prod", conditions::DEGRADED, "ReconcileError").await?;
+    let status = fixture.wait_for_reason("prod", conditions::DEGRADED, "ReconcileError").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     for word in ["StatefulSet prod-a-1", "quota"] {
         assert!(degraded.message.contains(word), "{word} in {}", degraded.message);

@@ -49,8 +49,8 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     // The operator marks only stable pods unready, because a new pod's liveness may lag.
     let pods = fixture.api::<Pod>();
     let stable = async || {
-        let since = ready_since(&pods.get(lost).await?, "True").context("it is not ready")?;
-        ensure!(Timestamp::now() >= since + MIN_READY, "it is ready since {since}");
+        let since = ready_since(&pods.get(lost).await?, "True").context("the pod is not Ready")?;
+        ensure!(Timestamp::now() >= since + MIN_READY, "the pod is Ready only since {since}");
         Ok(())
     };
     fixture.until("the pod is stable", stable).await?;
@@ -62,19 +62,20 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
             row(status, 3).is_some_and(|row| row.liveness == Liveness::Suspect)
         })
         .await?;
-    let unready = async || ready_since(&pods.get(lost).await?, "False").context("it is ready");
+    let unready =
+        async || ready_since(&pods.get(lost).await?, "False").context("the pod is still Ready");
     fixture.until("the pod is marked unready", unready).await?;
     let took = begun.elapsed();
     ensure!(took < REPORTED_WITHIN, "the operator reacted after {took:?}");
 
-    let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
+    let status = fixture.wait_for_reason("prod", conditions::DEGRADED, "NodeLost").await?;
     assert!(conditions::is_true(&status.conditions, conditions::AVAILABLE));
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
     let expected = "n3 (prod-a-3): its machine machine-of-prod-a-3-0 does not answer";
     assert!(ready.reason == "NodeLost" && ready.message.contains(expected), "{}", ready.message);
 
     assert!(fixture.database.membership_changes().is_empty(), "the grace period is not over");
-    fixture.database.age(GRACE);
+    fixture.database.backdate_heartbeats(GRACE);
     let status = fixture.wait("prod", "replaced", |status| is_decommissioned(status, 3)).await?;
     assert_eq!(fixture.database.membership_changes(), [(3, Decommissioning), (3, Decommissioned)]);
     assert_eq!(row(&status, 4).map(|row| row.name.as_str()), Some("prod-a-4"));
@@ -84,7 +85,7 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     assert!(claim.metadata.deletion_timestamp.is_none(), "its volume is kept");
 
     fixture.database.reconnect(lost);
-    fixture.exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-4-0"]).await?;
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-2-0", "prod-a-4-0"]).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
     assert_eq!(fixture.database.membership_changes().len(), 2);
@@ -121,13 +122,13 @@ async fn the_node_of_a_deleted_volume_is_decommissioned() -> Result<()> {
         Ok(claims.delete(claim, &DeleteParams::default()).await?)
     };
     fixture.until("the claim is deleted", delete).await?;
-    fixture.reason("prod", conditions::STORAGE_READY, "Terminating").await?;
+    fixture.wait_for_reason("prod", conditions::STORAGE_READY, "Terminating").await?;
     fixture.api::<Pod>().delete("prod-a-2-0", &DeleteParams::default()).await?;
-    let status = fixture.reason("prod", conditions::DEGRADED, "NodeLost").await?;
+    let status = fixture.wait_for_reason("prod", conditions::DEGRADED, "NodeLost").await?;
     let degraded = conditions::find(&status.conditions, conditions::DEGRADED).context("set")?;
     assert!(degraded.message.starts_with("n2 (prod-a-2): its store is gone"), "{degraded:?}");
     assert_eq!(row(&status, 2).map(|row| row.name.as_str()), Some("prod-a-2.n2"));
-    fixture.database.age(GRACE);
+    fixture.database.backdate_heartbeats(GRACE);
     fixture.wait("prod", "without the lost node", |status| is_decommissioned(status, 2)).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(fixture.database.membership_changes(), [(2, Decommissioning), (2, Decommissioned)]);

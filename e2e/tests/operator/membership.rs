@@ -135,12 +135,12 @@ impl Database {
     }
 
     /// Makes every later preflight check fail with `reason`.
-    pub(crate) fn refuse(&self, reason: &str) {
+    pub(crate) fn fail_preflight(&self, reason: &str) {
         self.state().memberships.refusal = Some(reason.to_owned());
     }
 
     /// Pauses or resumes replica movement.
-    pub(crate) fn hold(&self, held: bool) {
+    pub(crate) fn pause_replica_moves(&self, held: bool) {
         self.state().memberships.held = held;
     }
 

@@ -65,7 +65,11 @@ impl Points {
     }
 
     /// Runs a request between two crash points.
-    pub(crate) async fn around<T>(&self, what: &str, done: impl Future<Output = T>) -> T {
+    pub(crate) async fn with_crash_points<T>(
+        &self,
+        what: &str,
+        done: impl Future<Output = T>,
+    ) -> T {
         self.reach(format!("before {what}")).await;
         let outcome = done.await;
         self.reach(format!("after {what}")).await;
@@ -94,7 +98,7 @@ impl Points {
         let describe_write = describe_write(&parts.method, parts.uri.path(), &body);
         let sent = client.send(Request::from_parts(parts, body.into()));
         let response = match describe_write {
-            Some(what) => self.around(&what, sent).await,
+            Some(what) => self.with_crash_points(&what, sent).await,
             None => sent.await,
         };
         response.map_or_else(|error| failed(error.to_string()), |response| response.map(Body::new))

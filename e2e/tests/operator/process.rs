@@ -77,7 +77,7 @@ impl Process {
             let cpu = Duration::from_millis(ticks.context("a time")? * 10);
             return Ok(Usage { cpu, memory_bytes: pages * 4096 });
         }
-        bail!("the program does not run")
+        bail!("the process is not running")
     }
 
     /// Kills the process and waits until it has exited.

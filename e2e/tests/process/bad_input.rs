@@ -69,7 +69,7 @@ async fn garbage_on_the_listener_is_refused_and_the_node_stays_up() -> Result<()
 
 fn startup_packet() -> Vec<u8> {
     let body = b"\x00\x03\x00\x00user\0root\0database\0defaultdb\0\0";
-    let length = u32::try_from(body.len() + 4).expect("it is short");
+    let length = u32::try_from(body.len() + 4).expect("the length fits in a u32");
     [&length.to_be_bytes()[..], body].concat()
 }
 

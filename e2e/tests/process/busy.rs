@@ -38,7 +38,7 @@ impl EndlessStatements {
     }
 
     /// Waits for the next statement to end and returns its SQLSTATE.
-    async fn ended(&mut self) -> Result<Option<SqlState>> {
+    async fn wait_for_next(&mut self) -> Result<Option<SqlState>> {
         let ended = tokio::time::timeout(Timeout::Short.duration(), self.statements.join_next());
         ended.await.context("no statement stopped")?.context("no statement is running")??
     }
@@ -77,7 +77,7 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
     let half: Vec<CancelToken> = running.tokens.drain(..STATEMENTS / 2).collect();
     for token in half {
         token.cancel_query(NoTls).await?;
-        ensure!(running.ended().await? == Some(SqlState::QUERY_CANCELED));
+        ensure!(running.wait_for_next().await? == Some(SqlState::QUERY_CANCELED));
     }
     ensure!(
         running.statements.len() == STATEMENTS / 2,
@@ -86,7 +86,7 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
 
     node.terminate()?;
     while !running.statements.is_empty() {
-        let code = running.ended().await?;
+        let code = running.wait_for_next().await?;
         ensure!(code == Some(SqlState::ADMIN_SHUTDOWN), "{code:?}");
     }
     let status = node.exit().await?;

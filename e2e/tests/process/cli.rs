@@ -235,7 +235,7 @@ async fn a_node_that_cannot_join_reports_why_and_stops_gracefully() -> Result<()
     let code = error.code().map(tokio_postgres::error::SqlState::code);
     ensure!(code == Some("57P03"), "{error:?}");
     let told = |node: &Node| node.output().contains("the node has found no cluster to join yet");
-    until("the node says why it waits", async || Ok(told(&node).then_some(()))).await?;
+    until("the node reports why it is waiting", async || Ok(told(&node).then_some(()))).await?;
     ensure!(node.output().contains("which is not in its --join list"), "{}", node.output());
     ensure!(pid_file.exists());
     node.terminate()?;

@@ -123,7 +123,7 @@ async fn a_node_whose_store_is_wiped_stops_and_comes_back_as_a_new_one() -> Resu
     ensure!(status.code() == Some(7) && told.is_some(), "{status}: {}", node.output());
     node.start()?;
     ensure!(rows(&node.connect().await?, "SELECT k FROM t").await? == ["1"]);
-    ensure!(node.status().await?.nodes.len() == 4, "it came back under its old id");
+    ensure!(node.status().await?.nodes.len() == 4, "the wiped node rejoined with its old id");
     Ok(())
 }
 

@@ -19,7 +19,7 @@ async fn crdb(node: &Node, dir: &Path, args: &[&str]) -> Result<(bool, String)> 
 }
 
 /// Encodes `text` as UTF-16 with a byte order mark and CR line ends.
-fn unusual(text: &str) -> Vec<u8> {
+fn utf16_with_cr(text: &str) -> Vec<u8> {
     let text = format!("\u{feff}{}", text.replace('\n', "\r"));
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
 }
@@ -35,8 +35,8 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
     let rows = "id,name\n1,Zoë\n2,\"a,b\"\n";
     let script = "-- Import, then export.\n\\copy t FROM rows.csv CSV HEADER\n\
                   COPY t FROM STDIN;\n3\t\\N\n\\.\n\\copy (TABLE t) TO out.csv CSV HEADER";
-    fs::write(dir.join("rows.csv"), unusual(rows))?;
-    fs::write(dir.join("script.sql"), unusual(script))?;
+    fs::write(dir.join("rows.csv"), utf16_with_cr(rows))?;
+    fs::write(dir.join("script.sql"), utf16_with_cr(script))?;
     let (ok, text) = crdb(&node, dir, &["sql", "-f", "script.sql"]).await?;
     ensure!(ok && text == "COPY 2\nCOPY 1\nCOPY 3\n", "{text}");
     ensure!(fs::read_to_string(dir.join("out.csv"))? == format!("{rows}3,\n"));
@@ -55,7 +55,7 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
         crdb(&node, dir, &["sql", "-e", "\\copy t FROM swapped.csv CSV HEADER"]).await?;
     ensure!(ok && text.contains("WARNING: the header") && text.contains("(name, id)"), "{text}");
 
-    fs::write(dir.join("zone.yaml"), unusual("num_replicas: 1\ngc:\n  ttlseconds: 700"))?;
+    fs::write(dir.join("zone.yaml"), utf16_with_cr("num_replicas: 1\ngc:\n  ttlseconds: 700"))?;
     let (ok, text) = crdb(&node, dir, &["zone", "set", "defaultdb.t", "-f", "zone.yaml"]).await?;
     ensure!(ok && text.contains("ttlseconds: 700\n"), "{text}");
     Ok(())

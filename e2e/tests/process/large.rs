@@ -108,7 +108,7 @@ const LARGE: [LargeTransaction; 7] = [
 async fn execute(client: &Client, sql: &str) -> Result<u64> {
     let short = || sql.get(..200).unwrap_or(sql).to_owned();
     let ran = timeout(Timeout::Long.duration(), client.execute(sql, &[])).await;
-    ran.with_context(|| format!("no answer: {}", short()))?.with_context(short)
+    ran.with_context(|| format!("timed out: {}", short()))?.with_context(short)
 }
 
 impl LargeTransaction {
@@ -131,7 +131,9 @@ impl LargeTransaction {
                 for k in 0..self.count {
                     sink.send(Bytes::from(format!("{k}\t{value}\n"))).await?;
                 }
-                timeout(Timeout::Long.duration(), sink.finish()).await.context("no answer")??
+                timeout(Timeout::Long.duration(), sink.finish())
+                    .await
+                    .context("the COPY timed out")??
             }
             WriteMethod::SingleRows => {
                 let mut changed = 0;
@@ -230,7 +232,7 @@ impl Interruption {
         if !matches!(self, Interruption::Snapshot) {
             return Ok(());
         }
-        cluster.node(third(gateway))?.kill();
+        cluster.node(bystander_node(gateway))?.kill();
         let client = cluster.node(gateway)?.connect().await?;
         let rows = "SELECT g, repeat('y', 4096) FROM generate_series(0, 1999) AS g(g)";
         execute(&client, &format!("INSERT INTO {table} {rows}")).await?;
@@ -258,24 +260,29 @@ impl Interruption {
                     relocate(port, &range, gateway).await?;
                 }
             }
-            Interruption::Snapshot => cluster.node(third(gateway))?.start()?,
+            Interruption::Snapshot => cluster.node(bystander_node(gateway))?.start()?,
         }
         Ok(())
     }
 
     /// Checks, in the snapshot case, that the node really caught up by snapshots.
-    async fn conclude(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
+    async fn check_recovery(
+        self,
+        cluster: &mut TestCluster,
+        gateway: usize,
+        table: &str,
+    ) -> Result<()> {
         if !matches!(self, Interruption::Snapshot) {
             return Ok(());
         }
         let (port, log) = {
-            let node = cluster.node(third(gateway))?;
+            let node = cluster.node(bystander_node(gateway))?;
             (node.port, node.store.join("logs/crdb.log"))
         };
         let ranges = ranges_of(port, table).await?;
         // Only a node that has caught up can take a lease.
         for (range, _) in &ranges {
-            move_lease(port, range, third(gateway)).await?;
+            move_lease(port, range, bystander_node(gateway)).await?;
         }
         let log = std::fs::read_to_string(&log)?;
         for (range, _) in &ranges {
@@ -294,11 +301,11 @@ const LOG_BYTES_MAX: u64 = 1_000_000;
 async fn longest_log(node: &Node) -> Result<u64> {
     let (_, metrics) = node.http_get("/_status/vars").await?;
     let value = metrics.lines().find_map(|line| line.strip_prefix("raftlog_size_max "));
-    Ok(value.context("the metrics tell no size of logs")?.parse()?)
+    Ok(value.context("the metric raftlog_size_max is missing")?.parse()?)
 }
 
 /// Returns the one of three nodes that is neither `gateway` nor the leaseholder.
-fn third(gateway: usize) -> usize {
+fn bystander_node(gateway: usize) -> usize {
     (gateway + 1) % 3 + 1
 }
 
@@ -340,7 +347,7 @@ async fn keeps_rows_despite(interruption: Interruption) -> Result<()> {
         let when = format!("after {interruption:?}, {after:?} after the COMMIT");
         interruption.inject(&mut cluster, gateway, &table).await.with_context(|| when.clone())?;
         large.check(&cluster, &table, &when).await?;
-        interruption.conclude(&mut cluster, gateway, &table).await?;
+        interruption.check_recovery(&mut cluster, gateway, &table).await?;
         for node in &mut cluster.nodes {
             if node.pid().is_err() {
                 node.start()?;

@@ -25,7 +25,7 @@ async fn secrets(node: &Node) -> Result<Option<Vec<String>>> {
     Ok((keys.code == Some(0)).then(|| lines.map(str::to_owned).collect()))
 }
 
-async fn holds_none(node: &Node) -> Result<()> {
+async fn check_no_secrets(node: &Node) -> Result<()> {
     let found = until("the store can be listed", async || secrets(node).await).await?;
     ensure!(found.is_empty(), "{} holds {found:#?}", node.store.display());
     Ok(())
@@ -93,7 +93,7 @@ async fn no_schema_change_lets_a_row_reach_another_region() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let ([eu, east, west], client) = three_regions(dir.path()).await?;
     create_tables(&client).await?;
-    let both_hold_none = async || holds_none(&east).await.and(holds_none(&west).await);
+    let both_hold_none = async || check_no_secrets(&east).await.and(check_no_secrets(&west).await);
     let watch = async {
         loop {
             if let Err(error) = both_hold_none().await {

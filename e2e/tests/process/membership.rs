@@ -53,7 +53,7 @@ async fn check_rows(client: &Client) -> Result<()> {
     Ok(())
 }
 
-async fn company(cluster: &mut TestCluster) -> Result<Client> {
+async fn create_company_database(cluster: &mut TestCluster) -> Result<Client> {
     cluster.wait_replicated(3).await?;
     let client = cluster.node(1)?.connect().await?;
     let setup = "CREATE DATABASE company; CREATE TABLE company.employees (id INT PRIMARY KEY); \
@@ -68,13 +68,13 @@ async fn membership(cluster: &mut TestCluster, at: usize, node: u32) -> Result<M
     let is_it = |row: &&crdb_proto::admin::NodeStatus| {
         row.descriptor.as_ref().is_some_and(|descriptor| descriptor.node_id == node)
     };
-    Ok(nodes.find(is_it).context("it is not listed")?.membership())
+    Ok(nodes.find(is_it).context("the status does not list the node")?.membership())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_decommissioned_and_recommissioned_as_in_the_lab() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
-    let client = company(&mut cluster).await?;
+    let client = create_company_database(&mut cluster).await?;
 
     let left = node_ok(&mut cluster, 1, &["decommission", "2"]).await?;
     ensure!(left.stderr.contains(TWO_OF_THREE) && left.stdout.ends_with(DONE), "{left:?}");
@@ -156,7 +156,7 @@ async fn a_node_recommissioned_right_after_its_drain_serves_again() -> Result<()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_two_concurrent_decommissions_one_is_refused_and_the_other_is_final() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
-    let client = company(&mut cluster).await?;
+    let client = create_company_database(&mut cluster).await?;
     let hosts = [1, 2].map(|at| cluster.node(at).map(|node| format!("--host={}", node.address())));
     let [first, second] = hosts;
     let (first, second) = (first?, second?);
@@ -193,7 +193,7 @@ async fn of_two_concurrent_decommissions_one_is_refused_and_the_other_is_final()
 async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     const DOWN: &str = "a quorum needs its replicas on n3, which are not responding";
     let mut cluster = TestCluster::start(3).await?;
-    let client = company(&mut cluster).await?;
+    let client = create_company_database(&mut cluster).await?;
     let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
     let generation = until("the preflight allows it", async || {
         let request = DecommissionPreflightRequest { nodes: vec![2], strict: false };
@@ -209,7 +209,7 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     let target = Membership::Decommissioning.into();
     let call = admin.decommission(DecommissionRequest { nodes: vec![2], target, generation });
     let (call, command) = tokio::join!(call, node(&mut cluster, 1, &["decommission", "2"]));
-    let (call, command) = (call.err().context("the call went through")?, command?);
+    let (call, command) = (call.err().context("the admin call succeeded")?, command?);
     ensure!(call.message().ends_with(DOWN), "{call:?}");
     ensure!(command.code == Some(1) && command.stderr.ends_with(REFUSED), "{command:?}");
     ensure!(command.stderr.contains(DOWN), "{command:?}");
@@ -222,7 +222,7 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
-    let client = company(&mut cluster).await?;
+    let client = create_company_database(&mut cluster).await?;
     // With checks skipped, all three may start. Their replicas have no target, so the command
     // waits.
     let host = format!("--host={}", cluster.node(1)?.address());
@@ -244,7 +244,7 @@ async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Re
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn draining_a_sole_replica_warns_and_its_range_is_reported_unavailable() -> Result<()> {
     let mut cluster = TestCluster::start_with(3, Some("raftstore.balance_moves_max=0")).await?;
-    let client = company(&mut cluster).await?;
+    let client = create_company_database(&mut cluster).await?;
     client
         .batch_execute("ALTER TABLE company.employees CONFIGURE ZONE USING num_replicas = 1")
         .await?;

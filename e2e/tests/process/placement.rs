@@ -103,7 +103,7 @@ async fn a_statement_is_cancelled_though_the_request_comes_to_another_node() -> 
         with_timeout(token.cancel_query(NoTls)).await?;
         Ok(statement.try_join_next())
     });
-    let error = ended.await??.err().context("it was not cancelled")?;
+    let error = ended.await??.err().context("the statement was not cancelled")?;
     let code = error.code().map(|code| code.code().to_owned());
     ensure!(code.as_deref() == Some("57014"), "{error:?}");
     Ok(())

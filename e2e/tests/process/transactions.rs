@@ -14,7 +14,7 @@ use tokio_postgres::Client;
 use crate::cluster::{TestCluster, connect, rows, until, with_timeout};
 
 /// Repeats a query until it returns the expected rows. No attempt may fail.
-async fn until_rows(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
+async fn wait_for_exact_rows(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
     let poll = Timeout::Short.poll(format!("{sql} returns {expected:?}"));
     loop {
         let found = rows(client, sql).await?;
@@ -44,7 +44,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     let locks = "SELECT granted, contended, lock_strength, isolation_level \
                  FROM crdb_internal.cluster_locks WHERE table_name = 't' ORDER BY granted DESC";
     let both = ["t t Exclusive SERIALIZABLE", "f t Exclusive SERIALIZABLE"];
-    until_rows(&observer, locks, &both).await?;
+    wait_for_exact_rows(&observer, locks, &both).await?;
     let transactions = "SELECT count(DISTINCT txn_id), count(DISTINCT lock_key_pretty) \
                         FROM crdb_internal.cluster_locks WHERE table_name = 't'";
     let seen = rows(&observer, transactions).await?;
@@ -52,7 +52,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
 
     with_timeout(holder.batch_execute("COMMIT")).await?;
     waiter.join_next().await.context("the waiter is gone")???;
-    until_rows(&observer, locks, &[]).await?;
+    wait_for_exact_rows(&observer, locks, &[]).await?;
     let row = rows(&observer, "SELECT v FROM t WHERE k = 1").await?;
     ensure!(row == ["11"], "{row:?}");
     Ok(())
@@ -60,7 +60,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
 
 /// Waits until every node knows that the node at `port` has a transaction reading at `read`, a
 /// timestamp as `cluster_logical_timestamp()` prints it.
-async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result<()> {
+async fn wait_until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result<()> {
     let read: u64 = read.split('.').next().unwrap_or(read).parse()?;
     let poll = Timeout::Short.poll(format!("every node protects {read}"));
     for node in &cluster.nodes {
@@ -103,7 +103,7 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
     with_timeout(reader.batch_execute(&format!("BEGIN {as_of}"))).await?;
     ensure!(rows(&reader, "SELECT v FROM t").await? == ["0"]);
     // The reader's node must publish the read timestamp before garbage collection starts.
-    until_protected(&cluster, port, &before).await?;
+    wait_until_protected(&cluster, port, &before).await?;
     let short = "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1";
     with_timeout(writer.batch_execute(short)).await?;
     let set = Instant::now();
@@ -123,14 +123,14 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
         Ok(third.simple_query(&old).await.err())
     });
     let refused = refused.await?;
-    let refused = refused.as_db_error().context("no answer of the server")?.message().to_owned();
+    let refused = refused.as_db_error().context("not a database error")?.message().to_owned();
     ensure!(refused.contains("below") && refused.contains("GC threshold"), "{refused}");
     let newest = rows(&writer, "SELECT v FROM t").await?;
     for n in 1..=3 {
         let client = cluster.node(n)?.connect().await?;
         ensure!(rows(&client, "SELECT v FROM t").await? == newest, "node {n}");
         let gone = client.simple_query(&old).await;
-        ensure!(gone.is_err(), "node {n} reads what was collected: {gone:?}");
+        ensure!(gone.is_err(), "node {n} serves a read below the GC threshold: {gone:?}");
     }
     Ok(())
 }

@@ -28,7 +28,7 @@ fn start(nodes: &mut [Node]) -> Result<()> {
     Ok(())
 }
 
-async fn check_answers(node: &Node, expected: &BTreeMap<String, String>) -> Result<()> {
+async fn check_results(node: &Node, expected: &BTreeMap<String, String>) -> Result<()> {
     let client = node.connect().await?;
     for (query, expected) in expected {
         let found = answer(&client, query).await?;
@@ -39,7 +39,7 @@ async fn check_answers(node: &Node, expected: &BTreeMap<String, String>) -> Resu
 }
 
 /// Waits until the cluster is at the newest version and each node has recorded that in its store.
-async fn newest_version(nodes: &[Node]) -> Result<()> {
+async fn wait_for_newest_version(nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let client = node.connect().await?;
         let newest = answer(&client, "SELECT crdb_internal.node_executable_version()").await?;
@@ -88,9 +88,9 @@ async fn upgrade(archive: &Path) -> Result<()> {
     let mut nodes = frozen_store::nodes(dir.path())?;
     start(&mut nodes)?;
     for node in &nodes {
-        check_answers(node, &expected).await?;
+        check_results(node, &expected).await?;
     }
-    newest_version(&nodes).await?;
+    wait_for_newest_version(&nodes).await?;
     write(&nodes[2]).await?;
     // The list of tables has changed.
     expected.retain(|query, _| !query.contains("SHOW TABLES"));
@@ -102,7 +102,7 @@ async fn upgrade(archive: &Path) -> Result<()> {
     let mut fourth = Node::new(dir.path(), "node4", "start", &[&join])?;
     fourth.start()?;
     for node in [&nodes[0], &fourth] {
-        check_answers(node, &expected).await.context("after a restart")?;
+        check_results(node, &expected).await.context("after a restart")?;
     }
     ensure!(fourth.status().await?.answered_by == 4, "the new node did not get the next id");
     nodes[1].execute_retrying("UPDATE shop.kinds SET s = 'after the restart'").await
@@ -131,14 +131,14 @@ async fn a_node_of_version_0_1_that_never_returns_can_be_decommissioned() -> Res
         let [first, second, _lost] = frozen_store::nodes(dir.path())?;
         let mut nodes = [first, second];
         start(&mut nodes)?;
-        check_answers(&nodes[1], &expected).await?;
+        check_results(&nodes[1], &expected).await?;
         let client = nodes[0].connect().await?;
         let raise = answer(&client, "SET CLUSTER SETTING version = '0.1-4'").await;
         let refusal = format!("{:?}", raise.err().context("the version was raised without n3")?);
         ensure!(refusal.contains("n3 (0.1)"), "{refusal}");
         nodes[0].command(&["node", "decommission", "3"], Timeout::Medium.duration()).await?;
-        newest_version(&nodes).await?;
-        check_answers(&nodes[0], &expected).await
+        wait_for_newest_version(&nodes).await?;
+        check_results(&nodes[0], &expected).await
     }))
     .await
 }

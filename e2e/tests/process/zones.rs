@@ -29,7 +29,7 @@ async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>
         .stderr(Stdio::piped())
         .kill_on_drop(true)
         .spawn()?;
-    let mut stdin = child.stdin.take().context("it has an input")?;
+    let mut stdin = child.stdin.take().context("stdin is not piped")?;
     stdin.write_all(input.as_bytes()).await?;
     drop(stdin);
     let output =
@@ -185,7 +185,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         anyhow::Ok(())
     };
     tokio::try_join!(write, transfer, read)?;
-    ensure!(moved > 0, "no transaction came through");
+    ensure!(moved > 0, "no transaction committed");
     let expected =
         format!("{rows_written} {}", i64::from(rows_written) * (i64::from(rows_written) + 1) / 2);
     ensure!(rows(&reader, "SELECT count(*), sum(id) FROM t").await? == [expected]);
@@ -277,13 +277,20 @@ async fn the_admin_api_reads_and_changes_zone_configurations() -> Result<()> {
     ensure!(whole.num_replicas == Some(3) && whole.gc_ttl_seconds == Some(600), "{whole:?}");
 
     let two = ZoneConfig { num_replicas: Some(2), ..ZoneConfig::default() };
-    let refused = admin.set_zone_config(change(two, false)).await.err().context("it is refused")?;
+    let refused = admin
+        .set_zone_config(change(two, false))
+        .await
+        .err()
+        .context("two replicas were accepted")?;
     ensure!(refused.code() == Code::InvalidArgument, "{refused}");
     let remove = DeleteZoneConfigRequest { target: target.clone(), owner: String::new() };
-    ensure!(admin.delete_zone_config(remove.clone()).await?.into_inner().removed, "there was one");
-    ensure!(!admin.delete_zone_config(remove).await?.into_inner().removed, "it is gone");
+    ensure!(
+        admin.delete_zone_config(remove.clone()).await?.into_inner().removed,
+        "the first deletion removed nothing"
+    );
+    ensure!(!admin.delete_zone_config(remove).await?.into_inner().removed, "it was removed twice");
     with_timeout(client.batch_execute("DROP TABLE \"T\"")).await?;
-    let gone = admin.zone_configs(of_table()).await.err().context("it is gone")?;
+    let gone = admin.zone_configs(of_table()).await.err().context("the dropped table was found")?;
     ensure!(gone.code() == Code::NotFound, "{gone}");
     Ok(())
 }

@@ -71,22 +71,22 @@ impl Proxy {
             .await
     }
 
-    async fn list(&self, nodes: &[Node], places: [&str; 3]) -> Result<()> {
+    async fn write_endpoints(&self, nodes: &[Node], places: [&str; 3]) -> Result<()> {
         self.write(&endpoints(nodes, places), "the endpoints changed").await
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn envoy_serves_through_changes_and_failures() -> Result<()> {
-    serves("envoy", "GET /stats/prometheus").await
+    check_proxy("envoy", "GET /stats/prometheus").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn haproxy_serves_through_changes_and_failures() -> Result<()> {
-    serves("haproxy", "GET /metrics").await
+    check_proxy("haproxy", "GET /metrics").await
 }
 
-async fn serves(program: &str, metrics: &str) -> Result<()> {
+async fn check_proxy(program: &str, metrics: &str) -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     ready(&cluster.nodes).await?;
@@ -96,7 +96,7 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
     if program == "envoy" {
         wait_for_status(proxy.stats, "POST /quitquitquit", 403).await?;
     }
-    proxy.list(&cluster.nodes, ["east/a", "", ""]).await?;
+    proxy.write_endpoints(&cluster.nodes, ["east/a", "", ""]).await?;
     validate(program, proxy.dir.path())?;
 
     // A proxy becomes ready only once the nodes trust it.
@@ -115,7 +115,7 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
     a_drain_lets_transactions_finish(proxy, cluster.node(1)?).await
 }
 
-async fn alive(sessions: &[Client]) -> Result<()> {
+async fn check_alive(sessions: &[Client]) -> Result<()> {
     for session in sessions {
         rows(session, "SELECT 1").await?;
     }
@@ -124,20 +124,20 @@ async fn alive(sessions: &[Client]) -> Result<()> {
 
 async fn endpoints_change_under_sessions(proxy: &Proxy, nodes: &[Node]) -> Result<()> {
     let mut sessions = wait_for_spread(proxy.sql, [6, 0, 0]).await?;
-    proxy.list(nodes, ["east/b", "east/a", ""]).await?;
+    proxy.write_endpoints(nodes, ["east/b", "east/a", ""]).await?;
     sessions.extend(wait_for_spread(proxy.sql, [0, 6, 0]).await?);
-    proxy.list(nodes, ["", "east/b", "east/a"]).await?;
+    proxy.write_endpoints(nodes, ["", "east/b", "east/a"]).await?;
     sessions.extend(wait_for_spread(proxy.sql, [0, 0, 6]).await?);
     let whole = endpoints(nodes, ["east/a"; 3]);
     for unusable in [whole.split_at(whole.len() / 2).0, "[]"] {
         proxy.write(unusable, "keeping the previous endpoints").await?;
         wait_for_spread(proxy.sql, [0, 0, 6]).await?;
     }
-    alive(&sessions).await
+    check_alive(&sessions).await
 }
 
 async fn a_killed_node_is_avoided(proxy: &Proxy, cluster: &mut TestCluster) -> Result<()> {
-    proxy.list(&cluster.nodes, ["east/a"; 3]).await?;
+    proxy.write_endpoints(&cluster.nodes, ["east/a"; 3]).await?;
     let _held = wait_for_spread(proxy.sql, [10, 10, 10]).await?;
     cluster.node(3)?.kill();
     let killed = Instant::now();
@@ -148,7 +148,7 @@ async fn a_killed_node_is_avoided(proxy: &Proxy, cluster: &mut TestCluster) -> R
 }
 
 async fn the_nearest_ready_node_serves(proxy: &Proxy, cluster: &mut TestCluster) -> Result<()> {
-    proxy.list(&cluster.nodes, ["west/a", "east/b", "east/a"]).await?;
+    proxy.write_endpoints(&cluster.nodes, ["west/a", "east/b", "east/a"]).await?;
     wait_for_spread(proxy.sql, [0, 0, 20]).await?;
     // The zone's only node dies, so the very next connection must be retried elsewhere in the
     // region.
@@ -162,7 +162,7 @@ async fn the_nearest_ready_node_serves(proxy: &Proxy, cluster: &mut TestCluster)
         cluster.node(node)?.terminate()?;
         sessions.extend(wait_for_spread(proxy.sql, spread).await?);
     }
-    alive(&sessions).await
+    check_alive(&sessions).await
 }
 
 async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Result<()> {
@@ -188,7 +188,7 @@ async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Resu
     })
     .await?;
     rows(&session.client, "COMMIT").await?;
-    session.ends_with("taken out of service").await?;
+    session.expect_terminated("taken out of service").await?;
     let status = until("the proxy exits", async || Ok(proxy.running.child.try_wait()?)).await?;
     ensure!(status.success(), "{status}");
     Ok(())

@@ -36,7 +36,7 @@ impl Session {
     }
 
     /// Waits until the node ends the session with 57P01 and a reason.
-    pub(super) async fn ends_with(mut self, reason: &str) -> Result<()> {
+    pub(super) async fn expect_terminated(mut self, reason: &str) -> Result<()> {
         let end = timeout(Timeout::Short.duration(), self.connection.join_next())
             .await?
             .context("no task")??;
@@ -55,7 +55,7 @@ async fn send(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
 
 /// Checks that the node closes the connection without a response and logs why. Returns the log
 /// line.
-async fn refuses(node: &Node, bytes: &[u8], logged: &str) -> Result<String> {
+async fn expect_rejected(node: &Node, bytes: &[u8], logged: &str) -> Result<String> {
     let answer = timeout(Timeout::Short.duration(), send(node, bytes).await?.read_u8()).await?;
     ensure!(answer.is_err(), "{bytes:?} was answered");
     until(&format!("the log has {logged:?}"), async || Ok(node.log_line_with(logged))).await
@@ -70,16 +70,18 @@ async fn only_a_whole_v2_header_of_a_trusted_proxy_is_accepted() -> Result<()> {
     let invalid = rows(&client, &format!("SET CLUSTER SETTING {TRUSTED} = '10.0.0.0/40'")).await;
     ensure!(format!("{invalid:?}").contains("is not an address or a network"), "{invalid:?}");
     set(slice::from_ref(&node), TRUSTED, "10.0.0.0/8").await?;
-    refuses(&node, HEADER, "PROXY header from an address that is not in").await?;
+    expect_rejected(&node, HEADER, "PROXY header from an address that is not in").await?;
 
     set(slice::from_ref(&node), TRUSTED, "10.0.0.0/8, 127.0.0.1").await?;
     let shown = rows(&client, &format!("SHOW CLUSTER SETTING {TRUSTED}")).await?;
     ensure!(shown == ["10.0.0.0/8,127.0.0.1"], "{shown:?}");
-    refuses(&node, b"PROXY TCP4 192.0.2.7 127.0.0.1 12345 26257\r\n", "PROXY protocol v1").await?;
-    refuses(&node, HEADER.split_at(20).0, "truncated or malformed PROXY header").await?;
-    refuses(&node, &HEADER.repeat(2), "a second PROXY header").await?;
+    expect_rejected(&node, b"PROXY TCP4 192.0.2.7 127.0.0.1 12345 26257\r\n", "PROXY protocol v1")
+        .await?;
+    expect_rejected(&node, HEADER.split_at(20).0, "truncated or malformed PROXY header").await?;
+    expect_rejected(&node, &HEADER.repeat(2), "a second PROXY header").await?;
     let line =
-        refuses(&node, &[HEADER, b"\x16\x03\x01"].concat(), "TLS connection refused").await?;
+        expect_rejected(&node, &[HEADER, b"\x16\x03\x01"].concat(), "TLS connection refused")
+            .await?;
     ensure!(line.contains("192.0.2.7:12345 via 127.0.0.1"), "{line}");
 
     let session = Session::over(send(&node, HEADER).await?).await?;
@@ -93,15 +95,15 @@ async fn sessions_of_a_proxy_end_when_it_asks_or_is_no_longer_trusted() -> Resul
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
     let direct = node.connect().await?;
-    refuses(&node, RETIRE_HEADER, "PROXY header from an address that is not in").await?;
+    expect_rejected(&node, RETIRE_HEADER, "PROXY header from an address that is not in").await?;
     set(slice::from_ref(&node), TRUSTED, "127.0.0.1").await?;
     let earlier = Session::over(send(&node, HEADER).await?).await?;
-    refuses(&node, RETIRE_HEADER, "a proxy is stopping").await?;
+    expect_rejected(&node, RETIRE_HEADER, "a proxy is stopping").await?;
     let later = Session::over(send(&node, HEADER).await?).await?;
-    earlier.ends_with("taken out of service").await?;
+    earlier.expect_terminated("taken out of service").await?;
     rows(&later.client, "SELECT 1").await?;
     set(slice::from_ref(&node), TRUSTED, "").await?;
-    later.ends_with("taken out of service").await?;
+    later.expect_terminated("taken out of service").await?;
     rows(&direct, "SELECT 1").await.map(drop)
 }
 
@@ -115,14 +117,14 @@ async fn old_sessions_end_between_transactions() -> Result<()> {
     let busy = Session::over(send(&node, b"").await?).await?;
     rows(&busy.client, "BEGIN; INSERT INTO t VALUES (1)").await?;
     rows(&idle.client, "SET CLUSTER SETTING server.sql.connection_max_age = '2s'").await?;
-    idle.ends_with("connection_max_age").await?;
+    idle.expect_terminated("connection_max_age").await?;
     until("two sessions are too old", async || {
         Ok(node.http_get("/metrics").await?.1.contains("\nsql_conns_aged_out 2\n").then_some(()))
     })
     .await?;
     rows(&busy.client, "INSERT INTO t VALUES (2)").await?;
     rows(&busy.client, "COMMIT").await?;
-    busy.ends_with("connection_max_age").await?;
+    busy.expect_terminated("connection_max_age").await?;
     ensure!(rows(&node.connect().await?, "SELECT count(*) FROM t").await? == ["2"]);
     Ok(())
 }
