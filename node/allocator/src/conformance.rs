@@ -54,8 +54,8 @@ impl Conformance {
             lacks_non_voters: non_voters.iter().filter(lives).count() < config.non_voters as usize,
             over_replicated: voters.len() > config.voters()
                 || non_voters.len() > config.non_voters as usize,
-            constraints: violated(&config.constraints, &all),
-            voter_constraints: violated(&config.voter_constraints, &voters),
+            constraints: violated_constraints(&config.constraints, &all),
+            voter_constraints: violated_constraints(&config.voter_constraints, &voters),
             lease_preference: config.lease_preferences.first().filter(|_| unpreferred).cloned(),
             pending: match next_action(range, &state, stores, config) {
                 Action::None => Rebalancer::of(range, &state, stores, config).lacks_diversity(),
@@ -80,7 +80,7 @@ impl Conformance {
     }
 }
 
-fn violated(sets: &[Conjunction], holders: &[&StoreInfo]) -> Vec<Conjunction> {
+fn violated_constraints(sets: &[Conjunction], holders: &[&StoreInfo]) -> Vec<Conjunction> {
     let broken = |set: &&Conjunction| match set.replicas {
         Some(_) => set.shortfall(holders) > 0,
         None => !holders.iter().all(|store| set.allows(store)),
@@ -91,7 +91,7 @@ fn violated(sets: &[Conjunction], holders: &[&StoreInfo]) -> Vec<Conjunction> {
 /// Returns the reason why the stores that are not decommissioning, dead or alive, cannot satisfy
 /// `config`, or `None` if they can.
 #[must_use]
-pub fn unsatisfiable(stores: &[StoreInfo], config: &SpanConfig) -> Option<String> {
+pub fn unsatisfiable_reason(stores: &[StoreInfo], config: &SpanConfig) -> Option<String> {
     let members: Vec<_> = stores.iter().filter(|store| !store.decommissioning).collect();
     let allowed: Vec<_> = members.iter().copied().filter(|it| config.allows(it)).collect();
     let may_vote: Vec<_> = members.iter().copied().filter(|it| config.allows_voter(it)).collect();

@@ -34,7 +34,7 @@ mod weight;
 
 pub use action::{Action, RangeState, WaitReason};
 pub use balance::imbalance;
-pub use conformance::{Conformance, unsatisfiable};
+pub use conformance::{Conformance, unsatisfiable_reason};
 pub use plan::next_action;
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};

@@ -14,7 +14,7 @@ impl Action {
     /// exclude. In that case the range removes its learners, which would block the split, and waits
     /// for the split.
     #[must_use]
-    pub fn confined(
+    pub fn restrict_to_allowed_stores(
         self,
         range: &RangeDescriptor,
         stores: &[StoreInfo],
@@ -59,7 +59,7 @@ mod tests {
                 replicas: vec![replica],
                 ..RangeDescriptor::default()
             };
-            Action::AddLearner(StoreId(store)).confined(&range, &stores, &configs)
+            Action::AddLearner(StoreId(store)).restrict_to_allowed_stores(&range, &stores, &configs)
         };
         assert_eq!(add(2, "z", ReplicaType::Voter), Action::AddLearner(StoreId(2)));
         assert_eq!(add(3, "z", ReplicaType::Voter), Action::Wait(WaitReason::Split));

@@ -158,7 +158,7 @@ impl SpanConfig {
 
     /// Whether the constraints can exclude a store entirely; see [`Self::allows`].
     #[must_use]
-    pub fn confines(&self) -> bool {
+    pub fn excludes_stores(&self) -> bool {
         let bound = self.constraints.iter().map(|set| set.replicas.unwrap_or(self.replicas));
         bound.map(u64::from).sum::<u64>() >= u64::from(self.replicas)
     }

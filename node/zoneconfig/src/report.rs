@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crdb_allocator::{
-    Conformance, SpanConfig, SpanConfigs, StoreInfo, critical_localities, unsatisfiable,
+    Conformance, SpanConfig, SpanConfigs, StoreInfo, critical_localities, unsatisfiable_reason,
 };
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::admin::{RangeCounts, ZoneConformance, ZoneViolation};
@@ -132,7 +132,7 @@ impl Zone {
             name: self.name.clone(),
             ranges: Some(counts),
             ranges_to_go,
-            unsatisfiable: unsatisfiable(&observation.stores, &self.config).unwrap_or_default(),
+            unsatisfiable: unsatisfiable_reason(&observation.stores, &self.config).unwrap_or_default(),
             violations: violations.collect(),
             critical_localities,
             ..ZoneConformance::default()

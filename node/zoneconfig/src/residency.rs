@@ -169,7 +169,7 @@ struct Findings {
 impl Ledger {
     /// Whether the zone excluded any place at the last check.
     #[must_use]
-    pub fn confines(&self) -> bool {
+    pub fn excludes_stores(&self) -> bool {
         !self.rule.is_empty()
     }
 
@@ -195,7 +195,7 @@ impl Ledger {
         self.zone = zone.id;
         let mut found = Findings::default();
         let from = self.record_changes(zone, check, &mut found);
-        if self.confines() {
+        if self.excludes_stores() {
             let back = check.previous.unwrap_or(0).saturating_sub(check.now);
             if back > check.max_offset {
                 let seconds = back.div_ceil(1_000_000_000);
@@ -216,7 +216,7 @@ impl Ledger {
     fn record_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
         let config = &zone.config;
         let rule =
-            if config.confines() { constraint::text(&config.constraints) } else { String::new() };
+            if config.excludes_stores() { constraint::text(&config.constraints) } else { String::new() };
         // Constraints are inherited, so a change of a parent may change this zone's rule.
         let concerns = |id| id == zone.id || zone.parents.contains(&id);
         let changes =
@@ -418,7 +418,7 @@ impl Ledger {
         let (outside, gaps, rule) = (open(OUTSIDE), open(GAP), &self.rule);
         let (verdict, inside_since_nanos, summary) = if self.removed_in != 0 {
             (Verdict::Unconstrained, 0, "the zone configuration was removed".to_owned())
-        } else if !self.confines() {
+        } else if !self.excludes_stores() {
             (Verdict::Unconstrained, 0, "every place is allowed".to_owned())
         } else if !outside.is_empty() {
             (Verdict::Outside, 0, format!("outside {rule}: {outside}"))

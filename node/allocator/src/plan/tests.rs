@@ -135,7 +135,7 @@ impl World {
         let mut all: Vec<_> = flags.iter().filter(|it| it.0).map(|it| it.1.to_owned()).collect();
         let sets = found.constraints.iter().chain(&found.voter_constraints);
         all.extend(sets.chain(&found.lease_preference).map(|set| format!("violates {set}")));
-        all.extend(crate::unsatisfiable(&self.stores, &self.config));
+        all.extend(crate::unsatisfiable_reason(&self.stores, &self.config));
         format!("[{}]\n", all.join("; "))
     }
 

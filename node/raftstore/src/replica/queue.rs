@@ -141,7 +141,7 @@ impl<E: Engine> Replica<E> {
             relocation.filter(|(it, until)| ctx.now < *until && !it.is_done(descriptor));
         let (action, waiting_priority) =
             self.next_action(ctx, descriptor, relocation.map(|(it, _)| it), rebalance);
-        let action = action.confined(descriptor, ctx.stores, ctx.span_configs);
+        let action = action.restrict_to_allowed_stores(descriptor, ctx.stores, ctx.span_configs);
         self.queue_state.relocation = relocation;
         self.queue_state.waiting_priority = waiting_priority;
         let passes = self.passes_quorum_check(ctx, &action);

@@ -67,9 +67,9 @@ impl SqlNode {
     /// The history cannot be read or written.
     pub async fn record_residency(&self) -> Result<()> {
         let zones = self.catalog().pin().await?.data().zones_in_force();
-        let due = zones.iter().any(|(_, zone)| zone.config.confines())
+        let due = zones.iter().any(|(_, zone)| zone.config.excludes_stores())
             || !self.records::<ChangeRecord>(layout::zone_change_span()).await?.is_empty()
-            || self.ledgers().await?.values().any(|(_, ledger)| ledger.confines());
+            || self.ledgers().await?.values().any(|(_, ledger)| ledger.excludes_stores());
         if due { self.conformance(&[]).await.map(drop) } else { Ok(()) }
     }
 

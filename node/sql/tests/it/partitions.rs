@@ -252,7 +252,7 @@ fn a_subpartition_keeps_the_constraints_of_the_partitions_around_it() {
     let mut key = layout::index_prefix(table.id, table.primary.id);
     [1, 2, 3].into_iter().for_each(|value| encoding::encode_int_asc(&mut key, value));
     let configs = catalog.span_configs();
-    assert_eq!((configs.at(&key).gc_ttl.as_secs(), configs.at(&key).confines()), (7, true));
+    assert_eq!((configs.at(&key).gc_ttl.as_secs(), configs.at(&key).excludes_stores()), (7, true));
 }
 
 /// Returns a PARTITION BY clause with ten non-adjacent values in each partition.
