@@ -47,7 +47,7 @@ crdb_settings::limits! {
 #[cfg(test)]
 impl Limits {
     /// Draws random limits from `seed`.
-    pub(crate) fn of_seed(mut seed: u64) -> Self {
+    pub(crate) fn from_seed(mut seed: u64) -> Self {
         Self::draw(&mut |below| {
             seed = seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);
             (seed >> 33) % below

@@ -268,7 +268,7 @@ macro_rules! all_limits {
 
             /// Draws every limit independently at random from `seed`.
             #[must_use]
-            pub fn of_seed(seed: u64) -> Self {
+            pub fn from_seed(seed: u64) -> Self {
                 let mut numbers = SplitMix64(seed);
                 let mut below = |below| numbers.below(below);
                 Self { $($name: <$type>::draw(&mut below),)* }
@@ -370,11 +370,11 @@ mod tests {
     #[test]
     fn drawn_limits_round_trip_through_their_text() {
         for seed in 0..200 {
-            let drawn = AllLimits::of_seed(seed);
-            assert_eq!(AllLimits::of_seed(seed), drawn);
+            let drawn = AllLimits::from_seed(seed);
+            assert_eq!(AllLimits::from_seed(seed), drawn);
             assert_eq!(AllLimits::parse(&drawn.changed()), Ok(drawn), "seed {seed}");
         }
-        assert_ne!(AllLimits::of_seed(1), AllLimits::of_seed(2));
+        assert_ne!(AllLimits::from_seed(1), AllLimits::from_seed(2));
         assert_eq!(AllLimits::parse(""), Ok(AllLimits::default()));
     }
 

@@ -26,7 +26,7 @@ pub(crate) struct LimitsArgs {
 /// Runs `crdb limits`.
 pub(crate) fn run(args: &LimitsArgs) -> Result<ExitCode, Failure> {
     match args.seed {
-        Some(seed) => print(&format!("{}\n", AllLimits::of_seed(seed).changed())),
+        Some(seed) => print(&format!("{}\n", AllLimits::from_seed(seed).changed())),
         None => print(&table()),
     }
 }

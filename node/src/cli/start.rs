@@ -308,7 +308,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
              Pass --locality to choose another, or --no-infer-locality for none."
         ));
     }
-    if let Some(moved) = node.http_moved() {
+    if let Some(moved) = node.http_port_notice() {
         notice(&format!("WARNING: {moved}"));
     }
     if let Some(path) = &args.pid_file {
@@ -340,7 +340,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
     print_started(&node, &serving, &locality, began);
     let signal = tokio::select! {
         error = node.failed() => return Err(fatal(error)),
-        () = node.ordered_to_stop() => SIGTERM,
+        () = node.stop_requested() => SIGTERM,
         signal = signals.next() => signal,
     };
     Ok(stop(args, &node, signal, &mut signals).await)

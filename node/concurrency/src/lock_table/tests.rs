@@ -292,7 +292,7 @@ proptest! {
         steps in prop::collection::vec(any_step(), 1..40),
         seed in any::<u64>(),
     ) {
-        let limits = Limits::of_seed(seed);
+        let limits = Limits::from_seed(seed);
         let mut table = LockTable::new(&limits);
         let mut requests: Vec<(LockRequest, Option<LockTicket>)> = Vec::new();
         for step in steps {

@@ -125,7 +125,7 @@ proptest! {
         bytes in prop_oneof![Just(usize::MAX), 0..200_usize],
         seed in any::<u64>(),
     ) {
-        let limits = Limits::of_seed(seed);
+        let limits = Limits::from_seed(seed);
         let mut exact = TimestampCache::default();
         let mut small = TimestampCache::new(&limits);
         for (index, read) in reads.iter().enumerate() {

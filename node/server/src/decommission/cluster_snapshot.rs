@@ -94,7 +94,7 @@ impl<'a> ClusterSnapshot<'a> {
     }
 
     /// The blocker of a range whose next step needs a replica on a node that is down.
-    fn awaited_nodes(&self, range: &RangeInfo) -> Option<String> {
+    fn down_node_blocker(&self, range: &RangeInfo) -> Option<String> {
         let waits = matches!(self.next_action(range, &self.after), Action::Wait(_));
         let holds = |store: &StoreInfo| {
             range.descriptor.replicas.iter().any(|it| it.store_id == store.store_id.get())
@@ -121,7 +121,7 @@ impl<'a> ClusterSnapshot<'a> {
         if matches!(voters, RangeOutcome::Blocked(_)) {
             return voters;
         }
-        match (self.placement_outcome(config, options), self.awaited_nodes(range)) {
+        match (self.placement_outcome(config, options), self.down_node_blocker(range)) {
             (blocked @ RangeOutcome::Blocked(_), _) => blocked,
             (_, Some(awaited)) => RangeOutcome::Blocked(awaited),
             (places, None) if voters == RangeOutcome::FullyReplicated => places,

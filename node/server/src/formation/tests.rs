@@ -40,7 +40,7 @@ impl Simulation {
     fn perform(&mut self, name: &str, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::RequestVote { peer, request } => self.ask(name, &peer, &request),
+                Action::RequestVote { peer, request } => self.request_vote(name, &peer, &request),
                 Action::Bootstrap { attempt, cluster_id, silent } => {
                     let slow = self.slow.iter().any(|n| n == name);
                     let node = self.nodes.get_mut(name).expect("the node exists");
@@ -64,14 +64,14 @@ impl Simulation {
         }
     }
 
-    fn ask(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
+    fn request_vote(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
         if self.hung.contains(&peer.host) {
             writeln!(self.out, "{name} asks {}, which hangs", peer.host).unwrap();
             self.late.push((name.to_owned(), peer.clone(), request.clone()));
             return;
         }
         if peer.host == ALL_NODES {
-            return self.ask_all(name, peer, request);
+            return self.request_all_votes(name, peer, request);
         }
         let reached = !self.down.contains(&peer.host) && !self.down.iter().any(|n| n == name);
         let answer = match self.nodes.get_mut(&peer.host).filter(|_| reached) {
@@ -91,7 +91,7 @@ impl Simulation {
         self.perform(name, actions);
     }
 
-    fn ask_all(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
+    fn request_all_votes(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
         let mut answers = Vec::new();
         for (host, node) in &mut self.nodes {
             let up = !self.down.contains(host);
@@ -111,7 +111,7 @@ impl Simulation {
     }
 
     /// Advances time by `span` in steps of 100 ms. Every node can reach all nodes that are up.
-    fn pass(&mut self, span: Duration) {
+    fn advance_time(&mut self, span: Duration) {
         let end = self.now + span;
         while self.now < end {
             self.now += Duration::from_millis(100);
@@ -171,13 +171,13 @@ impl goldenscript::Runner for Simulation {
                 self.hung.retain(|n| *n != woken);
                 let late = std::mem::take(&mut self.late);
                 for (name, peer, request) in late {
-                    self.ask(&name, &peer, &request);
+                    self.request_vote(&name, &peer, &request);
                 }
             }
             "slow" => self.slow.push(args.next_pos().ok_or("which node?")?.to_owned()),
             "pass" => {
                 let seconds: f64 = args.next_pos().ok_or("how long?")?.parse()?;
-                self.pass(Duration::from_secs_f64(seconds));
+                self.advance_time(Duration::from_secs_f64(seconds));
             }
             "init" => {
                 let name = args.next_pos().ok_or("which node?")?;
@@ -203,7 +203,7 @@ fn a_node_waits_for_unreachable_peers_and_for_init() {
         Formation::new("a:26257".parse().unwrap(), join, auto, false, 1, Duration::ZERO)
     };
     let mut alone = node(true);
-    assert!(!alone.waits_for_others(), "nobody was asked yet");
+    assert!(!alone.waits_for_others(), "no peer was contacted yet");
     alone.peer_unreachable(&peer);
     assert!(alone.waits_for_others() && !alone.all_peers_reachable());
     alone.peer_reachable(&peer, Duration::ZERO);

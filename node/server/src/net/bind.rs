@@ -82,12 +82,12 @@ pub(crate) fn bind(address: &Address, sharing: Sharing) -> Result<BoundListener,
     let error = |source| BindError::Bind { address: address.clone(), source };
     let mut lock = None;
     if sharing == Sharing::ReusePort && target.port() != 0 {
-        lock = Some(AddressLock::take(target, address)?);
+        lock = Some(AddressLock::acquire(target, address)?);
     }
     let listener = listen(target, sharing).map_err(error)?;
     let local = listener.local_addr().map_err(error)?;
     if sharing == Sharing::ReusePort && lock.is_none() {
-        lock = Some(AddressLock::take(local, address)?);
+        lock = Some(AddressLock::acquire(local, address)?);
     }
     Ok(BoundListener { listener, local, lock })
 }
@@ -132,7 +132,7 @@ pub(crate) struct AddressLock {
 
 impl AddressLock {
     #[cfg(target_os = "linux")]
-    fn take(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
+    fn acquire(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
         use std::os::linux::net::SocketAddrExt as _;
         use std::os::unix::net::{SocketAddr as UnixAddr, UnixListener};
 
@@ -150,7 +150,7 @@ impl AddressLock {
     /// Without an abstract namespace, probes the address by connecting to it. Another process's
     /// wildcard listener is then mistaken for an owner, which errs on the safe side.
     #[cfg(not(target_os = "linux"))]
-    fn take(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
+    fn acquire(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
         let timeout = std::time::Duration::from_millis(200);
         match std::net::TcpStream::connect_timeout(&target, timeout) {
             Ok(_) => Err(BindError::Owned { address: address.clone() }),

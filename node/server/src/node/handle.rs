@@ -103,7 +103,7 @@ impl Node {
 
     /// Waits until an administrator asks the process to exit. Such requests are refused while no
     /// caller waits here.
-    pub async fn ordered_to_stop(&self) {
+    pub async fn stop_requested(&self) {
         let mut requests = self.process.drain.stop_requests.subscribe();
         // The sender lives as long as the node.
         drop(requests.wait_for(|stop| *stop).await);
@@ -117,7 +117,7 @@ impl Node {
 
     /// A notice for the user if the default HTTP port was in use.
     #[must_use]
-    pub fn http_moved(&self) -> Option<&str> {
+    pub fn http_port_notice(&self) -> Option<&str> {
         self.http_moved.as_deref()
     }
 

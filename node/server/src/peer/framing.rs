@@ -39,7 +39,7 @@ use crate::net::stream::{NetStream, ReadHalf, WriteHalf};
 /// The first bytes of a stream. No other protocol on the port starts with the same byte.
 pub(crate) const PREFACE: &[u8; 8] = b"CRDB/1\r\n";
 /// The interval between empty frames. Peers rely on it, so it is not a configurable limit.
-const PING: Duration = Duration::from_secs(1);
+const PING_INTERVAL: Duration = Duration::from_secs(1);
 const LENGTH_BYTES: usize = 4;
 /// The maximum size of a handshake message, which any client can send.
 const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
@@ -47,7 +47,7 @@ const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
 /// written by their sender.
 const SMALL_BYTES: usize = 64 << 10;
 /// The maximum number of buffers in one vectored write.
-const SLICES: usize = 64;
+const WRITE_SLICES_MAX: usize = 64;
 
 /// Writes the frame of a message of `length` bytes.
 fn put_frame(frame: &mut impl BufMut, message: &impl Message, length: usize) {
@@ -143,7 +143,7 @@ impl FrameWriter {
         let (socket, write) = stream.into_split();
         // On a second call, the new connection's sending side would be dropped and so closed.
         drop(self.socket.set(write));
-        let mut pings = interval_at(Instant::now() + PING, PING);
+        let mut pings = interval_at(Instant::now() + PING_INTERVAL, PING_INTERVAL);
         // After a process pause, read first instead of firing all missed ticks and declaring the
         // peer silent.
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -223,7 +223,7 @@ impl FrameWriter {
     fn write(&self) -> io::Result<bool> {
         let Some(socket) = self.socket.get() else { return Ok(false) };
         let mut frames = std::mem::take(&mut self.waiting.lock().frames);
-        let slices: Vec<_> = frames.iter().take(SLICES).map(|frame| IoSlice::new(frame)).collect();
+        let slices: Vec<_> = frames.iter().take(WRITE_SLICES_MAX).map(|frame| IoSlice::new(frame)).collect();
         let result = match socket.try_write_vectored(&slices) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
             result => result,
@@ -307,7 +307,7 @@ impl FrameReader {
                     let why = format!("nothing received from the peer for {:?}", self.silence);
                     return Err(io::Error::new(io::ErrorKind::TimedOut, why));
                 }
-                self.silence += PING;
+                self.silence += PING_INTERVAL;
                 if self.writer.has_room() {
                     self.writer.send(&(), WriteMode::Inline);
                 }
@@ -404,13 +404,13 @@ mod tests {
 
     #[tokio::test]
     async fn pings_keep_an_idle_stream_open_and_a_silent_one_times_out() {
-        let limits = Limits { stream_idle_timeout: PING * 3, ..Limits::default() };
+        let limits = Limits { stream_idle_timeout: PING_INTERVAL * 3, ..Limits::default() };
         let (near, far) = pair().await;
         let [mut near, mut far] =
             [near, far].map(|end| FrameWriter::new(100).connect(end, &limits));
         // This connection times out one ping later than the others would.
         let (_frozen, alone) = pair().await;
-        let limits = Limits { stream_idle_timeout: PING * 4, ..limits };
+        let limits = Limits { stream_idle_timeout: PING_INTERVAL * 4, ..limits };
         let mut alone = FrameWriter::new(100).connect(alone, &limits);
         tokio::select! {
             ended = near.next::<()>() => panic!("{ended:?}"),

@@ -384,7 +384,7 @@ async fn the_peer_aborts_a_cancelled_batch() {
         tokio::time::timeout(Timeout::Short.duration(), server.cancelled.notified()).await.unwrap();
         // The batch that still has a caller runs until the stream ends.
         let other = tokio::time::timeout(Duration::from_millis(300), server.cancelled.notified());
-        assert!(other.await.is_err(), "a batch was stopped that nobody gave up");
+        assert!(other.await.is_err(), "a batch was aborted without a cancellation");
         fixture.stop.cancel();
         tokio::time::timeout(Timeout::Short.duration(), server.cancelled.notified()).await.unwrap();
     };

@@ -52,7 +52,7 @@ fn limits() -> AllLimits {
     static DRAWN: OnceLock<AllLimits> = OnceLock::new();
     let limits = *DRAWN.get_or_init(|| {
         let usual = AllLimits::default();
-        AllLimits { sql: usual.sql, ..AllLimits::of_seed(crdb_testkit::seed()) }
+        AllLimits { sql: usual.sql, ..AllLimits::from_seed(crdb_testkit::seed()) }
     });
     #[expect(clippy::print_stderr, reason = "shown if the test fails")]
     {

@@ -33,7 +33,7 @@ use crate::node::store::engine::DiskStore;
 use crate::store_file::StoreDir;
 
 /// An engine key above all others.
-const END: Bytes = Bytes::from_static(&[0xff; 8]);
+const ENGINE_KEY_MAX: Bytes = Bytes::from_static(&[0xff; 8]);
 
 /// The queue that compacts deleted data.
 pub(crate) struct CompactionQueue {
@@ -136,7 +136,7 @@ impl SizeCache {
         let intents = ranges.iter().map(|range| range.stats.intent_bytes.max(0).cast_unsigned());
         let logs = ranges.iter().map(|range| range.log_bytes);
         for (family, live) in [(Family::Lock, intents.sum()), (Family::Raft, logs.sum())] {
-            let span = FamilySpan { family, start: Bytes::new(), end: END };
+            let span = FamilySpan { family, start: Bytes::new(), end: ENGINE_KEY_MAX };
             usages.push(SpanUsage { span, live, disk: engine.file_bytes(family)? });
         }
         Ok(usages)

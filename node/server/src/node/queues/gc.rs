@@ -89,7 +89,7 @@ impl Schedule {
                 let closed = gc.store.closed_of(id).unwrap_or_default();
                 let threshold = kept.min(closed).min(self.protected);
                 let sweep = self.sweeps.entry(id).or_default();
-                if let Some(turn) = sweep.due(&range, threshold, (now, ttl), &gc.limits) {
+                if let Some(turn) = sweep.next_turn(&range, threshold, (now, ttl), &gc.limits) {
                     return Some((id, turn));
                 }
             }

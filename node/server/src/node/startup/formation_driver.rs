@@ -184,18 +184,18 @@ impl FormationDriver<'_> {
             CallOutcome::Join { peer, outcome } => {
                 self.next_join.insert(peer.clone(), now + JOIN_RETRY);
                 match *outcome {
-                    Ok(response) => return self.joined(&peer, response).map(Some),
+                    Ok(response) => return self.on_joined(&peer, response).map(Some),
                     Err(status) if is_version_refusal(&status) => {
                         return Err(NodeError::refused(&peer, &status));
                     }
-                    Err(status) => self.not_joined(&peer, &status, now),
+                    Err(status) => self.on_join_failure(&peer, &status, now),
                 }
                 Ok(None)
             }
         }
     }
 
-    fn not_joined(&mut self, peer: &Address, status: &Status, now: Duration) {
+    fn on_join_failure(&mut self, peer: &Address, status: &Status, now: Duration) {
         if detail(status).is_some_and(|detail| detail.reason == NOT_INITIALIZED) {
             self.process.forming.machine.lock().peer_reachable(peer, now);
             return;
@@ -215,7 +215,7 @@ impl FormationDriver<'_> {
         }
     }
 
-    fn joined(
+    fn on_joined(
         &self,
         peer: &Address,
         response: JoinResponse,

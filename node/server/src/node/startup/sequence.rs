@@ -77,7 +77,7 @@ impl Startup {
         if status == StartStatus::Restarted {
             let peers = duplicate_node::peer_statuses(process, node_id).await;
             duplicate_node::check(process, node_id, &peers).await?;
-            upgrade::after_full_stop(&process.version, &cluster_id, &peers)?;
+            upgrade::upgrade_after_full_stop(&process.version, &cluster_id, &peers)?;
         }
         let member = self.start_member(&membership).await?;
         process.forming.finish_init(Ok(()));

@@ -16,7 +16,7 @@ use crate::node::error::NodeError;
 use crate::node::version::ClusterVersion;
 
 /// Raises an older store to [`Version::OLDEST`], unless one of `peers` still runs an old binary.
-pub(super) fn after_full_stop(
+pub(super) fn upgrade_after_full_stop(
     version: &ClusterVersion,
     cluster_id: &str,
     peers: &[ClusterStatusResponse],

@@ -49,7 +49,7 @@ pub(super) struct Turn {
 impl Sweep {
     /// Returns the next turn, if there is work to do. `threshold` is the highest GC threshold
     /// allowed at `now`.
-    pub(super) fn due(
+    pub(super) fn next_turn(
         &mut self,
         range: &RangeStatus,
         threshold: Timestamp,
@@ -89,7 +89,7 @@ impl Sweep {
         Some(Turn { threshold: self.threshold, is_behind, remaining, ..Turn::default() })
     }
 
-    /// Records the progress of the turn that [`Self::due`] returned last.
+    /// Records the progress of the turn that [`Self::next_turn`] returned last.
     pub(super) fn finish(&mut self, turn: Turn) {
         self.garbage.record_collected(turn.removed_bytes);
         self.removed_bytes += turn.removed_bytes;
@@ -172,7 +172,7 @@ pub(super) mod tests {
     }
 
     fn turn(sweep: &mut Sweep, range: &RangeStatus, threshold: u64, now: u64) -> Option<Turn> {
-        sweep.due(range, at(threshold), (at(now), TTL), &Limits::default())
+        sweep.next_turn(range, at(threshold), (at(now), TTL), &Limits::default())
     }
 
     /// Returns the first key and the threshold of the turn due for a range at applied index
