@@ -124,7 +124,7 @@ proptest! {
                 });
                 prop_assert_eq!(table.is_granted(*ticket), !blocked);
                 let new = !blocked && !before.contains(ticket);
-                prop_assert_eq!(reported.contains(ticket), new, "told of each grant");
+                prop_assert_eq!(reported.contains(ticket), new, "each grant is reported");
             }
             prop_assert_eq!(table.len(), model.len());
         }

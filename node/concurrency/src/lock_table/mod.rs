@@ -275,7 +275,7 @@ impl LockTable {
             }
         }
         // Copy the key, because a slice would keep its whole message alive.
-        let (key, txn) = (Bytes::copy_from_slice(key), detached(txn));
+        let (key, txn) = (Bytes::copy_from_slice(key), detach_meta(txn));
         let order = self.add_to_indexes(&key, &txn.id);
         let lock = Lock { order, txn, strength, since_nanos: now_nanos, committed: false };
         self.keys.entry(key.clone()).or_default().locks.push(lock);
@@ -366,7 +366,7 @@ impl LockTable {
         let mut gone = Vec::new();
         if let Some(state) = self.keys.get_mut(key) {
             if let Some(known) = state.intent.as_mut().filter(|known| known.txn.id == txn.id) {
-                known.txn = detached(txn);
+                known.txn = detach_meta(txn);
                 return self.after_change(key);
             }
             gone.extend(state.intent.take());
@@ -375,7 +375,7 @@ impl LockTable {
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id != txn.id));
         }
         gone.iter().for_each(|lock| self.remove_from_indexes(key, lock));
-        let (key, txn) = (Bytes::copy_from_slice(key), detached(txn));
+        let (key, txn) = (Bytes::copy_from_slice(key), detach_meta(txn));
         let order = self.add_to_indexes(&key, &txn.id);
         let strength = LockStrength::LockExclusive;
         let committed = self.has_committed(&txn);
@@ -542,7 +542,7 @@ impl LockTable {
 }
 
 /// Copies a transaction's metadata, so that it does not keep its message alive.
-fn detached(txn: &TxnMeta) -> TxnMeta {
+fn detach_meta(txn: &TxnMeta) -> TxnMeta {
     TxnMeta {
         id: Bytes::copy_from_slice(&txn.id),
         anchor: Bytes::copy_from_slice(&txn.anchor),

@@ -337,7 +337,7 @@ proptest! {
             {
                 let txn = request.txn.as_ref();
                 let (new, unblocked) = table.wait(*ticket, txn, &wait.key, wanted, 0);
-                prop_assert_eq!(table.blocker(new), Some(wait), "a wait is for somebody");
+                prop_assert_eq!(table.blocker(new), Some(wait), "a waiter has a blocker");
                 *ticket = Some(new);
                 reported = unblocked;
             }
@@ -346,7 +346,7 @@ proptest! {
                 // A request that unblocked itself need not be reported.
                 let own = attempt.and_then(|index| requests[index].1) == Some(*ticket);
                 let left = !table.waiting.contains_key(ticket);
-                prop_assert!(own || left || reported.contains(ticket), "{ticket:?} was not told");
+                prop_assert!(own || left || reported.contains(ticket), "{ticket:?} was not reported");
             }
             check_invariants(&table)?;
         }

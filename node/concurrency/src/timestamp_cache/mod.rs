@@ -104,19 +104,19 @@ impl Hasher for IdentityHasher {
 /// Hashes a key. The hash is part of the summary that stores exchange, so it must not change. It is
 /// not collision resistant, but a collision only raises a floor.
 fn hash(key: &[u8]) -> u64 {
-    const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
+    const HASH_MULTIPLIER: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |hash: u64, word: u64| {
-        let product = u128::from(hash ^ word).wrapping_mul(u128::from(ODD));
+        let product = u128::from(hash ^ word).wrapping_mul(u128::from(HASH_MULTIPLIER));
         let bytes = product.to_le_bytes();
         let (low, high) = bytes.split_at(8);
         read_le_word(low) ^ read_le_word(high)
     };
-    let mut result = mix(ODD, key.len() as u64);
+    let mut result = mix(HASH_MULTIPLIER, key.len() as u64);
     let (words, rest) = key.as_chunks::<8>();
     for word in words {
         result = mix(result.rotate_left(23), u64::from_le_bytes(*word));
     }
-    mix(result.rotate_left(23), read_le_word(rest)).wrapping_mul(ODD)
+    mix(result.rotate_left(23), read_le_word(rest)).wrapping_mul(HASH_MULTIPLIER)
 }
 
 /// Whether a span holds exactly one key, either as a point or as the span up to the key's

@@ -76,14 +76,14 @@ impl TimestampCache {
         let mut reads: Vec<(Timestamp, Read)> = Vec::new();
         for generation in [&self.current, &self.old] {
             for (hash, mark) in &generation.points {
-                let (timestamp, reader) = mark.wire();
+                let (timestamp, reader) = mark.to_wire();
                 let point = PointRead { hash: *hash, timestamp, reader };
                 reads.push((mark.timestamp, Read::Point(point)));
             }
             let ends = generation.spans.keys().skip(1);
             // The last boundary only ends an interval.
             for ((start, mark), end) in generation.spans.iter().zip(ends) {
-                let (timestamp, reader) = mark.wire();
+                let (timestamp, reader) = mark.to_wire();
                 let (start, end) = (start.clone(), end.clone());
                 let span = SpanRead { start, end, timestamp, reader };
                 reads.push((mark.timestamp, Read::Span(span)));
@@ -145,7 +145,7 @@ fn mark(timestamp: Option<kv::Timestamp>, reader: &[u8]) -> LatestRead {
 }
 
 impl LatestRead {
-    fn wire(&self) -> (Option<kv::Timestamp>, Bytes) {
+    fn to_wire(&self) -> (Option<kv::Timestamp>, Bytes) {
         let reader = self.reader.map(|reader| Bytes::copy_from_slice(&reader.0));
         (Some(self.timestamp.into()), reader.unwrap_or_default())
     }

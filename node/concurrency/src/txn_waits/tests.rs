@@ -82,7 +82,7 @@ fn every_waiter_is_eventually_reported() {
                 let _another = waits.dependents_of(&held, 0);
             }
             asked += 1;
-            assert!(asked < 2_000, "{} of {} are told", reported.len(), wanted.len());
+            assert!(asked < 2_000, "{} of {} are reported", reported.len(), wanted.len());
         }
         assert!(reported.is_subset(&wanted));
     }
