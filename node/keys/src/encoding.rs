@@ -92,7 +92,7 @@ pub fn decode_uvarint(input: &mut &[u8]) -> Result<u64, DecodeError> {
         return Ok(first.into());
     }
     let len = first - UVARINT_LONG + 1;
-    let value = be_bytes(rest, len).ok_or_else(|| DecodeError::new(EXPECTED, input))?;
+    let value = read_big_endian(rest, len).ok_or_else(|| DecodeError::new(EXPECTED, input))?;
     let minimal = value >= UVARINT_LONG.into() && significant_bytes(value).0 == len;
     if !minimal {
         return Err(DecodeError::new(EXPECTED, input));
@@ -157,14 +157,14 @@ pub fn decode_int_asc(input: &mut &[u8]) -> Result<i64, DecodeError> {
     let (value, len) = match tag {
         0x20..INT_ZERO => {
             let len = INT_ZERO - tag;
-            let raw = be_bytes(rest, len).ok_or_else(|| corrupt(input))?;
+            let raw = read_big_endian(rest, len).ok_or_else(|| corrupt(input))?;
             let mask = u64::MAX >> (64 - 8 * u32::from(len));
             ((!(!raw & mask)).cast_signed(), len)
         }
         INT_ZERO..0x88 => (i64::from(tag - INT_ZERO), 0),
         0x88..=0x8f => {
             let len = tag - long + 1;
-            let raw = be_bytes(rest, len).ok_or_else(|| corrupt(input))?;
+            let raw = read_big_endian(rest, len).ok_or_else(|| corrupt(input))?;
             (i64::try_from(raw).map_err(|_| corrupt(input))?, len)
         }
         _ => return Err(corrupt(input)),
@@ -217,7 +217,7 @@ pub fn decode_float_asc(input: &mut &[u8]) -> Result<f64, DecodeError> {
         *input = rest;
         return Ok(f64::NAN);
     }
-    let ordered = (tag == FLOAT).then(|| be_bytes(rest, 8)).flatten();
+    let ordered = (tag == FLOAT).then(|| read_big_endian(rest, 8)).flatten();
     let ordered = ordered.ok_or_else(|| corrupt(input))?;
     let sign = 1 << 63;
     let value = f64::from_bits(if ordered & sign == 0 { !ordered } else { ordered & !sign });
@@ -341,7 +341,7 @@ fn significant_bytes(value: u64) -> (u8, impl Iterator<Item = u8>) {
     (len, value.to_be_bytes().into_iter().skip(8 - usize::from(len)))
 }
 
-fn be_bytes(input: &[u8], len: u8) -> Option<u64> {
+fn read_big_endian(input: &[u8], len: u8) -> Option<u64> {
     if len > 8 {
         return None;
     }
