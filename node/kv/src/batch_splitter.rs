@@ -86,7 +86,7 @@ enum Unsent {
 }
 
 /// The error message for an atomic batch that spans several ranges.
-pub(crate) const ONE_RANGE: &str = "the batch must be atomic but spans more than one range";
+pub(crate) const MULTI_RANGE_ERROR: &str = "the batch must be atomic but spans more than one range";
 
 impl BatchSplitter {
     /// Whether `batch` may take effect in parts.
@@ -331,7 +331,7 @@ impl RequestState {
             return true;
         }
         if let (Kind::Validate(sent), Answer::Validate(answer)) = (sent, &mut answer) {
-            return self.absorb_validation(sent, key_bounds, std::mem::take(&mut answer.rest));
+            return self.record_validation(sent, key_bounds, std::mem::take(&mut answer.rest));
         }
         let rest = take_resume(&mut answer);
         self.answers.push((at, answer));
@@ -364,7 +364,7 @@ impl RequestState {
 
     /// Records the response to a validation. The range got all its spans at once and left `rest`
     /// unchecked.
-    fn absorb_validation(
+    fn record_validation(
         &mut self,
         sent: &kv::ValidateRequest,
         key_bounds: &KeyBounds,

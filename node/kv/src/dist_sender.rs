@@ -88,7 +88,7 @@ pub struct DistSender {
 }
 
 /// The number of leaseholder changes that may each extend the timeout of a call.
-const CHANGES_MAX: u32 = 10;
+const LEASEHOLDER_CHANGES_MAX: u32 = 10;
 
 type TransportResult = Result<BatchResponse, TransportError>;
 type InFlight<'a> = FuturesUnordered<BoxFuture<'a, (NodeId, TransportResult)>>;
@@ -252,7 +252,7 @@ impl DistSender {
                 locks.restore_timeout(batch);
                 return Ok(Routed::MultiRange);
             };
-            address(batch, &range.descriptor, self.transport.local_node());
+            set_routing_header(batch, &range.descriptor, self.transport.local_node());
             locks.apply(batch);
             let outcome = if writes {
                 self.attempt_write(batch, &range, &mut round).await
@@ -308,7 +308,7 @@ impl DistSender {
         if serves.is_some() && serves != round.serves {
             round.serves = serves;
             round.changes += 1;
-            if round.changes <= CHANGES_MAX {
+            if round.changes <= LEASEHOLDER_CHANGES_MAX {
                 round.fail_at = self.transport.elapsed() + self.config.timeout;
             }
         }
@@ -620,7 +620,7 @@ fn is_nearest(header: &BatchHeader) -> bool {
     header.routing() == kv::Routing::Nearest
 }
 
-fn address(batch: &mut BatchRequest, range: &RangeDescriptor, gateway: NodeId) {
+fn set_routing_header(batch: &mut BatchRequest, range: &RangeDescriptor, gateway: NodeId) {
     let header = batch.header.get_or_insert_with(BatchHeader::default);
     header.range_id = range.range_id;
     header.range_generation = range.generation;
@@ -636,6 +636,6 @@ fn probe(batch: &BatchRequest, range: &CachedRange) -> BatchRequest {
     let get =
         Request { kind: Some(request::Kind::Get(GetRequest { key, ..GetRequest::default() })) };
     let mut probe = BatchRequest { header: None, requests: vec![get] };
-    address(&mut probe, &range.descriptor, NodeId(0));
+    set_routing_header(&mut probe, &range.descriptor, NodeId(0));
     probe
 }

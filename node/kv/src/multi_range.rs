@@ -22,13 +22,13 @@ use futures::future::BoxFuture;
 use futures::stream;
 use futures::stream::StreamExt as _;
 
-use crate::batch_splitter::{BatchSplitter, KeyBounds, ONE_RANGE, RangeLookup, SubBatch};
+use crate::batch_splitter::{BatchSplitter, KeyBounds, MULTI_RANGE_ERROR, RangeLookup, SubBatch};
 use crate::budget::ValuesRead;
 use crate::dist_sender::{DistSender, Routed};
 use crate::{CachedRange, SendError, Sender as _};
 
 /// The number of recently found ranges to check before a new lookup. Keys mostly arrive in order.
-const LOOK_BACK: usize = 16;
+const RECENT_RANGES_MAX: usize = 16;
 
 /// The highest timestamps and the value sizes across the responses to all sub-batches.
 #[derive(Default)]
@@ -67,7 +67,7 @@ impl DistSender {
         batch: BatchRequest,
     ) -> Result<BatchResponse, SendError> {
         if !BatchSplitter::is_allowed(&batch) {
-            return Err(SendError::CrossRange { message: ONE_RANGE.to_owned() });
+            return Err(SendError::CrossRange { message: MULTI_RANGE_ERROR.to_owned() });
         }
         let mut header = batch.header.clone().unwrap_or_default();
         // The ranges must not pick timestamps of their own.
@@ -259,7 +259,7 @@ impl DistSender {
             match lookup {
                 RangeLookup::At(key) => {
                     let known = |b: &KeyBounds| b.start <= key && key < b.end;
-                    if !key_bounds.iter().rev().take(LOOK_BACK).any(known) {
+                    if !key_bounds.iter().rev().take(RECENT_RANGES_MAX).any(known) {
                         key_bounds.push(bounds_of(&*self.range_of(&key).await?));
                     }
                 }
@@ -276,7 +276,7 @@ impl DistSender {
                 }
             }
         }
-        Ok(without_overlap(key_bounds))
+        Ok(trim_overlaps(key_bounds))
     }
 }
 
@@ -296,7 +296,7 @@ fn incomplete_response_error(writes: bool) -> SendError {
 
 /// Trims overlapping bounds, so that no key is sent twice. They overlap if the cache changed
 /// between two lookups. A sub-batch that turns out to span ranges is split again.
-fn without_overlap(mut key_bounds: Vec<KeyBounds>) -> Vec<KeyBounds> {
+fn trim_overlaps(mut key_bounds: Vec<KeyBounds>) -> Vec<KeyBounds> {
     key_bounds.sort_by(|a, b| a.start.cmp(&b.start));
     let mut apart: Vec<KeyBounds> = Vec::with_capacity(key_bounds.len());
     for mut range in key_bounds {

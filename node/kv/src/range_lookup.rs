@@ -45,7 +45,7 @@ impl DistSender {
     /// Reads the meta range for the range that holds `key`.
     async fn look_up(&self, key: &[u8]) -> Result<Arc<CachedRange>, SendError> {
         if layout::meta_span().contains_key(key) {
-            return Err(unknown("the location of the meta range is not known yet"));
+            return Err(lookup_error("the location of the meta range is not known yet"));
         }
         if *key < *layout::KEY_MIN || *key >= *layout::KEY_MAX {
             let message = format!("no range ever holds the key {}", Pretty(key));
@@ -61,7 +61,7 @@ impl DistSender {
         }
         let meta = layout::meta_span();
         if *meta.start < *end && *end <= *meta.end {
-            return Err(unknown("the location of the meta range is not known yet"));
+            return Err(lookup_error("the location of the meta range is not known yet"));
         }
         let span = Span::new(layout::meta_key(end), meta.end);
         self.find_in_meta(span, |cache| cache.lookup_before(end)).await
@@ -81,7 +81,7 @@ impl DistSender {
             match cached(&self.cache) {
                 Some(range) => return Ok(range),
                 None if self.transport.elapsed() >= fail_at => {
-                    return Err(unknown("its meta entry does not cover it"));
+                    return Err(lookup_error("its meta entry does not cover it"));
                 }
                 None => self.transport.sleep(pause).await,
             }
@@ -94,7 +94,7 @@ impl DistSender {
         let mut rest = ResumeSpan::Remaining(span.into());
         let row = loop {
             let ResumeSpan::Remaining(span) = rest else {
-                return Err(unknown("no meta entry covers it"));
+                return Err(lookup_error("no meta entry covers it"));
             };
             let (start, end) = (span.start, span.end);
             let scan = ScanRequest { start, end, max_rows: 1, ..ScanRequest::default() };
@@ -103,7 +103,7 @@ impl DistSender {
             let response = self.send(batch).await?;
             let found = response.responses.into_iter().next().and_then(|r| r.kind);
             let Some(kv::response::Kind::Scan(mut found)) = found else {
-                return Err(unknown("the meta range returned the wrong kind of response"));
+                return Err(lookup_error("the meta range returned the wrong kind of response"));
             };
             rest = ResumeSpan::take(&mut found.resume);
             if let Some(row) = found.rows.into_iter().next() {
@@ -111,12 +111,12 @@ impl DistSender {
             }
         };
         let descriptor =
-            RangeDescriptor::decode(row.value).map_err(|e| unknown(&format!("bad entry: {e}")))?;
+            RangeDescriptor::decode(row.value).map_err(|e| lookup_error(&format!("bad entry: {e}")))?;
         self.cache.insert(descriptor);
         Ok(())
     }
 }
 
-fn unknown(why: &str) -> SendError {
+fn lookup_error(why: &str) -> SendError {
     SendError::Unavailable { message: format!("cannot find the range of the key: {why}") }
 }

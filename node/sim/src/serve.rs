@@ -182,7 +182,7 @@ impl EvalHost for SimEvalHost {
         Some(Arc::clone(&self.server.sender))
     }
 
-    fn staging_is_aborted(&self) -> bool {
+    fn treats_staging_as_aborted(&self) -> bool {
         self.server.bug == Some(PlantedTxnBug::StagingIsAborted)
     }
 

@@ -43,7 +43,7 @@ pub trait EvalHost: Send + Sync {
     /// Whether to treat a STAGING transaction as aborted. This is a planted bug that the checkers
     /// must find.
     #[cfg(feature = "planted-bugs")]
-    fn staging_is_aborted(&self) -> bool {
+    fn treats_staging_as_aborted(&self) -> bool {
         false
     }
 }

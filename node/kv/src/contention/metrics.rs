@@ -95,15 +95,15 @@ impl ContentionMetrics {
         }
     }
 
-    pub(super) fn broke_deadlock(&self) {
+    pub(super) fn record_deadlock(&self) {
         self.deadlocks.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn wait_started(&self) {
+    pub(super) fn record_wait_start(&self) {
         self.waiting.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn wait_ended(&self, duration: Duration) {
+    pub(super) fn record_wait_end(&self, duration: Duration) {
         self.waiting.fetch_sub(1, Ordering::Relaxed);
         let (millis, nanos) = (duration.as_millis(), duration.as_nanos());
         let bucket = WAIT_BUCKETS_MS.partition_point(|bound| u128::from(*bound) < millis);

@@ -205,7 +205,7 @@ struct WaitGuard<'a> {
 impl<'a> WaitGuard<'a> {
     fn begin(host: &'a dyn EvalHost) -> Self {
         if let Some(metrics) = host.metrics() {
-            metrics.wait_started();
+            metrics.record_wait_start();
         }
         Self { host, since: host.mono() }
     }
@@ -214,7 +214,7 @@ impl<'a> WaitGuard<'a> {
 impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         if let Some(metrics) = self.host.metrics() {
-            metrics.wait_ended(self.host.mono().since(self.since));
+            metrics.record_wait_end(self.host.mono().since(self.since));
         }
     }
 }

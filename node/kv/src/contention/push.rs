@@ -156,7 +156,7 @@ async fn push_once(
     let pushed = pushed.inspect_err(|_| count(PushOutcome::Failed))?;
     let mut record = pushed.record;
     #[cfg(feature = "planted-bugs")]
-    if host.staging_is_aborted()
+    if host.treats_staging_as_aborted()
         && let Some(staging) = record.as_mut().filter(|r| r.status() == TxnStatus::Staging)
     {
         staging.set_status(TxnStatus::Aborted);
@@ -175,7 +175,7 @@ async fn push_once(
     }
     let Some(record) = record else { return Ok(false) };
     if force && record.status() == TxnStatus::Aborted {
-        host.metrics().into_iter().for_each(ContentionMetrics::broke_deadlock);
+        host.metrics().into_iter().for_each(ContentionMetrics::record_deadlock);
     }
     let most = host.limits().blocking_intents;
     clear(sender, waiter, wait, &record, (repeats > 0).then_some(most)).await

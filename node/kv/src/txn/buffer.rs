@@ -367,12 +367,12 @@ impl OverlayScan<'_> {
         let mut own = own.peekable();
         for row in read {
             while let Some((key, entry)) = own.next_if(|(key, _)| comes_first(key, &row.key)) {
-                if !self.own(key, entry) {
+                if !self.add_buffered(key, entry) {
                     return;
                 }
             }
             let more = match own.next_if(|(key, _)| **key == row.key) {
-                Some((key, entry)) => self.own(key, entry),
+                Some((key, entry)) => self.add_buffered(key, entry),
                 None => self.add(row.key, row.value),
             };
             if !more {
@@ -380,13 +380,13 @@ impl OverlayScan<'_> {
             }
         }
         for (key, entry) in own {
-            if !self.own(key, entry) {
+            if !self.add_buffered(key, entry) {
                 return;
             }
         }
     }
 
-    fn own(&mut self, key: &Bytes, entry: &Entry) -> bool {
+    fn add_buffered(&mut self, key: &Bytes, entry: &Entry) -> bool {
         match entry.newest() {
             Some(value) => self.add(key.clone(), value.clone()),
             None => true,

@@ -139,12 +139,12 @@ impl TxnClient {
 
 impl Cleanup {
     async fn run(self) {
-        if let Err(error) = self.steps().await {
+        if let Err(error) = self.run_steps().await {
             tracing::debug!(%error, "transaction cleanup failed; pushers or GC will finish it");
         }
     }
 
-    async fn steps(&self) -> Result<(), SendError> {
+    async fn run_steps(&self) -> Result<(), SendError> {
         let id = &self.meta.id;
         if self.commit.is_none() {
             // Release the locks first, because other transactions may be waiting for them.

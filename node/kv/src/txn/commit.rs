@@ -16,7 +16,7 @@ use super::buffer::IntentBatch;
 use super::committer::{CommitEvent, CommitStep, Committer};
 use super::coordinator::{Txn, TxnState, after};
 use super::error::{TxnError, aborted};
-use super::footprint::in_flight;
+use super::footprint::in_flight_writes;
 use super::metrics::add;
 use super::options::SavepointId;
 use super::outcome::{CommitInfo, CommitKind, CommitOutcome};
@@ -94,7 +94,7 @@ impl Txn {
                 }
                 // Overwritten intents count towards the command size too. Retry in halves; intents
                 // that were already written count as replays.
-                Err(SendError::TooLarge { .. }) if keys_of(&requests) > 1 => {
+                Err(SendError::TooLarge { .. }) if count_keys(&requests) > 1 => {
                     let (first, second) = split_in_half(requests);
                     batches.push_front(IntentBatch { sequence, last, requests: second });
                     batches.push_front(IntentBatch { sequence, last: false, requests: first });
@@ -211,7 +211,7 @@ impl Txn {
         }
         // A cancelled read may still acquire its lock.
         if !self.unanswered {
-            self.footprint.released_since(savepoint.locks);
+            self.footprint.record_release_since(savepoint.locks);
         }
     }
 
@@ -469,7 +469,7 @@ impl Txn {
         let mut requests = self.buffer.requests();
         let stage = EndTxnRequest {
             action: EndTxnAction::EndStage.into(),
-            in_flight: in_flight(self.buffer.keys().cloned(), self.sequence),
+            in_flight: in_flight_writes(self.buffer.keys().cloned(), self.sequence),
             intents: proven,
             can_raise_timestamp: self.refresher.is_empty() && self.deadline().is_none(),
         };
@@ -557,13 +557,13 @@ fn written_key(request: &Request) -> Option<&Bytes> {
 }
 
 /// Counts the distinct keys in `requests`, in which the requests for a key are adjacent.
-fn keys_of(requests: &[Request]) -> usize {
+fn count_keys(requests: &[Request]) -> usize {
     requests.chunk_by(|a, b| written_key(a) == written_key(b)).count()
 }
 
 /// Splits the requests into two halves by key.
 fn split_in_half(mut requests: Vec<Request>) -> (Vec<Request>, Vec<Request>) {
-    let first = keys_of(&requests) / 2;
+    let first = count_keys(&requests) / 2;
     let by_key = requests.chunk_by(|a, b| written_key(a) == written_key(b));
     let at = by_key.take(first).map(<[Request]>::len).sum();
     let second = requests.split_off(at);

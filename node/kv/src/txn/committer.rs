@@ -44,7 +44,7 @@ use crate::SendError;
 
 /// The maximum age of a refresh target in nanoseconds. An older one is replaced by the current
 /// time.
-const LAG_MAX: u64 = 500_000_000;
+const REFRESH_TARGET_AGE_MAX: u64 = 500_000_000;
 
 /// The next action of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -193,7 +193,7 @@ impl Committer {
 
     /// Returns `step`, or first a refresh if the reads are not yet valid at the write timestamp.
     fn at_timestamp(&mut self, step: CommitStep) -> CommitStep {
-        let lags = self.write_timestamp.add_nanos(LAG_MAX) < self.present;
+        let lags = self.write_timestamp.add_nanos(REFRESH_TARGET_AGE_MAX) < self.present;
         let in_time = self.deadline.is_none_or(|deadline| self.present <= deadline);
         if self.held_at < self.write_timestamp && lags && in_time {
             self.write_timestamp = self.present;

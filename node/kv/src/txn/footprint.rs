@@ -152,7 +152,7 @@ impl Footprint {
     }
 
     /// Notes that [`Self::locked_since`] was released.
-    pub(crate) fn released_since(&mut self, taken: u64) {
+    pub(crate) fn record_release_since(&mut self, taken: u64) {
         self.locked.retain(|it| it.number < taken);
     }
 
@@ -170,7 +170,7 @@ impl Footprint {
     /// Merges the intent keys into spans if they exceed the size limit.
     pub(crate) fn condense(&mut self, limits: &Limits) {
         if self.bytes > limits.footprint_bytes {
-            self.wide = merged(self.all(), limits);
+            self.wide = merge_spans(self.all(), limits);
             self.intents.clear();
             self.bytes = 0;
         }
@@ -256,7 +256,7 @@ impl Footprint {
     /// Returns the intent spans for the transaction record and for resolution, merged to fit the
     /// record's limits.
     pub(crate) fn intent_spans(&self, limits: &Limits) -> Vec<Span> {
-        let spans = merged(self.all(), limits).into_iter().map(|wide| Span {
+        let spans = merge_spans(self.all(), limits).into_iter().map(|wide| Span {
             end: if wide.holds_one_key() { Bytes::new() } else { wide.end },
             start: wide.start,
         });
@@ -288,7 +288,7 @@ impl Footprint {
 }
 
 /// Merges adjacent spans until their number and size fit a transaction record.
-fn merged(places: Vec<CondensedSpan>, limits: &Limits) -> Vec<CondensedSpan> {
+fn merge_spans(places: Vec<CondensedSpan>, limits: &Limits) -> Vec<CondensedSpan> {
     let mut together = places.len().div_ceil(limits.recorded_spans).max(1);
     loop {
         let spans = places.chunks(together).filter_map(|neighbours| match neighbours {
@@ -309,7 +309,7 @@ fn merged(places: Vec<CondensedSpan>, limits: &Limits) -> Vec<CondensedSpan> {
 }
 
 /// Builds the list of in-flight writes for a STAGING record.
-pub(crate) fn in_flight(keys: impl Iterator<Item = Bytes>, sequence: u32) -> Vec<SequencedWrite> {
+pub(crate) fn in_flight_writes(keys: impl Iterator<Item = Bytes>, sequence: u32) -> Vec<SequencedWrite> {
     keys.map(|key| SequencedWrite { key, sequence }).collect()
 }
 

@@ -8,7 +8,7 @@ use crdb_proto::kv::{
 use super::*;
 use crate::{Limits, Sender as _, clean_up_abandoned, recovery, resolve_abandoned};
 
-const SILENCE: Duration = Duration::from_secs(30);
+const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A transaction with intents at `a` and `z`, in two ranges, whose requests the test sends.
 struct Fixture {
@@ -69,7 +69,7 @@ impl Fixture {
     /// Offers the intent in the second range for resolution.
     async fn resolve(&self) -> bool {
         let now = self.sender.clock().now().wall_nanos;
-        let since = Timestamp::new(now.saturating_sub(crdb_keys::nanos(SILENCE)), 0);
+        let since = Timestamp::new(now.saturating_sub(crdb_keys::nanos(HEARTBEAT_TIMEOUT)), 0);
         let span = Span { start: key("m"), end: key("zz") };
         resolve_abandoned(&self.sender, &self.txn, span, since, Limits::default()).await.unwrap()
     }
@@ -87,12 +87,12 @@ impl Fixture {
 async fn intents_survive_late_heartbeats_but_not_missing_ones() {
     let mut fixture = Fixture::new().await;
     for _ in 0..3 {
-        fixture.wall.advance(SILENCE - Duration::from_secs(1));
+        fixture.wall.advance(HEARTBEAT_TIMEOUT - Duration::from_secs(1));
         assert!(!fixture.resolve().await);
         fixture.heartbeat().await;
     }
     assert_eq!(fixture.record().await.status(), TxnStatus::Pending);
-    fixture.wall.advance(SILENCE * 2);
+    fixture.wall.advance(HEARTBEAT_TIMEOUT * 2);
     assert!(fixture.resolve().await);
     assert_eq!((fixture.has_intent("a"), fixture.has_intent("z")), (true, false));
     assert_eq!(fixture.record().await.status(), TxnStatus::Aborted);
@@ -111,7 +111,7 @@ async fn abandoned_intents_are_resolved_as_their_transaction_ended() {
         if let Some(end) = end {
             fixture.end(end).await;
         }
-        fixture.wall.advance(SILENCE * 2);
+        fixture.wall.advance(HEARTBEAT_TIMEOUT * 2);
         assert!(fixture.resolve().await && !fixture.has_intent("z"), "{end:?}");
         for name in ["a", "z"] {
             assert_eq!(fixture.read(name).await.as_deref(), expected, "{name} after {end:?}");
@@ -125,7 +125,7 @@ async fn cleanup_of_an_aborted_record_resolves_its_intents() {
     fixture.end(EndTxnAction::EndAbort).await;
     let record = fixture.record().await;
     assert!(clean_up_abandoned(&fixture.sender, &record, Limits::default()).await.unwrap());
-    assert_eq!(left_behind(&fixture.sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&fixture.sender), Vec::<String>::new());
 }
 
 #[tokio::test]

@@ -4,7 +4,7 @@ use crdb_proto::kv::TxnPriority;
 
 use super::*;
 
-async fn steal(client: &TxnClient, name: &str) {
+async fn abort_by_push(client: &TxnClient, name: &str) {
     let priority = TxnPriority::PriorityHigh;
     let mut thief = client.begin(TxnOptions { priority, ..TxnOptions::default() });
     value(&mut thief, name).await.unwrap();
@@ -33,7 +33,7 @@ async fn victim(stolen: &str) -> (TxnClient, Txn) {
     let all = txn.read(vec![scan(ScanRequest::default())], ReadOptions::default()).await.unwrap();
     assert_eq!(rows(&all[0]), ["a", "c", "x"]);
     if !stolen.is_empty() {
-        steal(&client, stolen).await;
+        abort_by_push(&client, stolen).await;
     }
     (client, txn)
 }
@@ -108,6 +108,6 @@ async fn reverted_intents_are_not_mistaken_for_an_abort() {
     assert_eq!(rows(&all[0]), ["a", "c", "x"]);
     txn.put(key("d"), "new".into()).unwrap();
     txn.flush().await.unwrap();
-    steal(&client, "d").await;
+    abort_by_push(&client, "d").await;
     is_aborted(value(&mut txn, "d").await);
 }

@@ -126,5 +126,5 @@ fn the_sum_of_all_accounts_never_changes() {
     assert_eq!(run(sum(&client)).unwrap(), expected);
     // A transaction that was aborted without noticing may leave its record, but no intent.
     let intent = |left: &String| left.ends_with('\u{1}');
-    assert!(!left_behind(&sender).iter().any(intent));
+    assert!(!lock_family_keys(&sender).iter().any(intent));
 }

@@ -89,7 +89,7 @@ fn remote_and_local_clients() -> (Arc<Remote>, LocalSender, TxnClient, TxnClient
 async fn a_cancelled_lock_wait_leaves_no_lock_on_a_remote_node() {
     for by_commit in [true, false] {
         let (remote, local, far, near) = remote_and_local_clients();
-        let mut holder = holding(&near, "a").await;
+        let mut holder = begin_with_lock(&near, "a").await;
         let mut txn = far.begin(TxnOptions::default());
         if by_commit {
             txn.put(key("a"), "new".into()).unwrap();
@@ -104,14 +104,14 @@ async fn a_cancelled_lock_wait_leaves_no_lock_on_a_remote_node() {
         let mut other = near.begin(TxnOptions::default());
         other.read(vec![lock("a")], nowait()).await.unwrap();
         other.rollback().await;
-        assert_eq!(left_behind(&local), Vec::<String>::new());
+        assert_eq!(lock_family_keys(&local), Vec::<String>::new());
     }
 }
 
 #[tokio::test]
 async fn a_savepoint_cannot_undo_a_cancelled_flush() {
     let (remote, local, far, near) = remote_and_local_clients();
-    let mut holder = holding(&near, "a").await;
+    let mut holder = begin_with_lock(&near, "a").await;
     let mut txn = far.begin(TxnOptions::default());
     let savepoint = txn.savepoint();
     txn.put(key("a"), "taken back".into()).unwrap();
@@ -129,7 +129,7 @@ async fn a_savepoint_cannot_undo_a_cancelled_flush() {
     for name in ["a", "b"] {
         assert_eq!(value(&mut reader, name).await.unwrap(), None);
     }
-    assert_eq!(left_behind(&local), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&local), Vec::<String>::new());
 }
 
 /// A sender that hangs on the batches of the transaction anchored at `z` while `silent` is set.
@@ -163,8 +163,8 @@ async fn an_unreachable_record_does_not_delay_other_heartbeats() {
         seed: 10,
         limits: crate::Limits::default(),
     });
-    let cut_off = holding(&client, "z").await;
-    let mut txn = holding(&client, "a").await;
+    let cut_off = begin_with_lock(&client, "z").await;
+    let mut txn = begin_with_lock(&client, "a").await;
     sender.silent.store(true, Ordering::Relaxed);
     let advancing = Arc::clone(&wall);
     // Each heartbeat round advances the clock by a second.

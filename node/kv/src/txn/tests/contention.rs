@@ -6,7 +6,7 @@ use crate::contention::PushOutcome;
 #[tokio::test]
 async fn nowait_fails_on_a_live_holder_and_removes_an_expired_one() {
     let (wall, sender, client) = cluster();
-    let mut dead = holding(&client, "a").await;
+    let mut dead = begin_with_lock(&client, "a").await;
     for name in ["b", "c", "d"] {
         dead.put(key(name), "dead".into()).unwrap();
     }
@@ -74,7 +74,7 @@ async fn waits_and_deadlocks_are_counted() {
 #[tokio::test]
 async fn a_blocked_one_phase_commit_blocks_no_others_and_can_be_cancelled() {
     let (_, sender, client) = cluster();
-    let mut holder = holding(&client, "b").await;
+    let mut holder = begin_with_lock(&client, "b").await;
     let mut txn = client.begin(TxnOptions::default());
     for name in ["a", "b", "c"] {
         txn.put(key(name), "new".into()).unwrap();
@@ -96,7 +96,7 @@ async fn a_blocked_one_phase_commit_blocks_no_others_and_can_be_cancelled() {
     let outcome = txn.try_commit().await.unwrap();
     let CommitOutcome::Committed(info) = outcome else { panic!("{outcome:?}") };
     assert_eq!((info.kind, info.rounds), (CommitKind::OnePhase, 1));
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
     assert_eq!(
         text(other.read(vec![lock("c")], nowait()).await.unwrap().remove(0)).as_deref(),
         Some("new")
@@ -106,7 +106,7 @@ async fn a_blocked_one_phase_commit_blocks_no_others_and_can_be_cancelled() {
 #[tokio::test]
 async fn blocked_one_phase_commits_never_deadlock() {
     let (_, sender, client) = cluster();
-    let mut holder = holding(&client, "b").await;
+    let mut holder = begin_with_lock(&client, "b").await;
     let names = ["a", "b", "c"];
     let mut writers: Vec<Txn> = (0..8).map(|_| client.begin(TxnOptions::default())).collect();
     for (i, txn) in writers.iter_mut().enumerate() {
@@ -121,13 +121,13 @@ async fn blocked_one_phase_commits_never_deadlock() {
         assert_eq!(outcome.unwrap().kind, CommitKind::OnePhase);
     }
     assert_eq!(sender.contention().deadlocks, 0);
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
 }
 
 #[tokio::test]
 async fn a_blocked_commit_that_may_not_wait_fails() {
     let (_, sender, client) = cluster();
-    let mut holder = holding(&client, "a").await;
+    let mut holder = begin_with_lock(&client, "a").await;
     let mut txn = client.begin(TxnOptions::default());
     txn.put(key("a"), "new".into()).unwrap();
     txn.set_lock_timeout(Duration::from_millis(20));
@@ -135,7 +135,7 @@ async fn a_blocked_commit_that_may_not_wait_fails() {
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: true });
     txn.rollback().await;
     holder.rollback().await;
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
     set(&client, "a", "other").await;
 }
 
@@ -159,7 +159,7 @@ async fn a_commit_waits_for_an_intent_on_a_read_key_without_locking_it() {
 async fn a_commit_releases_stray_locks_in_other_ranges() {
     let (_, sender, client) = cluster();
     split(&sender, "m", 9);
-    let mut holder = holding(&client, "a").await;
+    let mut holder = begin_with_lock(&client, "a").await;
     let mut txn = client.begin(TxnOptions::default());
     let savepoint = txn.savepoint();
     txn.put(key("a"), "new".into()).unwrap();
@@ -178,7 +178,7 @@ async fn a_commit_releases_stray_locks_in_other_ranges() {
 #[tokio::test]
 async fn try_commit_does_not_push_but_commit_removes_an_expired_holder() {
     let (wall, sender, client) = cluster();
-    let _dead = holding(&client, "a").await;
+    let _dead = begin_with_lock(&client, "a").await;
     wall.advance(Duration::from_secs(6));
     let mut txn = client.begin(TxnOptions::default());
     txn.put(key("a"), "new".into()).unwrap();

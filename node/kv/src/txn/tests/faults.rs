@@ -159,7 +159,7 @@ async fn a_parallel_commit_whose_answer_is_lost_learns_that_it_happened() {
     for name in ["a", "z"] {
         assert_eq!(world.read(name).await.as_deref(), Some("new"));
     }
-    assert_eq!(left_behind(&world.local), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&world.local), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -183,7 +183,7 @@ async fn a_lost_parallel_commit_is_aborted_permanently() {
 async fn a_reader_recovers_the_commit_of_a_crashed_coordinator() {
     let world = world();
     world.crash(world.txn(&["a", "z"], Fault::Crashes)).await;
-    assert_eq!(left_behind(&world.local).len(), 3);
+    assert_eq!(lock_family_keys(&world.local).len(), 3);
     world.wall.advance(Duration::from_secs(6));
     for name in ["a", "z"] {
         assert_eq!(world.read(name).await.as_deref(), Some("new"));
@@ -235,7 +235,7 @@ async fn a_transaction_with_heartbeats_keeps_its_locks() {
             txn.put(key("a"), "1".into()).unwrap();
             txn.commit().await.unwrap();
             assert_eq!(world.read("a").await.as_deref(), Some("1"));
-            wait_until_empty("the cleanup is done", || left_behind(&world.local)).await;
+            wait_until_empty("the cleanup is done", || lock_family_keys(&world.local)).await;
             stop.close();
         };
         tokio::join!(working, main);
@@ -287,7 +287,7 @@ async fn cleanup_after_a_crashed_coordinator_preserves_the_outcome() {
                 .await
                 .unwrap()
         );
-        assert_eq!(left_behind(&world.local), Vec::<String>::new());
+        assert_eq!(lock_family_keys(&world.local), Vec::<String>::new());
         for name in ["a", "b", "z"] {
             assert_eq!(world.read(name).await.as_deref(), there, "{name}");
         }
@@ -315,7 +315,7 @@ async fn a_record_stays_while_an_intent_cannot_be_resolved() {
     assert!(
         crate::clean_up_abandoned(&world.local, &record, crate::Limits::default()).await.unwrap()
     );
-    assert_eq!(left_behind(&world.local), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&world.local), Vec::<String>::new());
 }
 
 /// A sender that cannot resolve intents in the second range.

@@ -31,7 +31,7 @@ impl TxnDeadline for ExpiringDeadline {
 
 /// Reads, flushes and commits, with an expired deadline before each step and at most `renewals`
 /// extensions.
-async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnError>, TxnClient) {
+async fn commit_with_expired_deadlines(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnError>, TxnClient) {
     let (wall, sender, client) = cluster();
     split(&sender, "m", 70);
     let lapse = || wall.advance(Duration::from_secs(2));
@@ -59,7 +59,7 @@ async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnEr
 #[tokio::test]
 async fn a_transaction_waits_for_its_deadline_to_be_extended() {
     for flush in [false, true] {
-        let (outcome, client) = through_lapses(u64::MAX, flush).await;
+        let (outcome, client) = commit_with_expired_deadlines(u64::MAX, flush).await;
         outcome.unwrap();
         let mut reader = client.begin(TxnOptions::default());
         for name in ["a", "z"] {
@@ -71,7 +71,7 @@ async fn a_transaction_waits_for_its_deadline_to_be_extended() {
 #[tokio::test]
 async fn a_transaction_fails_if_its_deadline_is_not_extended() {
     for (renewals, flush) in [(0, false), (1, false), (1, true), (2, true)] {
-        let (outcome, client) = through_lapses(renewals, flush).await;
+        let (outcome, client) = commit_with_expired_deadlines(renewals, flush).await;
         let error = outcome.unwrap_err();
         assert!(matches!(error, TxnError::Deadline { .. }), "{renewals} {flush}: {error}");
         let mut reader = client.begin(TxnOptions::default());

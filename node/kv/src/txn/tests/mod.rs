@@ -70,7 +70,7 @@ async fn locked(txn: &mut Txn, name: &str) -> Result<Option<String>, TxnError> {
 }
 
 /// Begins a transaction that holds the lock on a key.
-async fn holding(client: &TxnClient, name: &str) -> Txn {
+async fn begin_with_lock(client: &TxnClient, name: &str) -> Txn {
     let mut txn = client.begin(TxnOptions::default());
     locked(&mut txn, name).await.unwrap();
     txn
@@ -256,11 +256,11 @@ async fn a_commit_over_several_ranges_takes_one_round() {
     for name in ["a", "z"] {
         assert_eq!(value(&mut later, name).await.unwrap().as_deref(), Some("1"));
     }
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
 }
 
 /// Keys in the lock family: intents and records.
-fn left_behind(sender: &LocalSender) -> Vec<String> {
+fn lock_family_keys(sender: &LocalSender) -> Vec<String> {
     use crdb_storage::Reader as _;
     let mut left = Vec::new();
     sender
@@ -351,7 +351,7 @@ async fn flushed_writes_can_be_read_reverted_and_committed() {
     assert_eq!(value(&mut later, "a").await.unwrap().as_deref(), Some("1"));
     assert_eq!(value(&mut later, "b").await.unwrap(), None);
     assert_eq!(value(&mut later, "c").await.unwrap().as_deref(), Some("3"));
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
 }
 
 #[tokio::test]
@@ -361,9 +361,9 @@ async fn a_rollback_leaves_nothing() {
     locked(&mut txn, "l").await.unwrap();
     txn.put(key("a"), "1".into()).unwrap();
     txn.flush().await.unwrap();
-    assert_eq!(left_behind(&sender).len(), 1);
+    assert_eq!(lock_family_keys(&sender).len(), 1);
     txn.rollback().await;
-    assert_eq!(left_behind(&sender), Vec::<String>::new());
+    assert_eq!(lock_family_keys(&sender), Vec::<String>::new());
     let mut later = client.begin(TxnOptions::default());
     assert_eq!(locked(&mut later, "l").await.unwrap(), None);
     assert_eq!(value(&mut later, "a").await.unwrap(), None);

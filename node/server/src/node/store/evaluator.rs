@@ -92,7 +92,7 @@ impl EvalHost for Evaluator {
     }
 
     #[cfg(feature = "planted-bugs")]
-    fn staging_is_aborted(&self) -> bool {
+    fn treats_staging_as_aborted(&self) -> bool {
         let planted = crate::node::planted::from_env().ok().and_then(|(_, bug)| bug);
         planted == Some(crdb_kv::PlantedTxnBug::StagingIsAborted)
     }
