@@ -118,7 +118,7 @@ impl BatchRequest {
 
     /// Whether the batch touches only transaction records and intents. Such a batch waits for no
     /// lock and unblocks others, so admission must never reject it because of waiting batches.
-    pub fn ends_waits(&self) -> bool {
+    pub fn is_txn_maintenance(&self) -> bool {
         self.effects().all(|it| matches!(it, Effect::ReadsTxn | Effect::WritesTxn))
     }
 }

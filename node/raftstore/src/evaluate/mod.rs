@@ -598,7 +598,7 @@ impl<E: Engine> Evaluation<E> {
             range_id: replica.range_id,
             lease_sequence: chosen.lease_sequence,
             effect,
-            unblocking: self.request.ends_waits(),
+            unblocking: self.request.is_txn_maintenance(),
             guards: Some(Box::new(ProposalGuards { replica, changes, lock_guard, guards })),
             slot: Completion::new(&slot),
         };

@@ -246,7 +246,7 @@ impl PeerService {
                 in_flight.cancel(id);
             }
             let Some(batch) = request else { continue };
-            let max = self.limits.batches_max * if batch.ends_waits() { 2 } else { 1 };
+            let max = self.limits.batches_max * if batch.is_txn_maintenance() { 2 } else { 1 };
             if in_flight.has_room(max) {
                 let task = self.evaluate(id, batch, writer, &in_flight.unanswered);
                 in_flight.add(id, task);
@@ -327,7 +327,7 @@ mod tests {
         };
         let end = Request::EndTxn(EndTxnRequest::default());
         let get = Request::Get(GetRequest::default());
-        assert!(batch(vec![end.clone()]).ends_waits());
-        assert!(!batch(vec![end, get]).ends_waits());
+        assert!(batch(vec![end.clone()]).is_txn_maintenance());
+        assert!(!batch(vec![end, get]).is_txn_maintenance());
     }
 }
