@@ -12,7 +12,7 @@ impl ByteCounter {
         self.0.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn take(&self, bytes: usize) -> ByteReservation {
+    pub(crate) fn reserve(&self, bytes: usize) -> ByteReservation {
         self.0.fetch_add(bytes, Ordering::Relaxed);
         ByteReservation { counter: self.clone(), bytes }
     }

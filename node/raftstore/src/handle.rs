@@ -397,7 +397,7 @@ impl<E: Engine> StoreHandle<E> {
 
     /// Returns the closed timestamp of this store's replica of `range`.
     #[must_use]
-    pub fn closed_of(&self, range: RangeId) -> Option<Timestamp> {
+    pub fn closed_timestamp_of(&self, range: RangeId) -> Option<Timestamp> {
         Some(self.find(range)?.closed_timestamps.closed())
     }
 

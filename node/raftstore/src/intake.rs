@@ -341,14 +341,14 @@ impl<E: Engine> Store<E> {
         let replica = Replica::load(&self.handle, range, replica_id, |_, _| leader_support)?;
         self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
-        let first = self.with(now, left, |left, _| left.leads_by_lease()) == Some(true);
+        let first = self.with(now, left, |left, _| left.is_leader_and_leaseholder()) == Some(true);
         self.with(now, range, |replica, ctx| {
             replica.refresh_status(ctx);
             ctx.outputs
                 .descriptors
                 .push(DescriptorChange { descriptor: right.clone(), leader: first });
             if first {
-                replica.campaign_first(ctx);
+                replica.campaign_after_split(ctx);
             }
         });
         for (meta, message) in self.pending_messages.take(range) {

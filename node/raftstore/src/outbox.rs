@@ -72,7 +72,7 @@ struct Batches {
 
 impl Batches {
     /// Returns a batch with room for about `bytes` more bytes, starting a new one if needed.
-    fn with_room(&mut self, bytes: usize, bytes_max: usize) -> &mut RaftBatch {
+    fn batch_with_capacity(&mut self, bytes: usize, bytes_max: usize) -> &mut RaftBatch {
         if self.bytes > 0 && self.bytes + bytes > bytes_max {
             self.close();
         }
@@ -81,7 +81,7 @@ impl Batches {
     }
 
     /// Returns a batch with room for one more signal, starting a new one if needed.
-    fn with_room_for_signal(&mut self, signals_max: usize) -> &mut RaftBatch {
+    fn batch_with_signal_capacity(&mut self, signals_max: usize) -> &mut RaftBatch {
         if self.signals >= signals_max {
             self.close();
         }
@@ -125,7 +125,7 @@ impl Outbox {
 
     /// Returns a prompt batch for `to` with room for one more signal.
     fn batch_for_signal(&mut self, to: StoreId) -> &mut RaftBatch {
-        self.peers.entry(to).or_default().prompt.with_room_for_signal(self.signals_max)
+        self.peers.entry(to).or_default().prompt.batch_with_signal_capacity(self.signals_max)
     }
 
     pub(crate) fn message(&mut self, to: StoreId, lane: Lane, message: RaftMessage) {
@@ -136,7 +136,7 @@ impl Outbox {
             Lane::Prompt => &mut peer.prompt,
             Lane::Bulk => &mut peer.bulk,
         };
-        batches.with_room(bytes, self.bytes_max).messages.push(message);
+        batches.batch_with_capacity(bytes, self.bytes_max).messages.push(message);
     }
 
     pub(crate) fn heartbeat(&mut self, to: StoreId, heartbeat: RangeHeartbeat) {
@@ -162,7 +162,7 @@ impl Outbox {
 
     pub(crate) fn gone(&mut self, to: StoreId, gone: ReplicaGone) {
         let prompt = &mut self.peers.entry(to).or_default().prompt;
-        prompt.with_room(gone.encoded_len(), self.bytes_max).gone.push(gone);
+        prompt.batch_with_capacity(gone.encoded_len(), self.bytes_max).gone.push(gone);
     }
 
     /// Takes all collected batches and stamps them as sent at `sent`. Each store's prompt batches

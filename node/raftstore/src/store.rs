@@ -263,16 +263,16 @@ impl<E: Engine> Store<E> {
         for input in inputs.drain(..) {
             self.handle_input(now, input)?;
         }
-        self.for_watched(now, Replica::release_deferred_votes);
+        self.for_each_watched(now, Replica::release_deferred_votes);
         if now >= self.next_tick {
             let tick = self.count_tick(now);
             self.tick(now, tick);
         }
-        self.for_watched(now, Replica::advance_transfer);
+        self.for_each_watched(now, Replica::advance_transfer);
         self.collect(now)?;
         let mut early = self.take_outputs();
         // Otherwise the messages wait for the new stamp, which the second half makes durable.
-        if self.stamp_covers() {
+        if self.is_wall_stamp_fresh() {
             early.messages = self.outbox.flush(self.sent);
         }
         Ok(early)
@@ -351,7 +351,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Whether the persisted stamp is recent enough for the messages of this step.
-    fn stamp_covers(&self) -> bool {
+    fn is_wall_stamp_fresh(&self) -> bool {
         self.stamp.is_some_and(|stamp| {
             self.sent.timestamp.wall_nanos.saturating_sub(stamp.wall_nanos) <= nanos(STAMP_VALIDITY)
         })
@@ -469,7 +469,7 @@ impl<E: Engine> Store<E> {
     }
 
     fn send_lease_acks(&mut self) {
-        if !self.stamp_covers() {
+        if !self.is_wall_stamp_fresh() {
             return;
         }
         for range in std::mem::take(&mut self.pending_acks) {
@@ -514,12 +514,12 @@ impl<E: Engine> Store<E> {
 
     /// Splits the store into the context for replicas, the replicas, and their idle states.
     pub(crate) fn parts(&mut self, now: Mono) -> StoreParts<'_, E> {
-        let stamp_covers = self.stamp_covers();
+        let is_wall_stamp_fresh = self.is_wall_stamp_fresh();
         let shared = &self.handle.shared;
         let ctx = Ctx {
             now,
             sent: self.sent,
-            stamp: self.stamp.filter(|_| stamp_covers),
+            stamp: self.stamp.filter(|_| is_wall_stamp_fresh),
             clock: &shared.clock,
             config: &shared.config,
             handle: &self.handle,
@@ -581,7 +581,7 @@ impl<E: Engine> Store<E> {
         self.for_ranges(now, &ranges, work);
     }
 
-    fn for_watched(&mut self, now: Mono, work: impl Fn(&mut Replica<E>, &mut Ctx<'_, E>)) {
+    fn for_each_watched(&mut self, now: Mono, work: impl Fn(&mut Replica<E>, &mut Ctx<'_, E>)) {
         self.watched.retain(|range| self.replicas.contains_key(range));
         let ranges: Vec<RangeId> = self.watched.iter().copied().collect();
         self.for_ranges(now, &ranges, work);

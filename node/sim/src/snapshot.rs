@@ -96,7 +96,7 @@ impl World {
                 if damaged && let Some(entry) = frame.entries.first_mut() {
                     entry.value = "damaged".into();
                 }
-                if taker.take(&frame).map_err(text)? {
+                if taker.add_frame(&frame).map_err(text)? {
                     let received = taker.finish().map_err(text)?;
                     return Ok(Some(Input::Snapshot(Box::new(received))));
                 }

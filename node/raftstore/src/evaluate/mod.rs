@@ -296,7 +296,7 @@ impl<E: Engine> Evaluation<E> {
         }
         self.replica = Some(Arc::clone(&replica));
         if self.serving(&replica).is_none() {
-            return self.no_lease(&replica, now, waker);
+            return self.handle_missing_lease(&replica, now, waker);
         }
         replica.served.fetch_add(1, Ordering::Relaxed);
         let latch = match admin::of(&self.request) {
@@ -389,7 +389,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Whether the lease under which the timestamps were chosen is still valid and covers them.
-    fn still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &ChosenTimestamps) -> bool {
+    fn lease_still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &ChosenTimestamps) -> bool {
         self.serving(replica).is_some_and(|serving| {
             serving.sequence == chosen.lease_sequence && self.lease_covers(&serving, now, chosen)
         })
@@ -397,7 +397,7 @@ impl<E: Engine> Evaluation<E> {
 
     /// Handles a request at a replica without a valid lease: serves a follower read if possible,
     /// waits if the replica is the leader, and otherwise redirects the caller.
-    fn no_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
+    fn handle_missing_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
         if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
             return done(match answer {
                 Ok(responses) => {
@@ -486,9 +486,9 @@ impl<E: Engine> Evaluation<E> {
         waker: &Waker,
     ) -> Progress {
         let chosen = self.raise_timestamps(chosen, &evaluated);
-        if !self.still_covers(replica, now, &chosen) {
+        if !self.lease_still_covers(replica, now, &chosen) {
             drop(guards);
-            return self.no_lease(replica, now, waker);
+            return self.handle_missing_lease(replica, now, waker);
         }
         self.record_reads(replica, &evaluated.reads);
         if let Some(moved) = evaluated.moved {
@@ -555,9 +555,9 @@ impl<E: Engine> Evaluation<E> {
         let Some(replica) = self.replica.clone() else {
             return self.start(now, waker);
         };
-        if !self.still_covers(&replica, now, &chosen) {
+        if !self.lease_still_covers(&replica, now, &chosen) {
             drop(guards);
-            return self.no_lease(&replica, now, waker);
+            return self.handle_missing_lease(&replica, now, waker);
         }
         let PendingReply { result, changes } = outcome;
         let guards = match self.acquire(&replica, guards, &changes, now, waker) {

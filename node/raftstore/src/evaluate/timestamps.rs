@@ -73,7 +73,7 @@ impl<E: Engine> Evaluation<E> {
         };
         let Some(serving) = self.serving(&replica) else {
             drop(latch);
-            return self.no_lease(&replica, now, waker);
+            return self.handle_missing_lease(&replica, now, waker);
         };
         let clock = &self.store.shared.clock;
         let read = self.read_timestamp().unwrap_or_else(|| clock.now());
@@ -97,7 +97,7 @@ impl<E: Engine> Evaluation<E> {
         let guards = EvalGuards { write, latch };
         if !self.lease_covers(&serving, now, &chosen) {
             drop(guards);
-            return self.no_lease(&replica, now, waker);
+            return self.handle_missing_lease(&replica, now, waker);
         }
         self.stage = EvalStage::Checked(guards, chosen);
         Progress::Yield(YieldPoint::AfterLeaseCheck)

@@ -259,7 +259,7 @@ impl<E: Engine> Replica<E> {
             if self.is_leader() && self.applied.conf.is_joint() {
                 self.run_replicate_queue(ctx);
             }
-        } else if effects.lease_changed && self.leads_by_lease() {
+        } else if effects.lease_changed && self.is_leader_and_leaseholder() {
             // The previous leaseholder may have crashed before it wrote the meta entry.
             let descriptor = self.descriptor.clone();
             ctx.outputs

@@ -13,10 +13,10 @@ use crate::recount::RangeCount;
 
 impl<E: Engine> Replica<E> {
     /// Proposes a recount if the statistics are estimated and the store's limit allows one.
-    pub(super) fn begin_count(&mut self, ctx: &mut Ctx<'_, E>) {
+    pub(super) fn begin_recount(&mut self, ctx: &mut Ctx<'_, E>) {
         let (limits, stats) = (&ctx.config.limits, self.applied.stats.unwrap_or_default());
         let may = ctx.config.settings.version().has(Version::RANGE_STATS);
-        if stats.exact || !may || !self.leads_by_lease() {
+        if stats.exact || !may || !self.is_leader_and_leaseholder() {
             return;
         }
         let applied = self.applied.index;
@@ -63,7 +63,7 @@ impl<E: Engine> Replica<E> {
     /// Proposes the command that ends the recount, with the scan's result.
     pub(crate) fn finish_recount(&mut self, ctx: &mut Ctx<'_, E>, began: u64, base: MvccStats) {
         let counting = self.leadership.as_ref().and_then(|led| led.counting.as_ref());
-        if counting.is_none_or(|it| it.index != began || it.end.is_some()) || !self.leads_by_lease()
+        if counting.is_none_or(|it| it.index != began || it.end.is_some()) || !self.is_leader_and_leaseholder()
         {
             return;
         }

@@ -174,7 +174,7 @@ impl<E: Engine> Replica<E> {
             || led.catch_up.sends_snapshots()
             || led.lease_index > self.applied.lease_index
             || self.raw.raft.lead_transferee.is_some();
-        if busy || !self.leads_by_lease() {
+        if busy || !self.is_leader_and_leaseholder() {
             return None;
         }
         let serving = self.handle.lease.get()?;

@@ -67,7 +67,7 @@ impl LogReserve {
     }
 
     /// Returns the half of the reserve for `class`, or `None` for bulk commands.
-    pub(super) fn reserve_half(&self, class: ProposalClass) -> Option<&ByteCounter> {
+    pub(super) fn reserved_budget(&self, class: ProposalClass) -> Option<&ByteCounter> {
         match class {
             ProposalClass::Unblocking => Some(&self.unblocking),
             ProposalClass::Small => Some(&self.small),

@@ -83,7 +83,7 @@ impl<E: Engine> Replica<E> {
         if fits && (class == ProposalClass::Bulk || self.waiting.is_empty(ProposalClass::Bulk)) {
             return Some(LogBudget::Common);
         }
-        let half = self.reserved.reserve_half(class)?;
+        let half = self.reserved.reserved_budget(class)?;
         half.has_room(encoded, limits.reserved_bytes / 2).then(|| LogBudget::Reserve(half.clone()))
     }
 
@@ -122,7 +122,7 @@ impl<E: Engine> Replica<E> {
         if let Some(pending) = self.propose_command(ctx, lease_sequence, kind, stats) {
             let reserved = match room {
                 LogBudget::Common => None,
-                LogBudget::Reserve(half) => Some(half.take(pending.bytes)),
+                LogBudget::Reserve(half) => Some(half.reserve(pending.bytes)),
             };
             self.pending.push_back(pending.of(slot, guards, reserved));
         } else {

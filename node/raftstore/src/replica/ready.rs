@@ -35,7 +35,7 @@ impl<E: Engine> Replica<E> {
         let state = HardState::from_raft(&self.raw.raft.hard_state());
         let log = self.raw.mut_store();
         log.append(ready.entries(), batch).map_err(|error| fatal(store_id, error))?;
-        log.set_hard_state(state, changes_members(ready.entries()), batch);
+        log.set_hard_state(state, has_conf_change(ready.entries()), batch);
         for message in ready.take_messages() {
             self.send(ctx, message)?;
         }
@@ -181,7 +181,7 @@ fn entry_bytes(entry: &Entry) -> usize {
 }
 
 /// Whether `entries` contains a configuration change.
-fn changes_members(entries: &[Entry]) -> bool {
+fn has_conf_change(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| entry.get_entry_type() != EntryType::EntryNormal)
 }
 

@@ -59,7 +59,7 @@ impl<E: Engine> Replica<E> {
         }
         let stats = self.applied.stats.get_or_insert_default().split(split.stats.as_ref());
         if self.should_create_right(&split.right)? {
-            self.write_right(&split, stats, batch)?;
+            self.write_right_replica(&split, stats, batch)?;
             effects.created.push(split.right);
         } else {
             tracing::info!(
@@ -119,7 +119,7 @@ impl<E: Engine> Replica<E> {
         Ok(!tombstoned && here.is_none_or(|here| here.replica_id <= own))
     }
 
-    fn write_right(
+    fn write_right_replica(
         &self,
         split: &Split,
         stats: AppliedStats,
@@ -146,7 +146,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether this replica is the leader and the holder of the applied lease, which has not ended.
-    pub(crate) fn leads_by_lease(&self) -> bool {
+    pub(crate) fn is_leader_and_leaseholder(&self) -> bool {
         let lease = &self.applied.lease;
         lease.replica_id == self.replica_id.get()
             && lease.end().is_none()
@@ -154,7 +154,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Campaigns without waiting for an election timeout, in a range that a split has just created.
-    pub(crate) fn campaign_first(&mut self, ctx: &mut Ctx<'_, E>) {
+    pub(crate) fn campaign_after_split(&mut self, ctx: &mut Ctx<'_, E>) {
         if self.is_leader() || !self.may_elect(ctx.now) {
             return;
         }

@@ -45,7 +45,7 @@ impl<E: Engine> Replica<E> {
                 self.run_replicate_queue(ctx);
             }
             if self.is_leader() && due {
-                self.begin_count(ctx);
+                self.begin_recount(ctx);
             }
             // Keep the lease in a joint configuration: that also needs the old voters, and this
             // replica may be the only one.

@@ -137,7 +137,7 @@ impl ProposalQueues {
         if crowded || !range.has_room(bytes, max) {
             return proposal.slot.complete(ProposalResult::Refused);
         }
-        let taken = (range.take(bytes), bulk.then(|| store.take(bytes)));
+        let taken = (range.reserve(bytes), bulk.then(|| store.reserve(bytes)));
         self.queue_mut(class).push_back(QueuedProposal { proposal, _taken: taken });
     }
 }

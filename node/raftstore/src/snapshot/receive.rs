@@ -48,7 +48,7 @@ pub struct SnapshotReceiver<E: Engine> {
 
 impl<E: Engine> SnapshotReceiver<E> {
     /// Verifies a frame and writes its entries. Returns whether it is the last frame.
-    pub fn take(&mut self, frame: &SnapshotFrame) -> Result<bool, SnapshotError> {
+    pub fn add_frame(&mut self, frame: &SnapshotFrame) -> Result<bool, SnapshotError> {
         let refused = |why: &str| Err(SnapshotError::Refused(why.to_owned()));
         self.checksum = checksum(self.checksum, &frame.entries);
         if self.checksum != frame.checksum {

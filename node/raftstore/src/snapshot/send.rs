@@ -192,14 +192,14 @@ impl<E: Engine> StoreHandle<E> {
         // Hold the whole log before taking the engine snapshot. Entries truncated before this point
         // were applied, so the snapshot covers them.
         hold.index.store(0, SeqCst);
-        let begun = self.freeze(request, &hold);
+        let begun = self.build_snapshot_send(request, &hold);
         if begun.is_err() {
             hold.index.store(LogHold::NOTHING, SeqCst);
         }
         begun
     }
 
-    fn freeze(
+    fn build_snapshot_send(
         &self,
         request: SnapshotRequest,
         hold: &Arc<LogHold>,

@@ -77,12 +77,12 @@ fn receive(
     let engine = MemoryEngine::new();
     let store = store(engine.clone());
     let mut receiver = store.receive_snapshot(StoreId(1), header.clone()).unwrap();
-    let result = frames.iter().try_for_each(|frame| receiver.take(frame).map(drop));
+    let result = frames.iter().try_for_each(|frame| receiver.add_frame(frame).map(drop));
     (engine, result.and_then(|()| receiver.finish()))
 }
 
 /// Recomputes the checksums of `frames`.
-fn summed(mut frames: Vec<SnapshotFrame>) -> Vec<SnapshotFrame> {
+fn with_checksums(mut frames: Vec<SnapshotFrame>) -> Vec<SnapshotFrame> {
     let mut sum = 0;
     for frame in &mut frames {
         sum = checksum(sum, &frame.entries);
@@ -123,7 +123,7 @@ fn entries_outside_of_the_range_are_refused() {
     ] {
         let (header, mut frames) = snapshot();
         frames[1].entries.push(foreign.clone());
-        let (engine, result) = receive(&header, &summed(frames));
+        let (engine, result) = receive(&header, &with_checksums(frames));
         assert!(matches!(result, Err(SnapshotError::Refused(_))), "{foreign:?}: {result:?}");
         assert_eq!(engine.files().unwrap(), [0; 0]);
     }
@@ -140,7 +140,7 @@ fn damaged_and_missing_frames_are_detected() {
     };
     let mut swapped = frames.clone();
     swapped[0].entries.swap(0, 1);
-    for frames in [damaged, without(0), without(1), without(2), summed(swapped)] {
+    for frames in [damaged, without(0), without(1), without(2), with_checksums(swapped)] {
         let (engine, result) = receive(&header, &frames);
         assert!(matches!(result, Err(SnapshotError::Refused(_))), "{frames:?}: {result:?}");
         assert_eq!(engine.files().unwrap(), [0; 0]);

@@ -76,7 +76,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
                     continue;
                 };
                 let range = crdb_keys::RangeId(range.range_id);
-                let closed = cluster.handle(node).closed_of(range).unwrap();
+                let closed = cluster.handle(node).closed_timestamp_of(range).unwrap();
                 if closed.is_zero() || cluster.leaseholder(range.get()) == Some(node) {
                     continue;
                 }
@@ -97,7 +97,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
 }
 
 /// Counts the follower reads whose result differs from the leaseholder's.
-fn contradicted(cluster: &mut Cluster, answered: &[Answered]) -> usize {
+fn count_mismatched_reads(cluster: &mut Cluster, answered: &[Answered]) -> usize {
     let differs = |(name, read, value): &&Answered| {
         let mut request = get(name);
         request.header.get_or_insert_default().read_timestamp = Some((*read).into());
@@ -115,7 +115,7 @@ fn a_follower_reads_what_the_leaseholder_reads() {
         assert!(answered.len() > 20, "seed {seed}: {} answers", answered.len());
         let found = answered.iter().filter(|(_, _, value)| value.is_some()).count();
         assert!(found > 5, "seed {seed}: {found} values");
-        assert_eq!(contradicted(&mut cluster, &answered), 0, "seed {seed}");
+        assert_eq!(count_mismatched_reads(&mut cluster, &answered), 0, "seed {seed}");
     }
 }
 
@@ -134,7 +134,7 @@ fn a_follower_read_above_the_closed_timestamp_is_detected() {
     }
     let found = (1..=12).any(|seed| {
         let (mut cluster, answered) = run(seed, planted, 20_000_000);
-        contradicted(&mut cluster, &answered) > 0
+        count_mismatched_reads(&mut cluster, &answered) > 0
     });
     assert!(found);
 }

@@ -15,7 +15,7 @@ use crate::cluster::{Cluster, get, put, split, transfer};
 const NAMES: [&str; 4] = ["a", "h", "p", "x"];
 
 /// Applies one random request or fault to the cluster, or nothing.
-fn disturb(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
+fn apply_random_event(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
     let name = NAMES[rng.random_range(0..NAMES.len())];
     let (node, other) = (rng.random_range(1..=4), rng.random_range(1..=4));
     let mut request = match rng.random_range(0..24) {
@@ -84,7 +84,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
         Some(Box::new(move |from, to, batch| sent.borrow_mut().push(describe(from, to, batch))));
     let mut busy_ticks = 0;
     for round in 0..60 {
-        disturb(&mut cluster, &mut rng, round);
+        apply_random_event(&mut cluster, &mut rng, round);
         for _ in 0..rng.random_range(1..25) {
             let up: Vec<_> = (1..=4).filter(|id| cluster.is_up(*id)).collect();
             let stores: Vec<_> = up.into_iter().map(|id| cluster.handle(id)).collect();
@@ -96,7 +96,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
                 seen.borrow_mut().extend(store.ranges().into_iter().map(|status| {
                     let range = RangeId(status.descriptor.range_id);
                     let lease = store.lease_of(range, cluster.now);
-                    format!("{store:?}: {status:?} {lease:?} {:?}", store.closed_of(range))
+                    format!("{store:?}: {status:?} {lease:?} {:?}", store.closed_timestamp_of(range))
                 }));
             }
         }
@@ -140,7 +140,7 @@ fn an_idle_range_leaves_the_fast_path_only_for_the_replicate_queue() {
     let after = done(&cluster);
     let (ticks, checks) = (after.0 - before.0, after.1 - before.1);
     // A leader that has just sent heartbeats becomes idle with the next tick.
-    assert!(checks > 0 && ticks <= 2 * checks, "{ticks} busy ticks for {checks} looks");
+    assert!(checks > 0 && ticks <= 2 * checks, "{ticks} busy ticks for {checks} queue checks");
     let holder = cluster.leaseholder(4).unwrap();
     assert_eq!(cluster.get(holder, "a").unwrap().as_deref(), Some("1"));
 }

@@ -98,7 +98,7 @@ fn queued_writes_fail_unambiguously_when_the_lease_is_lost() {
 
 /// Starts 30 concurrent writes of 500 bytes and returns how many succeed. The others must be
 /// rejected.
-fn done_of_thirty(configure: fn(&mut StoreConfig)) -> usize {
+fn count_successful_writes(configure: fn(&mut StoreConfig)) -> usize {
     let mut cluster = Cluster::three(configure);
     let holder = cluster.leaseholder(4).unwrap();
     let calls = puts(&mut cluster, holder, 30);
@@ -132,7 +132,7 @@ fn writes_beyond_the_queue_limits_are_rejected() {
         },
     ];
     for (n, bound) in bounds.into_iter().enumerate() {
-        let done = done_of_thirty(bound);
+        let done = count_successful_writes(bound);
         assert!((2..10).contains(&done), "{n}: {done} are done");
     }
 }
@@ -267,7 +267,7 @@ fn the_right_side_inherits_the_closed_timestamp_of_the_split_command() {
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(5).is_some());
     let closed: Vec<Timestamp> =
-        (1..=3).filter_map(|id| cluster.handle(id).closed_of(RangeId(5))).collect();
+        (1..=3).filter_map(|id| cluster.handle(id).closed_timestamp_of(RangeId(5))).collect();
     let highest = closed.into_iter().max().unwrap();
     let at = Timestamp::new(highest.wall_nanos - 100_000_000, 0);
     let holder = cluster.leaseholder(5).unwrap();

@@ -51,7 +51,7 @@ fn the_log_is_kept_for_a_responsive_follower_up_to_the_lag_limit() {
 }
 
 /// Checks that a log of 80 writes shrinks by less than `most` bytes per tick until it is short.
-fn is_cut_by(most: u64, configure: fn(&mut StoreConfig)) {
+fn check_truncation_rate(most: u64, configure: fn(&mut StoreConfig)) {
     let mut cluster = Cluster::three(configure);
     let holder = cluster.leaseholder(4).unwrap();
     let calls = puts(&mut cluster, holder, 80);
@@ -59,7 +59,7 @@ fn is_cut_by(most: u64, configure: fn(&mut StoreConfig)) {
         calls.iter().all(|(_, call)| cluster.responses.contains_key(call))
     });
     let bytes = |cluster: &Cluster| cluster.status(holder, 4).unwrap().log_bytes;
-    cluster.wait("the log is shown", |cluster| bytes(cluster) > 30_000);
+    cluster.wait("the status reports the log size", |cluster| bytes(cluster) > 30_000);
     let mut before = bytes(&cluster);
     while before > 2_000 {
         cluster.run(Duration::from_millis(100));
@@ -77,11 +77,11 @@ fn long_logs(config: &mut StoreConfig) {
 
 #[test]
 fn a_long_log_is_cut_piece_by_piece() {
-    is_cut_by(7_000, |config| {
+    check_truncation_rate(7_000, |config| {
         long_logs(config);
         config.limits.truncated_entries_max = 10;
     });
-    is_cut_by(4_000, |config| {
+    check_truncation_rate(4_000, |config| {
         long_logs(config);
         config.limits.truncated_bytes_max = 3_000;
     });
@@ -93,7 +93,7 @@ fn short_logs(config: &mut StoreConfig) {
 }
 
 /// Makes `count` writes of about 600 log bytes, 30 ms apart.
-fn write_on(cluster: &mut Cluster, count: usize) {
+fn write_periodically(cluster: &mut Cluster, count: usize) {
     for n in 0..count {
         assert_eq!(outcome(&cluster.routed("a", &put("a", &"y".repeat(500)))), "ok", "{n}");
         cluster.run(Duration::from_millis(30));
@@ -105,26 +105,26 @@ fn log_bytes(cluster: &Cluster) -> u64 {
 }
 
 /// A cluster in which n3 was down for so long that it needs a snapshot, and is up again.
-fn with_one_cut_off(configure: fn(&mut StoreConfig)) -> Cluster {
+fn with_lagging_node(configure: fn(&mut StoreConfig)) -> Cluster {
     let mut cluster = Cluster::three(configure);
     cluster.crash(3, usize::MAX);
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(4).is_some());
     cluster.run(Duration::from_secs(3));
-    write_on(&mut cluster, 30);
+    write_periodically(&mut cluster, 30);
     assert!(log_bytes(&cluster) < 6_000, "the log is not cut");
     cluster.start(3);
     cluster.publish_stores();
     cluster
 }
 
-fn has_all(cluster: &Cluster, id: u32) -> bool {
+fn is_caught_up(cluster: &Cluster, id: u32) -> bool {
     let applied = |id| cluster.status(id, 4).map(|status| status.applied_index);
     cluster.leaseholder(4).is_some_and(|holder| applied(id) == applied(holder))
 }
 
 #[test]
 fn a_snapshot_that_never_arrives_holds_the_log_up_to_a_bound() {
-    let mut cluster = with_one_cut_off(|config| {
+    let mut cluster = with_lagging_node(|config| {
         short_logs(config);
         config.limits.log_bytes_lag_max = 10_000;
         config.limits.snapshot_log_ratio = 0;
@@ -132,11 +132,11 @@ fn a_snapshot_that_never_arrives_holds_the_log_up_to_a_bound() {
     cluster.lose_snapshots = true;
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
-    write_on(&mut cluster, 15);
+    write_periodically(&mut cluster, 15);
     cluster.run(Duration::from_millis(100));
     let kept = log_bytes(&cluster);
     assert!((7_500..10_000).contains(&kept), "{kept} bytes are left of what follows it");
-    write_on(&mut cluster, 50);
+    write_periodically(&mut cluster, 50);
     let kept = log_bytes(&cluster);
     assert!(kept < 12_000, "{kept} bytes are left");
     assert_eq!(cluster.snapshots_sent, 1);
@@ -144,14 +144,14 @@ fn a_snapshot_that_never_arrives_holds_the_log_up_to_a_bound() {
 
 #[test]
 fn the_log_after_a_large_snapshot_is_kept_longer() {
-    let mut cluster = with_one_cut_off(|config| {
+    let mut cluster = with_lagging_node(|config| {
         short_logs(config);
         config.limits.log_bytes_lag_max = 10_000;
     });
     cluster.lose_snapshots = true;
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
-    write_on(&mut cluster, 50);
+    write_periodically(&mut cluster, 50);
     // The snapshot is as large as all earlier writes, so several times that much log is kept.
     let kept = log_bytes(&cluster);
     assert!(kept > 25_000, "{kept} bytes are left of what follows it");
@@ -167,7 +167,7 @@ fn the_log_before_a_snapshot_is_truncated_during_its_transfer() {
     cluster.crash(3, usize::MAX);
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(4).is_some());
     cluster.run(Duration::from_secs(3));
-    write_on(&mut cluster, 100);
+    write_periodically(&mut cluster, 100);
     cluster.start(3);
     cluster.publish_stores();
     cluster.lose_snapshots = true;
@@ -175,12 +175,12 @@ fn the_log_before_a_snapshot_is_truncated_during_its_transfer() {
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
     cluster.run(Duration::from_secs(1));
     let kept = log_bytes(&cluster);
-    assert!(kept < 1_500, "{kept} bytes are left, and nobody needs them");
+    assert!(kept < 1_500, "{kept} bytes are left that no replica needs");
 }
 
 #[test]
 fn a_replica_that_is_unresponsive_during_a_snapshot_needs_no_second_one() {
-    let mut cluster = with_one_cut_off(short_logs);
+    let mut cluster = with_lagging_node(short_logs);
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
     cluster.filter = Some(Box::new(|from, _, batch| {
@@ -189,26 +189,26 @@ fn a_replica_that_is_unresponsive_during_a_snapshot_needs_no_second_one() {
         }
     }));
     // Longer than the time after which a replica counts as unresponsive.
-    write_on(&mut cluster, 150);
+    write_periodically(&mut cluster, 150);
     cluster.filter = None;
-    cluster.wait("n3 has it all", |cluster| has_all(cluster, 3));
+    cluster.wait("n3 has it all", |cluster| is_caught_up(cluster, 3));
     assert_eq!(cluster.snapshots_sent, 1);
 }
 
 #[test]
 fn a_replica_without_progress_after_its_snapshot_stops_holding_the_log() {
-    let mut cluster = with_one_cut_off(|config| {
+    let mut cluster = with_lagging_node(|config| {
         short_logs(config);
         config.limits.snapshot_progress_timeout = Duration::from_secs(1);
     });
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
     cluster.cut.extend([(3, 1), (3, 2)]);
-    write_on(&mut cluster, 150);
+    write_periodically(&mut cluster, 150);
     let kept = log_bytes(&cluster);
     assert!(kept < 6_000, "{kept} bytes are left");
     cluster.cut.clear();
-    cluster.wait("n3 has it all", |cluster| has_all(cluster, 3));
+    cluster.wait("n3 has it all", |cluster| is_caught_up(cluster, 3));
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn a_new_leader_keeps_the_log_for_replicas_it_has_not_heard_from() {
             batch.messages.retain(|message| message.range_id != 4);
         }
     }));
-    write_on(&mut cluster, 40);
+    write_periodically(&mut cluster, 40);
     assert!(log_bytes(&cluster) > 20_000);
     // At first the new leader receives nothing from the lagging replica.
     cluster.cut.insert((lagging, target));
@@ -233,7 +233,7 @@ fn a_new_leader_keeps_the_log_for_replicas_it_has_not_heard_from() {
     let kept = log_bytes(&cluster);
     assert!(kept > 20_000, "{kept} bytes are left");
     cluster.filter = None;
-    cluster.wait("all have it all", |cluster| has_all(cluster, lagging));
+    cluster.wait("all have it all", |cluster| is_caught_up(cluster, lagging));
 }
 
 #[test]

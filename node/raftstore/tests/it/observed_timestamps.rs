@@ -49,7 +49,7 @@ fn is_uncertain(response: &BatchResponse) -> bool {
 
 /// Starts three nodes and sets the leaseholder's clock 400 ms ahead. Returns the cluster, that
 /// node, and a node with a correct clock.
-fn one_ahead() -> (Cluster, u32, u32) {
+fn with_fast_leaseholder_clock() -> (Cluster, u32, u32) {
     let mut cluster = Cluster::of_three();
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(4).is_some());
     let ahead = cluster.leaseholder(4).expect("just waited for it");
@@ -59,21 +59,21 @@ fn one_ahead() -> (Cluster, u32, u32) {
     (cluster, ahead, right)
 }
 
-fn give_lease(cluster: &mut Cluster, from: u32, to: u32) {
+fn transfer_lease(cluster: &mut Cluster, from: u32, to: u32) {
     assert_eq!(cluster.request(from, transfer("a", to)).error, None);
     cluster.wait("the lease to move", |cluster| cluster.leaseholder(4) == Some(to));
 }
 
 #[test]
 fn a_value_written_under_another_lease_is_uncertain() {
-    let (mut cluster, ahead, right) = one_ahead();
+    let (mut cluster, ahead, right) = with_fast_leaseholder_clock();
     let written = cluster.request(ahead, put("a", "1"));
     assert_eq!(outcome(&written), "ok");
     // The reader begins after the write was acknowledged, at a node that has not seen the write yet
     // and whose clock is still behind it.
     let observed = Timestamp::new(cluster.wall_nanos(), 0);
     assert!(observed < written.write_timestamp.unwrap().into(), "the clocks are not apart");
-    give_lease(&mut cluster, ahead, right);
+    transfer_lease(&mut cluster, ahead, right);
     let response = read(&mut cluster, right, observed);
     assert!(is_uncertain(&response), "{response:?}");
 
@@ -86,8 +86,8 @@ fn a_value_written_under_another_lease_is_uncertain() {
 
 #[test]
 fn a_commit_above_its_intent_is_uncertain() {
-    let (mut cluster, ahead, right) = one_ahead();
-    give_lease(&mut cluster, ahead, right);
+    let (mut cluster, ahead, right) = with_fast_leaseholder_clock();
+    transfer_lease(&mut cluster, ahead, right);
     // The first read under the new lease fixes the lower limit for observed timestamps.
     let now = cluster.handle(right).clock().now();
     assert_eq!(read(&mut cluster, right, now).error, None);

@@ -444,7 +444,7 @@ fn messages_that_would_stop_raft_are_dropped() {
 }
 
 /// Whether every node's descriptor of the table range has at least four replicas of `kind`.
-fn has_four(cluster: &Cluster, kind: kv::ReplicaType) -> bool {
+fn has_four_replicas(cluster: &Cluster, kind: kv::ReplicaType) -> bool {
     cluster.nodes.keys().all(|id| {
         let status = cluster.status(*id, 4).unwrap();
         status.descriptor.replicas.iter().filter(|replica| replica.r#type() == kind).count() >= 4
@@ -474,10 +474,10 @@ fn a_late_vote_does_not_displace_the_bounds_of_the_others() {
     let promote = (2..=5).map(StoreId).collect();
     let promote = ReplicaChange::Promote { promote, demote: Vec::new() };
     change(&mut cluster, "a joint configuration", promote, |cluster| {
-        has_four(cluster, kv::ReplicaType::VoterIncoming)
+        has_four_replicas(cluster, kv::ReplicaType::VoterIncoming)
     });
     change(&mut cluster, "five voters", ReplicaChange::LeaveJoint, |cluster| {
-        has_four(cluster, kv::ReplicaType::Voter)
+        has_four_replicas(cluster, kv::ReplicaType::Voter)
     });
     // Only s4 stays up, and campaigns.
     for id in [1, 2, 3, 5] {

@@ -86,13 +86,13 @@ fn duration(text: Option<&str>) -> Result<Duration, Box<dyn Error>> {
 
 impl World {
     /// Addresses `request` to the current range.
-    fn about(&self, mut request: BatchRequest) -> BatchRequest {
+    fn address_to_range(&self, mut request: BatchRequest) -> BatchRequest {
         request.header.get_or_insert_default().range_id = self.range;
         request
     }
 
-    fn ask(&mut self, id: u32, request: BatchRequest) -> BatchResponse {
-        let request = self.about(request);
+    fn send_request(&mut self, id: u32, request: BatchRequest) -> BatchResponse {
+        let request = self.address_to_range(request);
         self.cluster.request(id, request)
     }
 
@@ -194,7 +194,7 @@ impl World {
             "put" => {
                 let id = node(args.next_pos())?;
                 let (key, value) = args.next_key().ok_or("what?")?;
-                let response = self.ask(id, put(key, value));
+                let response = self.send_request(id, put(key, value));
                 writeln!(out, "{}", outcome(&response))?;
             }
             // fill n1 100 size=1000: that many puts of that size
@@ -204,7 +204,7 @@ impl World {
                 let size: usize = args.take_key("size").ok_or("how large?")?.parse()?;
                 let value = "x".repeat(size);
                 for i in 0..count {
-                    let response = self.ask(id, put(&format!("fill{i}"), &value));
+                    let response = self.send_request(id, put(&format!("fill{i}"), &value));
                     if response.error.is_some() {
                         writeln!(out, "{i}: {}", outcome(&response))?;
                     }
@@ -212,8 +212,8 @@ impl World {
             }
             "get" => {
                 let id = node(args.next_pos())?;
-                let response = self.ask(id, get(args.next_pos().ok_or("what?")?));
-                writeln!(out, "{}", found(&response))?;
+                let response = self.send_request(id, get(args.next_pos().ok_or("what?")?));
+                writeln!(out, "{}", format_read(&response))?;
             }
             // past n2 a 4s: a read that far in the past, by any replica
             "past" => {
@@ -222,8 +222,8 @@ impl World {
                 let ago = duration(args.next_pos())?;
                 let wall_nanos = self.cluster.wall_nanos() - u64::try_from(ago.as_nanos())?;
                 let read = Timestamp::new(wall_nanos, 0);
-                let response = self.ask(id, cluster::get_nearest(&name, read));
-                writeln!(out, "{}", found(&response))?;
+                let response = self.send_request(id, cluster::get_nearest(&name, read));
+                writeln!(out, "{}", format_read(&response))?;
             }
             // gc n1 4s: garbage collection with a threshold that far in the past
             "gc" => {
@@ -232,20 +232,20 @@ impl World {
                 let wall_nanos = self.cluster.wall_nanos() - u64::try_from(ago.as_nanos())?;
                 let status = self.cluster.status(id, self.range).ok_or("no such range")?;
                 let threshold = Timestamp::new(wall_nanos, 0);
-                let response = self.ask(id, cluster::gc(&status.descriptor, threshold));
+                let response = self.send_request(id, cluster::gc(&status.descriptor, threshold));
                 writeln!(out, "{}", ranges_outcome(&response))?;
             }
             "increment" => {
                 let id = node(args.next_pos())?;
                 let key = args.next_pos().ok_or("what?")?;
-                let response = self.ask(id, increment(key, 1));
+                let response = self.send_request(id, increment(key, 1));
                 writeln!(out, "{}", outcome(&response))?;
             }
             // begin n1 a=1: starts a put; `response` prints its result later
             "begin" => {
                 let id = node(args.next_pos())?;
                 let (key, value) = args.next_key().ok_or("what?")?;
-                let call = self.cluster.call(id, self.about(put(key, value)));
+                let call = self.cluster.call(id, self.address_to_range(put(key, value)));
                 self.cluster.settle();
                 writeln!(out, "call {call}")?;
             }
@@ -295,12 +295,12 @@ impl World {
             _ => cluster::range_status(args.next_pos().ok_or("of which key?")?),
         };
         if name == "begin_split" {
-            let call = self.cluster.call(id, self.about(request));
+            let call = self.cluster.call(id, self.address_to_range(request));
             self.cluster.settle();
             writeln!(out, "call {call}")?;
             return Ok(true);
         }
-        let response = self.ask(id, request);
+        let response = self.send_request(id, request);
         writeln!(out, "{}", ranges_outcome(&response))?;
         Ok(true)
     }
@@ -316,7 +316,7 @@ impl World {
                     if !self.cluster.is_up(id) {
                         continue;
                     }
-                    let closed = self.cluster.handle(id).closed_of(RangeId(self.range));
+                    let closed = self.cluster.handle(id).closed_timestamp_of(RangeId(self.range));
                     let closed = closed.unwrap_or_default();
                     if closed.is_zero() {
                         writeln!(out, "n{id} nothing")?;
@@ -382,7 +382,7 @@ impl World {
 }
 
 /// Formats the result of a read.
-fn found(response: &BatchResponse) -> String {
+fn format_read(response: &BatchResponse) -> String {
     match response.error {
         None => cluster::value_of(response).unwrap_or_else(|| "none".into()),
         Some(_) => outcome(response),

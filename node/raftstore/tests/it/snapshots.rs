@@ -112,7 +112,7 @@ fn an_ingesting_replica_appends_but_serves_nothing() {
     cluster.run(Duration::from_secs(4));
     assert!(cluster.status(3, 4).unwrap().last_index >= last + 18);
     assert_eq!(data(&cluster, 3), old);
-    assert_eq!(cluster.handle(3).closed_of(RangeId(4)), Some(Timestamp::ZERO));
+    assert_eq!(cluster.handle(3).closed_timestamp_of(RangeId(4)), Some(Timestamp::ZERO));
     // Ingest one of the two column families.
     cluster.work_parts = 1;
     cluster.run(Duration::from_secs(1));
@@ -128,7 +128,7 @@ fn an_ingesting_replica_appends_but_serves_nothing() {
     cluster.publish_stores();
     wait_until_caught_up(&mut cluster, "once its data is in");
     cluster.run(Duration::from_secs(4));
-    assert!(cluster.handle(3).closed_of(RangeId(4)) > Some(Timestamp::ZERO));
+    assert!(cluster.handle(3).closed_timestamp_of(RangeId(4)) > Some(Timestamp::ZERO));
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn a_replica_that_cannot_catch_up_counts_as_missing_and_holds_no_log() {
         let status = cluster.status(holder, 4).unwrap();
         assert!(status.under_replicated, "a replica without its data counts as one");
         assert_eq!(status.live_voters, 3);
-        assert!(status.log_bytes < 6_000, "{} bytes are kept for nobody", status.log_bytes);
+        assert!(status.log_bytes < 6_000, "{} bytes are kept that no replica needs", status.log_bytes);
     }
     cluster.refuse_snapshots = false;
     wait_until_caught_up(&mut cluster, "once there is room");

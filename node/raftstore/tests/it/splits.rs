@@ -136,7 +136,7 @@ fn a_follower_that_missed_a_split_and_its_log_gets_a_snapshot_of_each_side() {
 }
 
 /// Drops all messages of r4 to n3, so that n3 does not learn of the split.
-fn starve_left(cluster: &mut Cluster) {
+fn drop_left_messages(cluster: &mut Cluster) {
     cluster.filter = Some(Box::new(|_, to, batch| {
         if to == 3 {
             batch.messages.retain(|message| message.range_id != 4);
@@ -150,7 +150,7 @@ fn starve_left(cluster: &mut Cluster) {
 fn a_store_makes_no_replica_of_the_right_side_before_it_applied_the_split() {
     let mut cluster = Cluster::of_three();
     assert_eq!(outcome(&cluster.put(1, "x", "1")), "ok");
-    starve_left(&mut cluster);
+    drop_left_messages(&mut cluster);
     assert_eq!(outcome(&cluster.request(1, split("m", 5, None))), "ok");
     for i in 0..10 {
         assert_eq!(outcome(&cluster.routed("x", &put("x", &i.to_string()))), "ok");
@@ -184,7 +184,7 @@ fn replace_right_on_third() -> Cluster {
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
     // Wait until a heartbeat has told the followers that the write is committed.
     cluster.run(Duration::from_millis(300));
-    starve_left(&mut cluster);
+    drop_left_messages(&mut cluster);
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(5).is_some());
     let (third, fourth) = (StoreId(3), StoreId(4));

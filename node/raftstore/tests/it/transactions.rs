@@ -370,7 +370,7 @@ impl World {
         Ok(true)
     }
 
-    fn look(&mut self, out: &mut String) -> Outcome<()> {
+    fn show_state(&mut self, out: &mut String) -> Outcome<()> {
         self.cluster.settle();
         for (name, id) in self.calls.clone() {
             let line = if let Some(response) = self.cluster.responses.get(&id).cloned() {
@@ -444,7 +444,7 @@ impl goldenscript::Runner for World {
         let background = args.take_key("call").map(str::to_owned);
         let request = match name {
             "look" => {
-                self.look(&mut out)?;
+                self.show_state(&mut out)?;
                 return Ok(out);
             }
             "get" | "scan" => self.reads(name, &mut args)?,
@@ -467,7 +467,7 @@ impl goldenscript::Runner for World {
             }
             Some(call) => {
                 self.calls.insert(call, self.cluster.call(node, request));
-                self.look(&mut out)?;
+                self.show_state(&mut out)?;
             }
         }
         Ok(out)

@@ -103,6 +103,6 @@ fn a_change_of_one_zone_among_a_thousand_costs_one_queue_check() {
         cluster.handle(1).counts().queue_checks - before
     };
     assert!(checks(None) >= 1_000, "every range has a new configuration");
-    assert_eq!(checks(None), 0, "ticks cost no look");
+    assert_eq!(checks(None), 0, "ticks trigger no queue check");
     assert_eq!(checks(Some(500)), 1);
 }

@@ -307,7 +307,7 @@ impl Cluster {
         ids.iter().for_each(|id| self.set_clock(*id));
         while self.flights.0.front().is_some_and(|(at, _)| *at <= self.now) {
             let (_, flight) = self.flights.0.pop_front().unwrap();
-            self.land(flight);
+            self.deliver(flight);
         }
         for id in ids {
             let node = &self.nodes[&id];
@@ -337,7 +337,7 @@ impl Cluster {
         }
     }
 
-    fn land(&mut self, flight: InFlight) {
+    fn deliver(&mut self, flight: InFlight) {
         let (to, input) = match flight {
             InFlight::Batch { from, to, batch } => (to, Input::Raft { from: StoreId(from), batch }),
             InFlight::Snapshot { from, to, id, send } => {
@@ -619,7 +619,7 @@ pub(crate) fn receive(
 ) -> Result<ReceivedSnapshot, SnapshotError> {
     let mut receiver = store.receive_snapshot(StoreId(from), send.header)?;
     while let Some(frame) = send.stream.next_frame()? {
-        receiver.take(&frame)?;
+        receiver.add_frame(&frame)?;
     }
     receiver.finish()
 }

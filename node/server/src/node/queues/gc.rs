@@ -86,7 +86,7 @@ impl Schedule {
             if let Some(range) = gc.store.range(id).filter(|range| range.is_leaseholder) {
                 let (now, ttl) = (gc.clock.now(), gc_ttl_of(&configs, &range));
                 let kept = Timestamp::new(now.wall_nanos.saturating_sub(crdb_keys::nanos(ttl)), 0);
-                let closed = gc.store.closed_of(id).unwrap_or_default();
+                let closed = gc.store.closed_timestamp_of(id).unwrap_or_default();
                 let threshold = kept.min(closed).min(self.protected);
                 let sweep = self.sweeps.entry(id).or_default();
                 if let Some(turn) = sweep.next_turn(&range, threshold, (now, ttl), &gc.limits) {

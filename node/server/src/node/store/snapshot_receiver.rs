@@ -78,7 +78,7 @@ impl SnapshotReceiver {
         let mut receiver = self.store.receive_snapshot(from, header).map_err(refused)?;
         while let Some(frame) = frames.blocking_recv() {
             self.check_space(frame.encoded_len() as u64)?;
-            if receiver.take(&frame).map_err(refused)? {
+            if receiver.add_frame(&frame).map_err(refused)? {
                 break;
             }
         }
