@@ -86,7 +86,7 @@ impl Settings {
 
     /// Returns a setting's value as text, and whether it was set explicitly.
     #[must_use]
-    pub fn shown(&self, setting: &Definition) -> (String, bool) {
+    pub fn display_value(&self, setting: &Definition) -> (String, bool) {
         let index = registry::ALL.iter().position(|known| known.name == setting.name);
         match index.and_then(|index| self.slots.get(index)) {
             Some(slot) => {
@@ -149,10 +149,10 @@ mod tests {
         assert!(!settings.get(FOLLOWER_READS_ENABLED));
         assert_eq!(settings.get(MAX_BUFFERED_WRITES), ByteSize(4 << 20));
         let target = find("kv.closed_timestamp.target_duration").unwrap();
-        assert_eq!(settings.shown(target), ("250ms".to_owned(), true));
+        assert_eq!(settings.display_value(target), ("250ms".to_owned(), true));
         assert!(settings.load([]).is_empty());
         assert_eq!(settings.get(CLOSED_TIMESTAMP_TARGET), Duration::from_secs(3));
-        assert_eq!(settings.shown(target), ("3s".to_owned(), false));
+        assert_eq!(settings.display_value(target), ("3s".to_owned(), false));
     }
 
     #[test]

@@ -77,7 +77,7 @@ impl Version {
 
     /// Unpacks a version from a message or record. 0, which predates versions, means the first.
     #[must_use]
-    pub fn named(bits: u64) -> Self {
+    pub fn from_wire(bits: u64) -> Self {
         if bits == 0 { Self::FIRST } else { Self::from_bits(bits) }
     }
 
@@ -219,9 +219,9 @@ mod tests {
         assert!(versions.windows(2).all(|pair| pair[0].bits() < pair[1].bits()));
         for (text, version) in texts.iter().zip(versions) {
             assert_eq!(version.to_string(), *text);
-            assert_eq!(Version::named(version.bits()), version);
+            assert_eq!(Version::from_wire(version.bits()), version);
         }
-        assert_eq!(Version::named(0), Version::FIRST);
+        assert_eq!(Version::from_wire(0), Version::FIRST);
         for text in ["", "1", "0.0", "0.1-", "0.1-x", "-1.0", "1.2.3", "99999.0"] {
             assert_eq!(text.parse::<Version>(), Err(ParseVersionError), "{text}");
         }

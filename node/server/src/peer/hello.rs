@@ -138,10 +138,10 @@ pub fn check(
         let theirs = hello.from_store_uuid.clone();
         return Err(HelloRefusal::CallerStoreMismatch { from, known, theirs });
     }
-    let theirs = Version::named(hello.newest_version);
+    let theirs = Version::from_wire(hello.newest_version);
     let fits = own.version.get().check(Version::FIRST, theirs);
     fits.map_err(|error| HelloRefusal::TooOld { from, error })?;
-    let active = Version::named(hello.active_version);
+    let active = Version::from_wire(hello.active_version);
     active.check(Version::FIRST, Version::NEWEST).map_err(HelloRefusal::OwnTooOld)?;
     Ok(from)
 }

@@ -48,7 +48,7 @@ pub(super) fn column(name: &str) -> Result<Column> {
 /// The value of a setting, with the type of its column.
 pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
     let setting = setting(name)?;
-    let (text, _) = info.node.settings.shown(setting);
+    let (text, _) = info.node.settings.display_value(setting);
     Ok(match setting.kind {
         Kind::Bool => Datum::Bool(text == "true"),
         Kind::Int { .. } => Datum::Int(text.parse().unwrap_or_default()),
@@ -70,7 +70,7 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
 pub(crate) fn rows(info: &SessionInfo, also_internal: bool) -> Vec<Row> {
     let listed = all().iter().filter(|setting| also_internal || setting.public);
     let row = |setting: &Definition| {
-        let (value, overridden) = info.node.settings.shown(setting);
+        let (value, overridden) = info.node.settings.display_value(setting);
         vec![
             Datum::text(setting.name),
             Datum::text(value),

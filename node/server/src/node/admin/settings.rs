@@ -24,7 +24,7 @@ pub(super) fn list(
         request.names.is_empty() || request.names.iter().any(|name| name == setting.name)
     });
     let settings = listed.map(|setting| {
-        let (value, overridden) = values.shown(setting);
+        let (value, overridden) = values.display_value(setting);
         Setting {
             name: setting.name.to_owned(),
             value,

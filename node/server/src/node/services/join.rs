@@ -47,7 +47,7 @@ pub(super) async fn admit(
         return Err(status(Code::InvalidArgument, CALLER_IS_ADDRESSEE, text, ""));
     }
     let (oldest, newest) = (descriptor.oldest_version, descriptor.newest_version);
-    let fits = process.version.get().check(Version::named(oldest), Version::named(newest));
+    let fits = process.version.get().check(Version::from_wire(oldest), Version::from_wire(newest));
     fits.map_err(|error| status(Code::FailedPrecondition, OTHER_VERSION, &error.to_string(), ""))?;
     let Some(member) = slot.member() else {
         return Err(status(Code::Unavailable, STARTING, "this node is starting", ""));

@@ -228,7 +228,7 @@ impl FormationDriver<'_> {
             node_id: response.node_id,
             bootstrap: None,
         };
-        let version = Version::named(response.active_version);
+        let version = Version::from_wire(response.active_version);
         version.check_own().map_err(NodeError::Version)?;
         self.process.save_membership(&member, version, || true)?;
         self.process.forming.machine.lock().set_member(response.cluster_id.clone());
