@@ -145,11 +145,11 @@ impl WriteBatch {
             let tag = input.split_to(1).first().copied().unwrap_or_default();
             let family = Family::from_code(tag & 0x0f)
                 .ok_or_else(|| Error::corrupt(WHAT, format!("no family in tag {tag:#04x}")))?;
-            let first = take(&mut input)?;
+            let first = decode_field(&mut input)?;
             batch.push(match tag >> 4 {
-                0 => Op::Put { family, key: first, value: take(&mut input)? },
+                0 => Op::Put { family, key: first, value: decode_field(&mut input)? },
                 1 => Op::Delete { family, key: first },
-                2 => Op::DeleteRange { family, start: first, end: take(&mut input)? },
+                2 => Op::DeleteRange { family, start: first, end: decode_field(&mut input)? },
                 _ => return Err(Error::corrupt(WHAT, format!("no write in tag {tag:#04x}"))),
             });
         }
@@ -184,7 +184,7 @@ fn put_len(out: &mut BytesMut, len: usize) {
     }
 }
 
-fn take(input: &mut Bytes) -> Result<Bytes, Error> {
+fn decode_field(input: &mut Bytes) -> Result<Bytes, Error> {
     let mut len = 0_usize;
     for shift in (0..35).step_by(7) {
         if input.is_empty() {

@@ -28,7 +28,7 @@ impl Arena {
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
         let bytes = key.len() + value.len();
         if bytes > self.chunk.capacity() - self.chunk.len() {
-            self.cut();
+            self.seal_chunk();
             // A large row gets its own allocation.
             if bytes > CHUNK_MAX / 8 {
                 let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
@@ -45,11 +45,11 @@ impl Arena {
 
     /// Returns the rows in insertion order.
     pub(super) fn into_rows(mut self) -> Vec<KeyValue> {
-        self.cut();
+        self.seal_chunk();
         self.rows
     }
 
-    fn cut(&mut self) {
+    fn seal_chunk(&mut self) {
         // If a large row ends a chunk early, release its unused capacity and start small again.
         if self.chunk.len() < self.chunk.capacity() / 2 {
             self.chunk.shrink_to_fit();
