@@ -175,7 +175,7 @@ impl ZoneConfig {
 
     /// This configuration, with the fields it does not set taken from `parent`.
     #[must_use]
-    pub fn over(&self, parent: &Self) -> Self {
+    pub fn inherit_from(&self, parent: &Self) -> Self {
         let sets = |own: &Option<Vec<Conjunction>>, parent: &Option<Vec<Conjunction>>| {
             own.as_ref().or(parent.as_ref()).cloned()
         };
@@ -195,7 +195,7 @@ impl ZoneConfig {
 
     /// The value of a field as SQL prints it, without quotes; none if the field is not set.
     pub(crate) fn text(&self, field: Field) -> Option<String> {
-        let of_sets = |sets: &Option<Vec<Conjunction>>| sets.as_deref().map(constraint::text);
+        let from_sets = |sets: &Option<Vec<Conjunction>>| sets.as_deref().map(constraint::text);
         match field {
             Field::RangeMinBytes => self.range_min_bytes.map(|value| value.to_string()),
             Field::RangeMaxBytes => self.range_max_bytes.map(|value| value.to_string()),
@@ -203,8 +203,8 @@ impl ZoneConfig {
             Field::GlobalReads => self.global_reads.map(|value| value.to_string()),
             Field::NumReplicas => self.num_replicas.map(|value| value.to_string()),
             Field::NumVoters => self.num_voters.map(|value| value.to_string()),
-            Field::Constraints => of_sets(&self.constraints),
-            Field::VoterConstraints => of_sets(&self.voter_constraints),
+            Field::Constraints => from_sets(&self.constraints),
+            Field::VoterConstraints => from_sets(&self.voter_constraints),
             Field::LeasePreferences => {
                 self.lease_preferences.as_deref().map(constraint::preferences_text)
             }

@@ -20,7 +20,7 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Conjunction>, ZoneError> {
         return Ok(Vec::new());
     }
     let value: Value = serde_yaml::from_str(text).map_err(|_| ZoneError::invalid(FORMAT))?;
-    of_value(&value)
+    from_value(&value)
 }
 
 /// Reads lease preferences from the text of a value in SQL.
@@ -29,11 +29,11 @@ pub(crate) fn parse_preferences(text: &str) -> Result<Vec<Conjunction>, ZoneErro
         return Ok(Vec::new());
     }
     let value = serde_yaml::from_str(text).map_err(|_| ZoneError::invalid(PREFERENCES_FORMAT))?;
-    preferences_of_value(&value)
+    preferences_from_value(&value)
 }
 
 /// Parses constraints from a YAML value.
-pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
+pub(crate) fn from_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     match value {
         Value::Sequence(list) if list.is_empty() => Ok(Vec::new()),
         Value::Sequence(list) => {
@@ -69,7 +69,7 @@ pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
 }
 
 /// Parses lease preferences from a YAML value.
-pub(crate) fn preferences_of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
+pub(crate) fn preferences_from_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     let bad = || ZoneError::invalid(PREFERENCES_FORMAT);
     let mut preferences = Vec::new();
     for preference in value.as_sequence().ok_or_else(bad)? {

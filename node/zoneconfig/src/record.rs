@@ -31,7 +31,7 @@ fn to_sets(sets: &[Conjunction]) -> kv::ConstraintSets {
     kv::ConstraintSets { sets: sets.iter().map(set).collect() }
 }
 
-fn of_sets(sets: kv::ConstraintSets) -> Vec<Conjunction> {
+fn from_sets(sets: kv::ConstraintSets) -> Vec<Conjunction> {
     let one = |one: kv::Constraint| Constraint {
         prohibited: one.prohibited,
         key: one.key,
@@ -69,9 +69,9 @@ impl From<kv::ZoneConfig> for ZoneConfig {
             global_reads: record.global_reads,
             num_replicas: record.num_replicas,
             num_voters: record.num_voters,
-            constraints: record.constraints.map(of_sets),
-            voter_constraints: record.voter_constraints.map(of_sets),
-            lease_preferences: record.lease_preferences.map(of_sets),
+            constraints: record.constraints.map(from_sets),
+            voter_constraints: record.voter_constraints.map(from_sets),
+            lease_preferences: record.lease_preferences.map(from_sets),
             owner: None,
         }
     }

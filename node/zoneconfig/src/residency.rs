@@ -262,7 +262,7 @@ impl Ledger {
     }
 
     /// The lowest replica id of `span` that is not accounted for, if all its keys have a mark.
-    fn mark_of(&self, span: &Span) -> Option<u64> {
+    fn first_unchecked_replica_id(&self, span: &Span) -> Option<u64> {
         let first = self.marks.partition_point(|mark| mark.end <= span.start);
         let (mut at, mut least) = (&span.start, u64::MAX);
         let mut marks = self.marks.iter().skip(first);
@@ -285,7 +285,7 @@ impl Ledger {
             let (id, replicas) = (range.descriptor.range_id, &range.descriptor.replicas);
             let next_replica_id = range.descriptor.next_replica_id;
             let listed = |id| replicas.iter().any(|replica| replica.replica_id == id);
-            match self.mark_of(&span) {
+            match self.first_unchecked_replica_id(&span) {
                 None => fresh.range_ids.push(id),
                 Some(mark) if !(mark..next_replica_id).all(listed) => unseen.range_ids.push(id),
                 Some(_) => {}

@@ -13,7 +13,7 @@ pub struct Rules {
     pub localities: Vec<Vec<(String, String)>>,
 }
 
-fn rule(holds: bool, message: impl FnOnce() -> String) -> Result<(), ZoneError> {
+fn ensure(holds: bool, message: impl FnOnce() -> String) -> Result<(), ZoneError> {
     if holds { Ok(()) } else { Err(ZoneError::Invalid(message())) }
 }
 
@@ -40,17 +40,17 @@ impl ZoneConfig {
 
     /// Checks the fields that an object sets itself: some can only be set together.
     pub(crate) fn check_own(&self) -> Result<(), ZoneError> {
-        rule(!self.has_per_replica_constraints() || self.num_replicas.is_some(), || {
+        ensure(!self.has_per_replica_constraints() || self.num_replicas.is_some(), || {
             "when per-replica constraints are set, num_replicas must be set as well".to_owned()
         })?;
         let of_voters = self.voter_constraints.iter().flatten().next();
-        rule(of_voters.is_none() || self.num_voters.is_some(), || {
+        ensure(of_voters.is_none() || self.num_voters.is_some(), || {
             "when voter_constraints are set, num_voters must be set as well".to_owned()
         })?;
-        rule(self.range_min_bytes.is_some() == self.range_max_bytes.is_some(), || {
+        ensure(self.range_min_bytes.is_some() == self.range_max_bytes.is_some(), || {
             "range_min_bytes and range_max_bytes must be set together".to_owned()
         })?;
-        rule(self.lease_preferences.is_none() || self.constraints.is_some(), || {
+        ensure(self.lease_preferences.is_none() || self.constraints.is_some(), || {
             "lease preferences can not be set unless the constraints are explicitly set as well"
                 .to_owned()
         })
@@ -67,7 +67,7 @@ impl ZoneConfig {
         self.lease_preferences.iter().flatten().try_for_each(check_compatible)?;
         let mut of_voters =
             self.voter_constraints.iter().flatten().flat_map(|set| &set.constraints);
-        rule(!of_voters.any(|constraint| constraint.prohibited), || {
+        ensure(!of_voters.any(|constraint| constraint.prohibited), || {
             "voter_constraints cannot contain prohibitive constraints".to_owned()
         })?;
         self.check_voter_constraints()
@@ -79,7 +79,7 @@ impl ZoneConfig {
         let sets = self.voter_constraints.iter().flatten();
         let asked: i64 = sets.clone().filter_map(|set| set.replicas).map(i64::from).sum();
         let voters = self.num_voters.unwrap_or(i32::MAX);
-        rule(asked <= voters.into(), || {
+        ensure(asked <= voters.into(), || {
             format!(
                 "the number of replicas specified in voter_constraints ({asked}) cannot be greater \
                  than the number of voters configured for the zone ({voters})"
@@ -94,29 +94,29 @@ impl ZoneConfig {
 
     fn check_replicas(&self) -> Result<(), ZoneError> {
         let (replicas, voters) = (self.num_replicas.unwrap_or(1), self.num_voters);
-        rule(replicas > 0, || "at least one replica is required".to_owned())?;
-        rule(replicas != 2 || voters.is_some(), || {
+        ensure(replicas > 0, || "at least one replica is required".to_owned())?;
+        ensure(replicas != 2 || voters.is_some(), || {
             "at least 3 replicas are required for multi-replica configurations".to_owned()
         })?;
         let Some(voters) = voters else { return Ok(()) };
-        rule(voters > 0, || "at least one voting replica is required".to_owned())?;
-        rule(voters != 2, || {
+        ensure(voters > 0, || "at least one voting replica is required".to_owned())?;
+        ensure(voters != 2, || {
             "at least 3 voting replicas are required for multi-replica configurations".to_owned()
         })?;
-        rule(voters <= replicas, || "num_voters cannot be greater than num_replicas".to_owned())
+        ensure(voters <= replicas, || "num_voters cannot be greater than num_replicas".to_owned())
     }
 
     fn check_sizes(&self, rules: &Rules) -> Result<(), ZoneError> {
         let (min, max) = (self.range_min_bytes.unwrap_or(0), self.range_max_bytes);
         let least = rules.range_max_bytes_min;
         let max = max.unwrap_or(i64::MAX);
-        rule(max >= least, || format!("RangeMaxBytes {max} less than minimum allowed {least}"))?;
-        rule(min >= 0, || format!("RangeMinBytes {min} less than minimum allowed 0"))?;
-        rule(min < max, || {
+        ensure(max >= least, || format!("RangeMaxBytes {max} less than minimum allowed {least}"))?;
+        ensure(min >= 0, || format!("RangeMinBytes {min} less than minimum allowed 0"))?;
+        ensure(min < max, || {
             format!("RangeMinBytes {min} is greater than or equal to RangeMaxBytes {max}")
         })?;
         let ttl = self.gc_ttl_seconds.unwrap_or(1);
-        rule(ttl >= 1, || format!("GC.TTLSeconds {ttl} less than minimum allowed 1"))
+        ensure(ttl >= 1, || format!("GC.TTLSeconds {ttl} less than minimum allowed 1"))
     }
 
     /// Checks that the stores support every feature of an effective configuration.
@@ -153,7 +153,7 @@ impl ZoneConfig {
         for constraint in constraints.filter(|constraint| !constraint.prohibited) {
             let wanted = (&constraint.key, &constraint.value);
             let met = rules.localities.iter().flatten().any(|(key, value)| (key, value) == wanted);
-            rule(met, || {
+            ensure(met, || {
                 format!(
                     "constraint \"{constraint}\" matches no existing nodes within the cluster - did \
                      you enter it correctly?"
@@ -167,12 +167,12 @@ impl ZoneConfig {
 fn check_sets(sets: &[Conjunction], replicas: u64) -> Result<(), ZoneError> {
     sets.iter().try_for_each(check_compatible)?;
     let mut of_some = sets.iter().filter(|set| set.replicas.is_some());
-    rule(of_some.all(|set| set.constraints.iter().all(|one| !one.prohibited)), || {
+    ensure(of_some.all(|set| set.constraints.iter().all(|one| !one.prohibited)), || {
         "only required constraints (prefixed with a '+') can be applied to a subset of replicas"
             .to_owned()
     })?;
     let asked: u64 = sets.iter().filter_map(|set| set.replicas).map(u64::from).sum();
-    rule(asked <= replicas, || {
+    ensure(asked <= replicas, || {
         format!(
             "the number of replicas specified in constraints ({asked}) cannot be greater than the \
              number of replicas configured for the zone ({replicas})"

@@ -8,7 +8,7 @@ use crate::{Field, FieldValue, ZoneConfig, ZoneError, constraint};
 const GC: &str = "gc";
 const TTL: &str = "ttlseconds";
 
-fn unreadable(why: impl std::fmt::Display) -> ZoneError {
+fn parse_error(why: impl std::fmt::Display) -> ZoneError {
     ZoneError::Invalid(format!("unable to parse zoneConfig file: {why}"))
 }
 
@@ -35,16 +35,16 @@ impl ZoneConfig {
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);
         let document: Value =
             serde_yaml::from_str(text).map_err(|error| match likely_cause(text) {
-                Some(cause) => unreadable(format!("{error}; {cause}")),
-                None => unreadable(error),
+                Some(cause) => parse_error(format!("{error}; {cause}")),
+                None => parse_error(error),
             })?;
         let map = match document {
             Value::Null => return Ok(()),
             Value::Mapping(map) => map,
-            _ => return Err(unreadable("expected a mapping of fields, such as num_replicas: 3")),
+            _ => return Err(parse_error("expected a mapping of fields, such as num_replicas: 3")),
         };
         for (name, value) in &map {
-            let name = name.as_str().ok_or_else(|| unreadable("a field has no name"))?;
+            let name = name.as_str().ok_or_else(|| parse_error("a field has no name"))?;
             match (name, value) {
                 (GC, Value::Mapping(fields)) => {
                     for (name, value) in fields {
@@ -62,20 +62,20 @@ impl ZoneConfig {
         match (field, value) {
             (field, Value::Null) => return Err(ZoneError::Null(field.name())),
             (Field::Constraints, value) => {
-                self.constraints = Some(constraint::of_value(value)?);
+                self.constraints = Some(constraint::from_value(value)?);
             }
             (Field::VoterConstraints, value) => {
-                self.voter_constraints = Some(constraint::of_value(value)?);
+                self.voter_constraints = Some(constraint::from_value(value)?);
             }
             (Field::LeasePreferences, value) => {
-                self.lease_preferences = Some(constraint::preferences_of_value(value)?);
+                self.lease_preferences = Some(constraint::preferences_from_value(value)?);
             }
             (field, Value::Bool(value)) => self.set(field, &FieldValue::Bool(*value))?,
             (field, value) => {
                 let number = value.as_i64().ok_or_else(|| {
                     let fix =
                         if value.is_string() { ": write it without quotes or units" } else { "" };
-                    unreadable(format!("the value of {} has the wrong type{fix}", field.name()))
+                    parse_error(format!("the value of {} has the wrong type{fix}", field.name()))
                 })?;
                 self.set(field, &FieldValue::Int(number))?;
             }

@@ -116,7 +116,7 @@ impl ZoneConfigs {
     #[must_use]
     pub fn own(&self, id: u64) -> Option<ZoneConfig> {
         match (self.0.get(&id), built_in(id)) {
-            (Some(stored), Some(first)) => Some(stored.over(&first)),
+            (Some(stored), Some(first)) => Some(stored.inherit_from(&first)),
             (stored, first) => stored.cloned().or(first),
         }
     }
@@ -146,7 +146,7 @@ impl ZoneConfigs {
 
     fn inherited(&self, ids: &[u64]) -> ZoneConfig {
         let own = ids.iter().filter_map(|id| self.own(*id));
-        own.reduce(|nearer, farther| nearer.over(&farther)).unwrap_or_default()
+        own.reduce(|nearer, farther| nearer.inherit_from(&farther)).unwrap_or_default()
     }
 
     /// The nearest object on the path that has a configuration.
@@ -206,9 +206,9 @@ impl ZoneConfigs {
             return Ok(ChangeOutcome::Nothing(true));
         }
         // Fields that are valid alone may contradict those that the zone inherits.
-        let own = built_in(id).map_or_else(|| next.clone(), |first| next.over(&first));
+        let own = built_in(id).map_or_else(|| next.clone(), |first| next.inherit_from(&first));
         own.check_own()?;
-        let effective = own.over(&self.inherited(path.parents()));
+        let effective = own.inherit_from(&self.inherited(path.parents()));
         effective.check(rules)?;
         effective.check_supported()?;
         next.check_matches(&stored.cloned().unwrap_or_default(), rules)?;

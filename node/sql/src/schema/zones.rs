@@ -103,7 +103,7 @@ impl SqlNode {
                 if placement.is_ok() {
                     change.record_zone(snapshot, object, config.as_ref(), author.name(), now);
                 } else if config.is_some_and(|it| {
-                    it.over(&zones.effective(&path.parent())).needs_placement_version()
+                    it.inherit_from(&zones.effective(&path.parent())).needs_placement_version()
                 }) {
                     placement.clone()?;
                 }
