@@ -11,7 +11,7 @@ use crate::world::World;
 
 impl World {
     /// Starts serving a call that has reached the node `to`.
-    pub(crate) fn call_arrives(&mut self, to: usize, batch: BatchRequest, caller: Caller) {
+    pub(crate) fn on_call(&mut self, to: usize, batch: BatchRequest, caller: Caller) {
         let Some(server) = self.node(to).server.clone() else {
             self.break_call(caller, 5 * MS, "connection refused");
             return;
@@ -32,7 +32,7 @@ impl World {
     }
 
     /// Delivers a response, unless its caller has cancelled.
-    pub(crate) fn response_arrives(&mut self, caller: &Caller, answer: CallResult) {
+    pub(crate) fn on_response(&mut self, caller: &Caller, answer: CallResult) {
         if let Some(slot) = caller.reply.upgrade() {
             slot.fill(answer);
         }

@@ -17,7 +17,7 @@ use crate::client::parse;
 use crate::client_state::WriteOutcome;
 use crate::history;
 use crate::ids::index_of;
-use crate::replica_state::{ReplicaState, dump, index_in};
+use crate::replica_state::{ReplicaState, dump, decode_applied_index};
 use crate::world::{Phase, World};
 
 /// The status of one range on each store that has it.
@@ -49,7 +49,7 @@ impl World {
         for descriptor in &descriptors {
             if descriptor.start_key != end {
                 let key = Pretty(&end);
-                return Err(format!("the ranges do not meet at {key}: {descriptors:?}"));
+                return Err(format!("the ranges are not contiguous at {key}: {descriptors:?}"));
             }
             end = descriptor.end_key.clone();
         }
@@ -116,7 +116,7 @@ impl World {
                         Entry::Occupied(first) => first.get().compare(&replica, *range)?,
                     }
                 }
-                let index = seen.last.get(&place).and_then(|applied| index_in(applied));
+                let index = seen.last.get(&place).and_then(|applied| decode_applied_index(applied));
                 lowest = index.map_or(lowest, |index| lowest.min(index));
             }
             // Keep some older states, because a crash rolls a store's applied index back.
@@ -157,7 +157,7 @@ impl World {
     pub(crate) fn serving_engine(&self, key: &[u8]) -> Result<&MemoryEngine, String> {
         let node = self.nodes.iter().find(|node| self.node_holds_lease(node.index, key));
         node.map(|node| &node.engine)
-            .ok_or_else(|| format!("{} has no leaseholder in the end", Pretty(key)))
+            .ok_or_else(|| format!("{} has no leaseholder at the end of the run", Pretty(key)))
     }
 
     /// Checks that each acknowledged write exists exactly once, at its timestamp, and that no
@@ -207,7 +207,7 @@ impl World {
             let now = now.as_deref().map(parse).transpose()?;
             if now != seen.value {
                 return Err(format!(
-                    "s{} read {:?} from k{} at {}, where {now:?} is in the end",
+                    "s{} read {:?} from k{} at {}, but the final state has {now:?}",
                     seen.node + 1,
                     seen.value,
                     seen.key,

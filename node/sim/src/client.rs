@@ -291,7 +291,7 @@ fn action_value(action: Action) -> Option<u64> {
 fn value_of(answer: &crdb_proto::kv::Response) -> Result<Value, String> {
     match &answer.kind {
         Some(response::Kind::Get(get)) => get.value.as_deref().map(parse).transpose(),
-        other => Err(format!("a get was answered by {other:?}")),
+        other => Err(format!("unexpected response to a get: {other:?}")),
     }
 }
 

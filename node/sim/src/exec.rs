@@ -342,6 +342,6 @@ mod tests {
         assert!(tasks.kill(1).is_empty());
         let requests = runtime.take_requests();
         let [TaskRequest::Timer { slot, .. }] = requests.as_slice() else { panic!("no timer") };
-        assert!(slot.upgrade().is_none(), "nobody waits any more");
+        assert!(slot.upgrade().is_none(), "the timer still has a waiter");
     }
 }

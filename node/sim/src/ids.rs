@@ -4,7 +4,7 @@ use crdb_keys::{NodeId, StoreId};
 
 /// The store id of node `index`.
 pub(crate) fn store_id(index: usize) -> StoreId {
-    StoreId(u32::try_from(index + 1).expect("a handful of nodes"))
+    StoreId(u32::try_from(index + 1).expect("the node index fits in u32"))
 }
 
 /// The node id of node `index`, which is the number of its store.

@@ -66,14 +66,14 @@ impl World {
             }
             self.liveness.ranges.insert(range, progress);
             if self.now - progress.excused_at.max(since) > serve_within {
-                return Err(self.stuck(
+                return Err(self.liveness_failure(
                     range,
                     "has a live majority and does not serve",
                     serve_within,
                 ));
             }
             if has_majority && !progress.repaired && elapsed > repair_within {
-                return Err(self.stuck(range, "is not repaired", repair_within));
+                return Err(self.liveness_failure(range, "is not repaired", repair_within));
             }
             done &= !has_majority || (progress.repaired && serving.is_some());
         }
@@ -91,8 +91,8 @@ impl World {
             return Ok(true);
         }
         if elapsed > FAILOVER_TIMEOUT {
-            let what = format!("does not give its lease to s{}", target + 1);
-            return Err(self.stuck(BUSY_RANGE, &what, FAILOVER_TIMEOUT));
+            let what = format!("does not transfer its lease to s{}", target + 1);
+            return Err(self.liveness_failure(BUSY_RANGE, &what, FAILOVER_TIMEOUT));
         }
         if self.leaseholder(BUSY_RANGE).is_some() {
             self.move_busy_lease(target);
@@ -189,7 +189,7 @@ impl World {
         !descriptor.is_changing() && allowed.filter(|it| is_whole(it)).count() >= possible.min(3)
     }
 
-    fn stuck(&self, range: RangeId, what: &str, bound: u64) -> String {
+    fn liveness_failure(&self, range: RangeId, what: &str, bound: u64) -> String {
         let reachable = self.nodes.iter().filter(|node| node.is_reachable());
         let line = |node: &Node| format!("\n  s{}: {:?}", node.index + 1, node.status(range));
         format!(

@@ -17,7 +17,7 @@ use crate::time::{MS, TOLERATED_OFFSET};
 use crate::world::{Phase, World};
 
 impl World {
-    pub(crate) fn fault(&mut self) {
+    pub(crate) fn inject_random_fault(&mut self) {
         if self.phase != Phase::Faulty {
             return;
         }
@@ -42,7 +42,7 @@ impl World {
             }
             _ => {}
         }
-        if usual && self.strand_with_learner() {
+        if usual && self.isolate_leader_with_learner() {
             return self.next_fault(|_| {});
         }
         match self.rng.index(27) {
@@ -52,7 +52,7 @@ impl World {
             4 => self.crash_leader(long),
             5 => self.isolate(victim, until),
             6 => self.network.cut(victim, other, until),
-            7 => self.split(until),
+            7 => self.partition_network(until),
             8 => self.pause(victim, long),
             9 | 10 if !self.plan.steady => self.transfer(other),
             11 => self.jump_clock(victim),
@@ -63,7 +63,7 @@ impl World {
             20 => self.unsplit_range(),
             21..23 if !self.plan.steady => self.request_transfer(other),
             23 => self.make_links_lossy(until),
-            24 | 25 => self.delay_a_leader(until),
+            24 | 25 => self.delay_leader_messages(until),
             26 => self.destroy_disk(victim),
             _ => self.scripted_fault(),
         }
@@ -127,19 +127,19 @@ impl World {
     }
 
     fn crash_leader(&mut self, restart_after: u64) {
-        if let Some((leader, _)) = self.some_leader() {
+        if let Some((leader, _)) = self.random_leader() {
             self.crash(leader, restart_after);
         }
     }
 
-    fn some_range(&mut self) -> Option<RangeId> {
+    fn random_range(&mut self) -> Option<RangeId> {
         let ranges: Vec<RangeId> = self.ranges.iter().copied().collect();
         self.rng.pick(&ranges)
     }
 
     /// Picks a random range, and returns its leader and its other stores.
-    fn some_leader(&mut self) -> Option<(usize, Vec<usize>)> {
-        let range = self.some_range()?;
+    fn random_leader(&mut self) -> Option<(usize, Vec<usize>)> {
+        let range = self.random_range()?;
         for node in &self.nodes {
             let Some(handle) = &node.handle else { continue };
             let Some(status) = handle
@@ -162,7 +162,7 @@ impl World {
     }
 
     /// Cuts a leader off from its voters, but not from its learner; false if no range has one.
-    fn strand_with_learner(&mut self) -> bool {
+    fn isolate_leader_with_learner(&mut self) -> bool {
         let found = self.nodes.iter().find_map(|node| {
             let mut led = node.handle.as_ref()?.ranges().into_iter().filter(|it| it.is_leader);
             let range = led.find(|it| it.descriptor.replicas.iter().any(|it| !it.votes()))?;
@@ -173,7 +173,7 @@ impl World {
         let voters = range.replicas.iter().filter(|replica| replica.votes());
         let voters = voters.map(|it| index_of(crdb_keys::StoreId(it.store_id)));
         for voter in voters.filter(|voter| *voter != leader) {
-            self.cut_both(leader, voter, self.now + 2_500 * MS);
+            self.cut_both_directions(leader, voter, self.now + 2_500 * MS);
         }
         true
     }
@@ -195,7 +195,7 @@ impl World {
         }
     }
 
-    fn split(&mut self, until: u64) {
+    fn partition_network(&mut self, until: u64) {
         let sides: Vec<bool> = self.nodes.iter().map(|node| node.index % 2 == 0).collect();
         let flip = self.rng.chance(50);
         let single = self.rng.index(sides.len());
@@ -216,7 +216,7 @@ impl World {
     }
 
     fn transfer(&mut self, target: usize) {
-        let Some(range_id) = self.some_range() else { return };
+        let Some(range_id) = self.random_range() else { return };
         let target = Some(store_id(target)).filter(|_| self.rng.chance(80));
         for index in 0..self.nodes.len() {
             let input = crdb_raftstore::Input::TransferLease { range_id, target };
@@ -236,14 +236,14 @@ impl World {
     }
 
     /// Picks a key that clients use, or its immediate successor.
-    fn some_key(&mut self) -> Option<Key> {
+    fn random_key(&mut self) -> Option<Key> {
         let keys: Vec<Key> = self.keys.iter().chain(&self.txn_keys.all).cloned().collect();
         let key = self.rng.pick(&keys)?;
         Some(if self.rng.chance(30) { crdb_keys::encoding::next_key(&key).into() } else { key })
     }
 
     pub(crate) fn split_range(&mut self) {
-        let Some(key) = self.some_key() else { return };
+        let Some(key) = self.random_key() else { return };
         let new_range_id = 100 + self.runtime.unique_number();
         let sticky_until = Some(Timestamp::MAX.into()).filter(|_| self.rng.chance(50));
         self.send_admin_request(request::Kind::Split(SplitRequest {
@@ -254,7 +254,7 @@ impl World {
     }
 
     fn unsplit_range(&mut self) {
-        let Some(key) = self.some_key() else { return };
+        let Some(key) = self.random_key() else { return };
         self.send_admin_request(request::Kind::Unsplit(UnsplitRequest { key }));
     }
 
@@ -269,7 +269,7 @@ impl World {
     }
 
     fn request_transfer(&mut self, target: usize) {
-        let Some(key) = self.some_key() else { return };
+        let Some(key) = self.random_key() else { return };
         let to_node = node_id(target).get();
         self.send_admin_request(request::Kind::TransferLease(TransferLeaseRequest {
             key,
@@ -294,7 +294,7 @@ impl World {
     }
 
     fn jump_clock(&mut self, victim: usize) {
-        let offset = self.rng_offset();
+        let offset = self.random_clock_offset();
         self.trace(|| format!("the clock of s{} now leads by {} ms", victim + 1, offset / MS));
         self.node(victim).offset = offset;
     }
@@ -324,7 +324,7 @@ impl World {
     /// Runs a scripted fault sequence on a leader L, a follower A that supports it, and a follower
     /// B that would replace it.
     fn scripted_fault(&mut self) {
-        let Some((leader, mut others)) = self.some_leader() else { return };
+        let Some((leader, mut others)) = self.random_leader() else { return };
         if self.rng.chance(50) {
             others.reverse();
         }
@@ -344,7 +344,7 @@ impl World {
         match script {
             // B is cut off from L and campaigns; A restarts just after it supported L.
             0 => {
-                self.cut_both(leader, b, until);
+                self.cut_both_directions(leader, b, until);
                 self.schedule_after(ripe, Event::CrashNow { node: a, restart_after: MS });
                 self.schedule_after(ripe, Event::CutNow { from: leader, to: a, until });
                 self.schedule_after(ripe, Event::CutNow { from: a, to: leader, until });
@@ -352,7 +352,7 @@ impl World {
             // L pauses until both followers campaign. Then A supports L again while B's campaign
             // for a higher term continues.
             1 => {
-                self.cut_both(leader, b, until);
+                self.cut_both_directions(leader, b, until);
                 self.pause(leader, ripe);
                 self.network.make_lossy(b, a, 60, self.now + ripe + 100 * MS);
                 let cut = ripe + self.rng.within(50 * MS..400 * MS);
@@ -373,7 +373,7 @@ impl World {
                 for (node, offset) in [(leader, 900 * MS), (a, 450 * MS), (b, 0)] {
                     self.node(node).offset = offset;
                 }
-                self.cut_both(leader, b, self.now + ripe + 1_300 * MS);
+                self.cut_both_directions(leader, b, self.now + ripe + 1_300 * MS);
                 self.schedule_after(ripe, Event::CrashNow { node: a, restart_after: 2_500 * MS });
                 self.schedule_after(ripe, Event::SetOffset { node: leader, offset: 0 });
             }
@@ -381,7 +381,7 @@ impl World {
             // continue without L. This exposes anything that A acknowledged before its sync.
             4 => {
                 let power = self.rng.within(40 * MS..200 * MS);
-                self.cut_both(leader, b, self.now + power);
+                self.cut_both_directions(leader, b, self.now + power);
                 self.node(a).slow_disk_until = self.now + power;
                 self.schedule_after(power, Event::CrashNow { node: a, restart_after: MS });
                 self.schedule_after(
@@ -402,8 +402,8 @@ impl World {
 
     /// Delays all messages to a leader and sets its clock behind all others, so that it learns late
     /// of writes elsewhere.
-    fn delay_a_leader(&mut self, until: u64) {
-        if let Some((leader, _)) = self.some_leader() {
+    fn delay_leader_messages(&mut self, until: u64) {
+        if let Some((leader, _)) = self.random_leader() {
             self.delay_incoming(leader, until);
         }
     }
@@ -431,7 +431,7 @@ impl World {
         }
     }
 
-    pub(crate) fn cut_both(&mut self, a: usize, b: usize, until: u64) {
+    pub(crate) fn cut_both_directions(&mut self, a: usize, b: usize, until: u64) {
         self.network.cut(a, b, until);
         self.network.cut(b, a, until);
     }

@@ -73,7 +73,7 @@ impl Network {
             return Vec::new();
         }
         let extra = if now < link.slow_until { link.extra } else { 0 };
-        let extra = extra + if healthy { 0 } else { plan.distance.one_way(from, to) };
+        let extra = extra + if healthy { 0 } else { plan.distance.one_way_latency(from, to) };
         let copies = if !healthy && rng.chance(plan.duplicate) { 2 } else { 1 };
         let longest = if healthy { plan.delay.0 * 4 } else { plan.delay.1 };
         (0..copies).map(|_| now + extra + rng.within(plan.delay.0..longest)).collect()

@@ -131,7 +131,7 @@ impl World {
             // Longer than any run.
             OutageStep::Crash(node) => self.crash(node, 3_600_000 * MS),
             OutageStep::Isolate(node) => {
-                (0..nodes).for_each(|other| self.cut_both(node, other, u64::MAX));
+                (0..nodes).for_each(|other| self.cut_both_directions(node, other, u64::MAX));
                 let node = self.node(node);
                 (node.isolated, node.down_since) = (true, now);
             }

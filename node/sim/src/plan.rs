@@ -88,7 +88,7 @@ impl Distance {
     }
 
     /// The time that a message takes from one node to another.
-    pub(crate) fn one_way(self, from: usize, to: usize) -> u64 {
+    pub(crate) fn one_way_latency(self, from: usize, to: usize) -> u64 {
         let far = self.node.is_none_or(|node| node == from || node == to);
         if far { self.round_trip / 2 } else { 0 }
     }
@@ -196,7 +196,7 @@ impl Plan {
         let mixed = if rng.chance(70) { mixed.draw_limits(rng) } else { mixed };
         let mixed = if rng.chance(20) { mixed.with_many_keys(rng) } else { mixed };
         let plan = match rng.index(100) {
-            85.. => mixed.far_and_slow(rng),
+            85.. => mixed.with_high_latency(rng),
             0..15 => mixed.with_handovers(rng),
             15..30 => mixed.with_delayed_messages(rng),
             30..40 => mixed.with_cancellations(),
@@ -242,7 +242,7 @@ impl Plan {
     }
 
     /// Adds distant nodes and slow snapshots to the other faults.
-    fn far_and_slow(self, rng: &mut Rng) -> Self {
+    fn with_high_latency(self, rng: &mut Rng) -> Self {
         let distance = Distance::draw(rng, self.stores);
         Self { distance, snapshot_time: rng.within(0..3_000 * MS), ..self }
     }

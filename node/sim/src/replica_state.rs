@@ -65,7 +65,7 @@ impl ReplicaState {
         }
         let Some(descriptor) = local(RangeLocal::Descriptor)? else { return Ok(None) };
         let descriptor = RangeDescriptor::decode(descriptor).map_err(|error| error.to_string())?;
-        let index = index_in(&applied).ok_or("an applied state without index")?;
+        let index = decode_applied_index(&applied).ok_or("an applied state without index")?;
         let span = Span::new(descriptor.start_key, descriptor.end_key);
         check_stats(&snapshot, range).map_err(|why| format!("s{}: {why}", node.index + 1))?;
         let data = dump(&snapshot, &span)?;
@@ -76,7 +76,7 @@ impl ReplicaState {
         let (a, b, index) = (self.store, other.store, self.index);
         if self.span != other.span {
             return Err(format!(
-                "s{a} and s{b} have different borders of {range} at {index}: {} and {}",
+                "s{a} and s{b} have different bounds of {range} at {index}: {} and {}",
                 PrettySpan(&self.span),
                 PrettySpan(&other.span)
             ));
@@ -99,7 +99,7 @@ impl ReplicaState {
 }
 
 /// Decodes the index from an encoded applied state: protobuf field 1, a varint.
-pub(crate) fn index_in(applied: &[u8]) -> Option<u64> {
+pub(crate) fn decode_applied_index(applied: &[u8]) -> Option<u64> {
     let digits = applied.strip_prefix(&[0x08])?;
     let last = digits.iter().position(|digit| digit & 0x80 == 0)?;
     let digits = digits.get(..=last)?;

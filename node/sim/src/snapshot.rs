@@ -76,7 +76,7 @@ impl World {
         let text = |error: crdb_raftstore::SnapshotError| error.to_string();
         let handle = |node: usize| self.nodes.get(node).and_then(|node| node.handle.as_ref());
         let (Some(sender), Some(receiver)) = (handle(from), handle(to)) else {
-            return Err("a store is gone".into());
+            return Err("the sending or receiving store is down".into());
         };
         match std::mem::replace(&mut transfer.stage, TransferStage::Over) {
             TransferStage::Waiting(request) => {

@@ -36,7 +36,7 @@ impl World {
             Phase::Forming if self.check_converged().is_ok() => {
                 self.enter(Phase::Faulty);
                 for index in 0..self.nodes.len() {
-                    self.node(index).offset = self.rng_offset();
+                    self.node(index).offset = self.random_clock_offset();
                 }
                 for client in 0..self.clients.len() {
                     self.schedule_after(0, Event::Invoke { client });
@@ -157,6 +157,6 @@ impl World {
     fn why_not_converged(&self) -> String {
         let checks = [self.check_converged(), self.check_intents(), self.swept.clone()];
         let why = checks.into_iter().find_map(Result::err);
-        why.unwrap_or_else(|| "the clients get no answers".into())
+        why.unwrap_or_else(|| "no client request succeeded".into())
     }
 }

@@ -212,7 +212,7 @@ impl World {
         for node in 0..self.nodes.len() {
             // Rebalancing may move a lease to any node, so all clocks must be within the maximum
             // offset while the cluster forms.
-            self.node(node).offset = self.rng_offset().min(TOLERATED_OFFSET);
+            self.node(node).offset = self.random_clock_offset().min(TOLERATED_OFFSET);
             if node == 0 {
                 let first = self.node(0);
                 first.set_time(0);
@@ -226,7 +226,7 @@ impl World {
         Ok(())
     }
 
-    pub(crate) fn rng_offset(&mut self) -> u64 {
+    pub(crate) fn random_clock_offset(&mut self) -> u64 {
         // Favour the extremes.
         match self.rng.index(3) {
             0 => 0,
@@ -262,8 +262,8 @@ impl World {
                     slot.fill(());
                 }
             }
-            Event::Call { to, batch, caller } => self.call_arrives(to, *batch, caller),
-            Event::Response { answer, caller } => self.response_arrives(&caller, *answer),
+            Event::Call { to, batch, caller } => self.on_call(to, *batch, caller),
+            Event::Response { answer, caller } => self.on_response(&caller, *answer),
             Event::Batch { from, to, batch } => {
                 let input = Input::Raft { from: store_id(from), batch: *batch };
                 self.deliver(from, to, input);
@@ -275,7 +275,7 @@ impl World {
             Event::OpTimeout { client, op } => self.time_out(client, op),
             Event::InvokeTxn { client } => self.invoke_txn(client),
             Event::CancelTxn { client, op } => self.cancel_txn(client, op),
-            Event::Fault => self.fault(),
+            Event::Fault => self.inject_random_fault(),
             Event::Load => self.write_load(),
             Event::Restart { node } => {
                 if !self.node(node).is_up() && !self.node(node).lost {
@@ -360,7 +360,7 @@ impl World {
             TaskReport::Committing { client, op, gateway } => {
                 self.maybe_interrupt_commit(client, op, gateway)
             }
-            TaskReport::CommitDelayed { key } => self.commit_delayed(key),
+            TaskReport::CommitDelayed { key } => self.on_commit_delayed(key),
             TaskReport::TxnDone { client, op, committed, violation } => {
                 self.txn_done(client, op, committed, violation)?;
             }

@@ -108,7 +108,7 @@ impl World {
 
     /// Sometimes transfers the lease of a written key while its transaction pauses before the
     /// commit.
-    pub(crate) fn commit_delayed(&mut self, key: Key) {
+    pub(crate) fn on_commit_delayed(&mut self, key: Key) {
         if self.is_in_chaos() && !self.plan.steady && self.rng.chance(60) {
             self.transfer_lease_before_write(key);
         }
@@ -245,7 +245,7 @@ impl World {
             } else if known != end && (known.is_some() || self.node_holds_lease(node, &anchor)) {
                 let (store, id) = (node + 1, Escaped(&txn_id));
                 return Err(format!(
-                    "s{store} says that transaction {id} ended as {end:?}, before it was {known:?}"
+                    "s{store} records transaction {id} as {end:?}, but it was {known:?} earlier"
                 ));
             }
         }
@@ -258,7 +258,7 @@ impl World {
             if late.contains(&id) && self.node_holds_lease(store, &key) {
                 let (id, key) = (Escaped(&id), Pretty(&key));
                 return Err(format!(
-                    "transaction {id} is committed, has an intent at {key}, and is called aborted"
+                    "transaction {id} is committed, has an intent at {key}, and is reported as aborted"
                 ));
             }
         }

@@ -292,7 +292,7 @@ impl Job {
         let mut values = Vec::new();
         for (key, response) in keys.iter().zip(responses) {
             let Some(response::Kind::Get(get)) = response.kind else {
-                return Err(TxnFailure::Violation("a get has an answer of another kind".into()));
+                return Err(TxnFailure::Violation("a get has a response of another kind".into()));
             };
             let value = get.value.as_ref().map(number).transpose()?;
             // An absent key is locked only on request.
@@ -352,7 +352,7 @@ impl Job {
         let request = Request { kind: Some(request::Kind::Scan(scan)) };
         let mut responses = self.read_now(active, vec![request], options).await?;
         let Some(response::Kind::Scan(found)) = responses.pop().and_then(|found| found.kind) else {
-            return Err(TxnFailure::Violation("a scan has an answer of another kind".into()));
+            return Err(TxnFailure::Violation("a scan has a response of another kind".into()));
         };
         let (start, end) = match found.resume {
             None => (start, end),
@@ -379,6 +379,6 @@ impl Job {
         if rows.is_empty() {
             return Ok(());
         }
-        Err(TxnFailure::Violation(format!("a scan up to {end:?} returned keys beyond: {rows:?}")))
+        Err(TxnFailure::Violation(format!("a scan up to {end:?} returned keys past its end: {rows:?}")))
     }
 }

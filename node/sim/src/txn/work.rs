@@ -466,7 +466,7 @@ fn balance(value: &Option<Bytes>) -> Result<i64, String> {
     let Some(value) = value else { return Ok(OPENING_BALANCE) };
     let text = std::str::from_utf8(value).map_err(|error| error.to_string())?;
     let text = text.split(':').nth(1).unwrap_or_default();
-    text.parse().map_err(|_| format!("{text:?} is no balance"))
+    text.parse().map_err(|_| format!("{text:?} is not a balance"))
 }
 
 impl From<String> for TxnFailure {
