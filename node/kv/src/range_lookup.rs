@@ -110,8 +110,8 @@ impl DistSender {
                 break row;
             }
         };
-        let descriptor =
-            RangeDescriptor::decode(row.value).map_err(|e| lookup_error(&format!("bad entry: {e}")))?;
+        let descriptor = RangeDescriptor::decode(row.value)
+            .map_err(|e| lookup_error(&format!("bad entry: {e}")))?;
         self.cache.insert(descriptor);
         Ok(())
     }

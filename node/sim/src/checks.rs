@@ -17,7 +17,7 @@ use crate::client::parse;
 use crate::client_state::WriteOutcome;
 use crate::history;
 use crate::ids::index_of;
-use crate::replica_state::{ReplicaState, dump, decode_applied_index};
+use crate::replica_state::{ReplicaState, decode_applied_index, dump};
 use crate::world::{Phase, World};
 
 /// The status of one range on each store that has it.

@@ -132,7 +132,8 @@ impl Zone {
             name: self.name.clone(),
             ranges: Some(counts),
             ranges_to_go,
-            unsatisfiable: unsatisfiable_reason(&observation.stores, &self.config).unwrap_or_default(),
+            unsatisfiable: unsatisfiable_reason(&observation.stores, &self.config)
+                .unwrap_or_default(),
             violations: violations.collect(),
             critical_localities,
             ..ZoneConformance::default()

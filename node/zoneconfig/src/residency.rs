@@ -215,8 +215,11 @@ impl Ledger {
     /// findings may have begun.
     fn record_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
         let config = &zone.config;
-        let rule =
-            if config.excludes_stores() { constraint::text(&config.constraints) } else { String::new() };
+        let rule = if config.excludes_stores() {
+            constraint::text(&config.constraints)
+        } else {
+            String::new()
+        };
         // Constraints are inherited, so a change of a parent may change this zone's rule.
         let concerns = |id| id == zone.id || zone.parents.contains(&id);
         let changes =

@@ -346,7 +346,7 @@ proptest! {
                 // A request that unblocked itself need not be reported.
                 let own = attempt.and_then(|index| requests[index].1) == Some(*ticket);
                 let left = !table.waiting.contains_key(ticket);
-                prop_assert!(own || left || reported.contains(ticket), "{ticket:?} was not reported");
+                prop_assert!(own || left || reported.contains(ticket), "{ticket:?} unreported");
             }
             check_invariants(&table)?;
         }

@@ -309,7 +309,10 @@ fn merge_spans(places: Vec<CondensedSpan>, limits: &Limits) -> Vec<CondensedSpan
 }
 
 /// Builds the list of in-flight writes for a STAGING record.
-pub(crate) fn in_flight_writes(keys: impl Iterator<Item = Bytes>, sequence: u32) -> Vec<SequencedWrite> {
+pub(crate) fn in_flight_writes(
+    keys: impl Iterator<Item = Bytes>,
+    sequence: u32,
+) -> Vec<SequencedWrite> {
     keys.map(|key| SequencedWrite { key, sequence }).collect()
 }
 

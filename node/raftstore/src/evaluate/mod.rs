@@ -389,7 +389,12 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Whether the lease under which the timestamps were chosen is still valid and covers them.
-    fn lease_still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &ChosenTimestamps) -> bool {
+    fn lease_still_covers(
+        &self,
+        replica: &ReplicaHandle,
+        now: Mono,
+        chosen: &ChosenTimestamps,
+    ) -> bool {
         self.serving(replica).is_some_and(|serving| {
             serving.sequence == chosen.lease_sequence && self.lease_covers(&serving, now, chosen)
         })
@@ -397,7 +402,12 @@ impl<E: Engine> Evaluation<E> {
 
     /// Handles a request at a replica without a valid lease: serves a follower read if possible,
     /// waits if the replica is the leader, and otherwise redirects the caller.
-    fn handle_missing_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
+    fn handle_missing_lease(
+        &mut self,
+        replica: &ReplicaHandle,
+        now: Mono,
+        waker: &Waker,
+    ) -> Progress {
         if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
             return done(match answer {
                 Ok(responses) => {

@@ -63,7 +63,8 @@ impl<E: Engine> Replica<E> {
     /// Proposes the command that ends the recount, with the scan's result.
     pub(crate) fn finish_recount(&mut self, ctx: &mut Ctx<'_, E>, began: u64, base: MvccStats) {
         let counting = self.leadership.as_ref().and_then(|led| led.counting.as_ref());
-        if counting.is_none_or(|it| it.index != began || it.end.is_some()) || !self.is_leader_and_leaseholder()
+        if counting.is_none_or(|it| it.index != began || it.end.is_some())
+            || !self.is_leader_and_leaseholder()
         {
             return;
         }

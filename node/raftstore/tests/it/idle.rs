@@ -96,7 +96,10 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
                 seen.borrow_mut().extend(store.ranges().into_iter().map(|status| {
                     let range = RangeId(status.descriptor.range_id);
                     let lease = store.lease_of(range, cluster.now);
-                    format!("{store:?}: {status:?} {lease:?} {:?}", store.closed_timestamp_of(range))
+                    format!(
+                        "{store:?}: {status:?} {lease:?} {:?}",
+                        store.closed_timestamp_of(range)
+                    )
                 }));
             }
         }

@@ -144,7 +144,11 @@ fn a_replica_that_cannot_catch_up_counts_as_missing_and_holds_no_log() {
         let status = cluster.status(holder, 4).unwrap();
         assert!(status.under_replicated, "a replica without its data counts as one");
         assert_eq!(status.live_voters, 3);
-        assert!(status.log_bytes < 6_000, "{} bytes are kept that no replica needs", status.log_bytes);
+        assert!(
+            status.log_bytes < 6_000,
+            "{} bytes are kept that no replica needs",
+            status.log_bytes
+        );
     }
     cluster.refuse_snapshots = false;
     wait_until_caught_up(&mut cluster, "once there is room");

@@ -64,7 +64,12 @@ impl Simulation {
         }
     }
 
-    fn request_vote(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
+    fn request_vote(
+        &mut self,
+        name: &str,
+        peer: &Address,
+        request: &crdb_proto::peer::PromiseRequest,
+    ) {
         if self.hung.contains(&peer.host) {
             writeln!(self.out, "{name} asks {}, which hangs", peer.host).unwrap();
             self.late.push((name.to_owned(), peer.clone(), request.clone()));
@@ -91,7 +96,12 @@ impl Simulation {
         self.perform(name, actions);
     }
 
-    fn request_all_votes(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
+    fn request_all_votes(
+        &mut self,
+        name: &str,
+        peer: &Address,
+        request: &crdb_proto::peer::PromiseRequest,
+    ) {
         let mut answers = Vec::new();
         for (host, node) in &mut self.nodes {
             let up = !self.down.contains(host);

@@ -223,7 +223,8 @@ impl FrameWriter {
     fn write(&self) -> io::Result<bool> {
         let Some(socket) = self.socket.get() else { return Ok(false) };
         let mut frames = std::mem::take(&mut self.waiting.lock().frames);
-        let slices: Vec<_> = frames.iter().take(WRITE_SLICES_MAX).map(|frame| IoSlice::new(frame)).collect();
+        let slices: Vec<_> =
+            frames.iter().take(WRITE_SLICES_MAX).map(|frame| IoSlice::new(frame)).collect();
         let result = match socket.try_write_vectored(&slices) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => Ok(0),
             result => result,

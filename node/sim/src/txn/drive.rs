@@ -258,7 +258,7 @@ impl World {
             if late.contains(&id) && self.node_holds_lease(store, &key) {
                 let (id, key) = (Escaped(&id), Pretty(&key));
                 return Err(format!(
-                    "transaction {id} is committed, has an intent at {key}, and is reported as aborted"
+                    "transaction {id} is committed with an intent at {key}, but reported as aborted"
                 ));
             }
         }

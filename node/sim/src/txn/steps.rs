@@ -379,6 +379,8 @@ impl Job {
         if rows.is_empty() {
             return Ok(());
         }
-        Err(TxnFailure::Violation(format!("a scan up to {end:?} returned keys past its end: {rows:?}")))
+        Err(TxnFailure::Violation(format!(
+            "a scan up to {end:?} returned keys past its end: {rows:?}"
+        )))
     }
 }

@@ -108,8 +108,9 @@ impl Placement {
             let statement = format!("ALTER {target} CONFIGURE ZONE USING constraints = {literal}");
             if self.automatic && unplaced {
                 notices.push(format!("sql.partition.auto_zones applied: {statement}"));
-                notices
-                    .extend(self.topology.node_shortage_warning(&target, &config.inherit_from(&inherited)));
+                notices.extend(
+                    self.topology.node_shortage_warning(&target, &config.inherit_from(&inherited)),
+                );
                 change.put_zone(path.id(), &config);
                 change.record_zone(snapshot, object, Some(&config), ACTOR, self.began);
                 partition.auto_constraints = wanted;

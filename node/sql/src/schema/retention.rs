@@ -245,7 +245,8 @@ fn is_placed(
     configs: &SpanConfigs,
 ) -> bool {
     let config = configs.at(&span.start);
-    if !config.excludes_stores() || !stores.iter().any(|it| !it.decommissioning && config.allows_voter(it))
+    if !config.excludes_stores()
+        || !stores.iter().any(|it| !it.decommissioning && config.allows_voter(it))
     {
         return true;
     }

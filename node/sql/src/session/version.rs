@@ -117,7 +117,8 @@ impl SqlNode {
         for row in reply.page(1)?.all_rows()? {
             let descriptor = NodeDescriptor::decode(row.value)
                 .map_err(|_| damaged("the stored descriptor of a node cannot be read"))?;
-            newest.insert(NodeId(descriptor.node_id), Version::from_wire(descriptor.newest_version));
+            newest
+                .insert(NodeId(descriptor.node_id), Version::from_wire(descriptor.newest_version));
         }
         for row in reply.page(2)?.all_rows()? {
             let record = LivenessRecord::decode(&row.value)

@@ -31,7 +31,10 @@ impl TxnDeadline for ExpiringDeadline {
 
 /// Reads, flushes and commits, with an expired deadline before each step and at most `renewals`
 /// extensions.
-async fn commit_with_expired_deadlines(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnError>, TxnClient) {
+async fn commit_with_expired_deadlines(
+    renewals: u64,
+    flush: bool,
+) -> (Result<CommitInfo, TxnError>, TxnClient) {
     let (wall, sender, client) = cluster();
     split(&sender, "m", 70);
     let lapse = || wall.advance(Duration::from_secs(2));
