@@ -172,12 +172,12 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
             cast_time(value, from, to, fmt)?
         }
         (_, to) if to.is_string() => Datum::decode_text(to, &value.to_text(from, fmt), fmt)?,
-        _ => return Err(no_cast(from, to)),
+        _ => return Err(undefined_cast_error(from, to)),
     })
 }
 
 /// Returns the error for a cast that does not exist.
-pub fn no_cast(from: SqlType, to: SqlType) -> SqlError {
+pub fn undefined_cast_error(from: SqlType, to: SqlType) -> SqlError {
     SqlError::new(SqlState::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))
 }
 
@@ -254,7 +254,7 @@ fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) ->
             Datum::Interval(Interval { micros: *m, ..Interval::default() })
         }
         (Datum::Interval(i), T::Time) => Datum::Time(i.micros.rem_euclid(DAY)),
-        _ => return Err(no_cast(from, to)),
+        _ => return Err(undefined_cast_error(from, to)),
     })
 }
 

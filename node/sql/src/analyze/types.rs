@@ -147,7 +147,7 @@ pub(crate) fn coerce(
     }
     match cast_context(from, to.ty) {
         Some(allowed) if allowed <= context => {}
-        Some(_) | None if explicit => return Err(crdb_value::cast::no_cast(from, to.ty)),
+        Some(_) | None if explicit => return Err(crdb_value::cast::undefined_cast_error(from, to.ty)),
         _ => {
             return Err(SqlError::new(
                 SqlState::DATATYPE_MISMATCH,

@@ -67,6 +67,6 @@ pub(super) fn length(input: &[u8], flip: bool) -> Option<usize> {
 
 /// Appends an interval, ordered by its total duration.
 pub(super) fn encode_interval(out: &mut Vec<u8>, value: Interval) {
-    let ordered = value.comparable().cast_unsigned() ^ (1 << 127);
+    let ordered = value.total_micros().cast_unsigned() ^ (1 << 127);
     out.extend(ordered.to_be_bytes());
 }

@@ -214,7 +214,7 @@ async fn series_time(
     step: &Datum,
 ) -> Result<Vec<Datum>> {
     let Datum::Interval(interval) = step else { return Ok(Vec::new()) };
-    let forward = match interval.comparable() {
+    let forward = match interval.total_micros() {
         0 => return Err(zero_step()),
         n => n > 0,
     };

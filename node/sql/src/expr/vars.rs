@@ -236,7 +236,7 @@ fn zone_of_hours(text: &str) -> Option<String> {
     } else {
         Interval::parse(interval)
     };
-    let east = i32::try_from(interval.ok()?.comparable() / i128::from(SECOND)).ok()?;
+    let east = i32::try_from(interval.ok()?.total_micros() / i128::from(SECOND)).ok()?;
     // POSIX allows no colon in the name of a zone.
     Some(format!("<{}>{}", offset_text(east).replace(':', ""), offset_text(east.checked_neg()?)))
 }

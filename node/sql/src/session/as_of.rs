@@ -167,7 +167,7 @@ fn micros_at(micros: i64) -> Result<Timestamp> {
 /// Applies an interval to `now`, and fails if the result is in the future. A month counts as 30
 /// days.
 fn offset_from_now(now: Timestamp, interval: Interval, ago: bool) -> Result<Timestamp> {
-    let micros = interval.comparable();
+    let micros = interval.total_micros();
     let micros = if ago { micros } else { -micros };
     if micros < 0 {
         return Err(invalid("cannot specify timestamp in the future"));

@@ -23,7 +23,7 @@ pub(crate) struct Quoting {
     pub(super) escape: u8,
 }
 
-fn one_byte(option: &str, text: &str) -> Result<u8> {
+fn single_byte_option(option: &str, text: &str) -> Result<u8> {
     match text.as_bytes() {
         [byte] if byte.is_ascii() => Ok(*byte),
         _ => Err(SqlError::new(
@@ -49,7 +49,7 @@ impl Format {
             }
         };
         let delimiter = match &options.delimiter {
-            Some(text) => one_byte("delimiter", text)?,
+            Some(text) => single_byte_option("delimiter", text)?,
             None if csv => b',',
             None => b'\t',
         };
@@ -80,9 +80,12 @@ impl Format {
 
 impl Quoting {
     fn new(options: &CopyOptions, delimiter: u8, null: &str) -> Result<Self> {
-        let quote = options.quote.as_deref().map_or(Ok(b'"'), |text| one_byte("quote", text))?;
-        let escape =
-            options.escape.as_deref().map_or(Ok(quote), |text| one_byte("escape", text))?;
+        let quote =
+            options.quote.as_deref().map_or(Ok(b'"'), |text| single_byte_option("quote", text))?;
+        let escape = options
+            .escape
+            .as_deref()
+            .map_or(Ok(quote), |text| single_byte_option("escape", text))?;
         if quote == delimiter {
             return Err(invalid("COPY delimiter and quote must be different"));
         }

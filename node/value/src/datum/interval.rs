@@ -24,7 +24,7 @@ fn overflow() -> SqlError {
 impl Interval {
     /// Returns the length for comparisons, in microseconds, with 30-day months and 24-hour days.
     #[must_use]
-    pub fn comparable(self) -> i128 {
+    pub fn total_micros(self) -> i128 {
         (i128::from(self.months) * 30 + i128::from(self.days)) * i128::from(DAY)
             + i128::from(self.micros)
     }
@@ -312,7 +312,7 @@ fn parse_iso(text: &str) -> Option<Result<Interval>> {
 
 impl PartialEq for Interval {
     fn eq(&self, other: &Self) -> bool {
-        self.comparable() == other.comparable()
+        self.total_micros() == other.total_micros()
     }
 }
 
@@ -326,7 +326,7 @@ impl PartialOrd for Interval {
 
 impl Ord for Interval {
     fn cmp(&self, other: &Self) -> Ordering {
-        self.comparable().cmp(&other.comparable())
+        self.total_micros().cmp(&other.total_micros())
     }
 }
 

@@ -304,7 +304,7 @@ impl Hash for Datum {
             Self::Bytes(v) => v.hash(state),
             Self::Date(v) => v.hash(state),
             Self::Time(v) | Self::Timestamp(v) | Self::TimestampTz(v) => v.hash(state),
-            Self::Interval(v) => v.comparable().hash(state),
+            Self::Interval(v) => v.total_micros().hash(state),
             Self::Uuid(v) => v.hash(state),
             Self::Json(v) => v.hash(state),
             Self::Array(v) => v.items.hash(state),

@@ -32,12 +32,12 @@ struct Parser<'a> {
 impl Parser<'_> {
     fn document(mut self) -> Result<Json> {
         let value = self.value(0)?;
-        self.skip_blanks();
+        self.skip_whitespace();
         if self.rest.is_empty() { Ok(value) } else { Err(self.expected("the end of the input")) }
     }
 
     fn value(&mut self, depth: usize) -> Result<Json> {
-        self.skip_blanks();
+        self.skip_whitespace();
         match self.rest.bytes().next() {
             Some(b'[' | b'{') if depth == MAX_DEPTH => Err(too_deep()),
             Some(b'"') => self.string().map(Json::String),
@@ -110,12 +110,12 @@ impl Parser<'_> {
         Ok(number)
     }
 
-    fn skip_blanks(&mut self) {
+    fn skip_whitespace(&mut self) {
         self.rest = self.rest.trim_start_matches([' ', '\t', '\n', '\r']);
     }
 
     fn eat(&mut self, token: &str) -> bool {
-        self.skip_blanks();
+        self.skip_whitespace();
         self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
     }
 
