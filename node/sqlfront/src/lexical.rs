@@ -172,15 +172,15 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
         {
             quantified_operator(tokens)
         }
-        Token::Comma | Token::RParen => bare_label(tokens),
+        Token::Comma | Token::RParen => insert_missing_as(tokens),
         Token::Word(word) if UNRESERVED.contains(&word.keyword) => {
             word.keyword = Keyword::NoKeyword
         }
         Token::Word(word) if word.keyword == Keyword::FROM => {
-            if plain_trim(tokens) {
+            if rewrite_trim(tokens) {
                 return;
             }
-            bare_label(tokens);
+            insert_missing_as(tokens);
         }
         word if is_word(word, "ISNULL") => {
             let [last] = last_tokens(tokens);
@@ -240,7 +240,7 @@ fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
 
 /// Rewrites `TRIM([side] FROM` as the start of a plain call. Returns true if the FROM must be
 /// dropped.
-fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
+fn rewrite_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
     let sides = [("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")];
     let function = match last_tokens(tokens) {
         [_, trim, Token::LParen] if is_word(trim, "TRIM") => "btrim",
@@ -260,7 +260,7 @@ fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
 }
 
 /// Inserts AS before a trailing SELECT, TABLE or LATERAL that can only be a column alias.
-pub(crate) fn bare_label(tokens: &mut Vec<TokenWithSpan>) {
+pub(crate) fn insert_missing_as(tokens: &mut Vec<TokenWithSpan>) {
     let [before, Token::Word(label)] = last_tokens(tokens) else { return };
     let is_operand = match before {
         Token::Word(word) => word.keyword == Keyword::NoKeyword,

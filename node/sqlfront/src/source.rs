@@ -134,7 +134,7 @@ impl<'a> Source<'a> {
     }
 
     fn finish(&self, current: &mut Vec<TokenWithSpan>, statements: &mut Vec<StatementTokens>) {
-        lexical::bare_label(current);
+        lexical::insert_missing_as(current);
         let tokens = std::mem::take(current);
         if let (Some(first), Some(last)) = (tokens.first(), tokens.last()) {
             let start = self.offset(first.span.start).unwrap_or(0);

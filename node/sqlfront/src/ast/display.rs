@@ -26,7 +26,7 @@ impl Display for Ident {
     }
 }
 
-fn dotted(f: &mut Formatter<'_>, parts: &[Ident]) -> fmt::Result {
+fn write_dotted(f: &mut Formatter<'_>, parts: &[Ident]) -> fmt::Result {
     for (at, part) in parts.iter().enumerate() {
         if at > 0 {
             f.write_char('.')?;
@@ -38,13 +38,13 @@ fn dotted(f: &mut Formatter<'_>, parts: &[Ident]) -> fmt::Result {
 
 impl Display for ObjectName {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        dotted(f, &self.parts)
+        write_dotted(f, &self.parts)
     }
 }
 
 impl Display for ColumnRef {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        dotted(f, &self.parts)
+        write_dotted(f, &self.parts)
     }
 }
 
@@ -185,13 +185,13 @@ impl Display for Expr {
                     Some(escape) => write!(f, " ESCAPE {}", Operand(escape)),
                 }
             }
-            other => other.fmt_other(f),
+            other => other.fmt_uncommon(f),
         }
     }
 }
 
 impl Expr {
-    fn fmt_other(&self, f: &mut Formatter<'_>) -> fmt::Result {
+    fn fmt_uncommon(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Expr::Quantified(quantified) => {
                 let word = if quantified.all { "ALL" } else { "ANY" };

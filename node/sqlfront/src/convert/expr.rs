@@ -487,7 +487,7 @@ impl Chain {
             let first = std::mem::replace(&mut self.left, placeholder);
             let mut all = vec![(first.pos(), first)];
             all.extend(operands);
-            self.left = balanced(&op, all);
+            self.left = build_balanced_tree(&op, all);
             self.height = height;
         }
     }
@@ -499,7 +499,7 @@ impl Chain {
 }
 
 /// Joins operands of an associative operator pairwise, keeping their order.
-fn balanced(op: &BinaryOp, mut operands: Vec<(Pos, Expr)>) -> Expr {
+fn build_balanced_tree(op: &BinaryOp, mut operands: Vec<(Pos, Expr)>) -> Expr {
     while operands.len() > 1 {
         let mut joined = Vec::with_capacity(operands.len().div_ceil(2));
         let mut rest = operands.into_iter();

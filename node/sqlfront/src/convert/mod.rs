@@ -21,7 +21,7 @@ use std::collections::HashMap;
 pub use reserved::{RESERVED, is_reserved};
 use sqlparser::ast as sp;
 use sqlparser::tokenizer::Location;
-pub(crate) use table::feature;
+pub(crate) use table::unsupported_feature;
 
 use crate::MAX_DEPTH;
 use crate::ast::{ColumnRef, Ident, Locking, ObjectName, Pos, Show};

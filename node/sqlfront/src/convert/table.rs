@@ -71,15 +71,15 @@ impl Converter<'_> {
                 Ok(())
             }
             O::Generated { generation_expr: Some(_), .. } => {
-                column.unsupported.push(feature("computed columns", pos));
+                column.unsupported.push(unsupported_feature("computed columns", pos));
                 Ok(())
             }
             O::Generated { .. } | O::Identity(_) => {
-                column.unsupported.push(feature("identity columns", pos));
+                column.unsupported.push(unsupported_feature("identity columns", pos));
                 Ok(())
             }
             O::OnUpdate(_) => {
-                column.unsupported.push(feature("ON UPDATE expressions", pos));
+                column.unsupported.push(unsupported_feature("ON UPDATE expressions", pos));
                 Ok(())
             }
             other => self.syntax(&other.to_string(), pos),
@@ -111,6 +111,6 @@ fn self_column(column: &ColumnDef) -> crate::ast::IndexColumn {
 }
 
 /// Records a recognised but unimplemented clause.
-pub(crate) fn feature(name: &str, pos: Pos) -> Unsupported {
+pub(crate) fn unsupported_feature(name: &str, pos: Pos) -> Unsupported {
     Unsupported { feature: name.to_owned(), hint: None, pos }
 }

@@ -132,8 +132,10 @@ fn simple_type(ty: &sp::DataType) -> Option<(&'static str, TypeModifiers)> {
         T::JSONB => ("jsonb", none),
         T::Regclass => ("regclass", none),
         T::Date => ("date", none),
-        T::Time(digits, zone) => (zoned(zone, "time", "timetz"), fraction(*digits)),
-        T::Timestamp(digits, zone) => (zoned(zone, "timestamp", "timestamptz"), fraction(*digits)),
+        T::Time(digits, zone) => (name_for_zone(zone, "time", "timetz"), fraction(*digits)),
+        T::Timestamp(digits, zone) => {
+            (name_for_zone(zone, "timestamp", "timestamptz"), fraction(*digits))
+        }
         T::Interval { fields: None, precision: None } => ("interval", none),
         T::Interval { fields: Some(fields), precision } => {
             let fields = fields.to_string().to_lowercase();
@@ -174,7 +176,11 @@ fn fraction(digits: Option<u64>) -> TypeModifiers {
     digits.map_or(TypeModifiers::None, TypeModifiers::FractionalSeconds)
 }
 
-fn zoned(zone: &sp::TimezoneInfo, without: &'static str, with: &'static str) -> &'static str {
+fn name_for_zone(
+    zone: &sp::TimezoneInfo,
+    without: &'static str,
+    with: &'static str,
+) -> &'static str {
     match zone {
         sp::TimezoneInfo::None | sp::TimezoneInfo::WithoutTimeZone => without,
         sp::TimezoneInfo::WithTimeZone | sp::TimezoneInfo::Tz => with,

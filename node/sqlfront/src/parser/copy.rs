@@ -31,9 +31,9 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     let end = if from { "STDIN" } else { "STDOUT" };
     if !cursor.eat_word(end) {
-        return match cursor.ahead(0) {
-            Token::SingleQuotedString(_) => Err(server_file(cursor)),
-            _ if cursor.peek_word().as_deref() == Some("PROGRAM") => Err(server_file(cursor)),
+        return match cursor.peek_nth(0) {
+            Token::SingleQuotedString(_) => Err(server_file_error(cursor)),
+            _ if cursor.peek_word().as_deref() == Some("PROGRAM") => Err(server_file_error(cursor)),
             _ => cursor.syntax_here(),
         };
     }
@@ -43,7 +43,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     let with = cursor.eat_word("WITH");
     if cursor.at_open_paren() {
-        parenthesised(cursor, &mut options)?;
+        option_list(cursor, &mut options)?;
     } else {
         let before = cursor.at_end();
         legacy_options(cursor, &mut options)?;
@@ -58,7 +58,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
 }
 
 /// Returns the error for a COPY that names a file or program on the server.
-fn server_file(cursor: &Cursor<'_>) -> ParseError {
+fn server_file_error(cursor: &Cursor<'_>) -> ParseError {
     let feature = "COPY with a file or program on the server";
     let hint =
         Some("Use \\copy in crdb sql or psql for a file on the client's machine.".to_owned());
@@ -105,7 +105,7 @@ fn closing_paren_index(tokens: &[TokenWithSpan]) -> Option<usize> {
 }
 
 /// Parses `(FORMAT csv, HEADER true, ...)`.
-fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
+fn option_list(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
     cursor.expect_open_paren()?;
     loop {
         let pos = cursor.pos();
@@ -142,7 +142,7 @@ fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<(
 
 /// Parses the value of a boolean option, which defaults to true.
 fn bool_option(cursor: &mut Cursor<'_>) -> Result<bool> {
-    if matches!(cursor.ahead(0), Token::Comma | Token::RParen) {
+    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen) {
         return Ok(true);
     }
     let pos = cursor.pos();

@@ -9,7 +9,7 @@ use crate::ast::{
     ColumnDef, CreateDatabase, CreateTable, ForeignKey, Ident, IndexColumn, Maintenance, Pos,
     Statement, TableConstraint,
 };
-use crate::convert::{Result, feature};
+use crate::convert::{Result, unsupported_feature};
 use crate::error::ParseError;
 
 /// Parses a CREATE statement.
@@ -105,7 +105,7 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
                 cursor.ident()?;
             }
             cursor.paren_idents()?;
-            table.unsupported.push(feature("column families", pos));
+            table.unsupported.push(unsupported_feature("column families", pos));
             return Ok(());
         }
         Some("LIKE") => return Err(ParseError::unsupported("CREATE TABLE (LIKE ...)", pos)),
@@ -121,10 +121,10 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
 fn index_follows(cursor: &Cursor<'_>) -> bool {
     const TYPES_WITH_LENGTH: [&str; 9] =
         ["VARCHAR", "CHAR", "CHARACTER", "STRING", "DECIMAL", "NUMERIC", "DEC", "BIT", "VARBIT"];
-    match cursor.ahead(1) {
+    match cursor.peek_nth(1) {
         Token::LParen => true,
         Token::Word(word) => {
-            *cursor.ahead(2) == Token::LParen
+            *cursor.peek_nth(2) == Token::LParen
                 && !TYPES_WITH_LENGTH.iter().any(|name| word.value.eq_ignore_ascii_case(name))
         }
         _ => false,
@@ -134,7 +134,7 @@ fn index_follows(cursor: &Cursor<'_>) -> bool {
 fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
     cursor.check_name()?;
     let name = cursor.library(Parser::parse_identifier)?;
-    if matches!(cursor.ahead(0), Token::Comma | Token::RParen | Token::EOF) {
+    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen | Token::EOF) {
         return cursor.syntax_here();
     }
     let ty = cursor.library(Parser::parse_data_type)?;
@@ -148,7 +148,7 @@ fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
         }
         if cursor.peek_word().as_deref() == Some("AS") {
             computed(cursor)?;
-            column.unsupported.push(feature("computed columns", pos));
+            column.unsupported.push(unsupported_feature("computed columns", pos));
             continue;
         }
         if cursor.eat_words(&["PRIMARY", "KEY"]) {
@@ -350,7 +350,7 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
                 table.partition_by = partition::partition_by(cursor)?;
             }
             Some("LOCALITY") => {
-                table.unsupported.push(feature("LOCALITY", pos));
+                table.unsupported.push(unsupported_feature("LOCALITY", pos));
                 cursor.skip_rest();
             }
             Some("INHERITS") => return Err(ParseError::unsupported("INHERITS", pos)),

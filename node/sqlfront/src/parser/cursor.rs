@@ -58,7 +58,7 @@ impl<'a> Cursor<'a> {
     }
 
     /// Returns the token `offset` tokens ahead, 0 for the next one.
-    pub(crate) fn ahead(&self, offset: usize) -> &Token {
+    pub(crate) fn peek_nth(&self, offset: usize) -> &Token {
         &self.parser.peek_nth_token_ref(offset).token
     }
 
@@ -77,7 +77,7 @@ impl<'a> Cursor<'a> {
 
     /// Returns the word `offset` tokens ahead, upper case.
     pub(crate) fn peek_nth_word(&self, offset: usize) -> Option<String> {
-        bare_word(self.ahead(offset)).map(str::to_ascii_uppercase)
+        bare_word(self.peek_nth(offset)).map(str::to_ascii_uppercase)
     }
 
     /// Consumes the next token.
@@ -106,7 +106,7 @@ impl<'a> Cursor<'a> {
 
     /// Consumes `words` if all of them are next.
     pub(crate) fn eat_words(&mut self, words: &[&str]) -> bool {
-        let found = words.iter().enumerate().all(|(at, word)| is_word(self.ahead(at), word));
+        let found = words.iter().enumerate().all(|(at, word)| is_word(self.peek_nth(at), word));
         if found {
             for _ in words {
                 self.next();
@@ -157,7 +157,7 @@ impl<'a> Cursor<'a> {
 
     /// Whether a parenthesised query is next.
     pub(crate) fn subquery_follows(&self) -> bool {
-        let inner = (0..).map(|at| self.ahead(at)).find(|token| **token != Token::LParen);
+        let inner = (0..).map(|at| self.peek_nth(at)).find(|token| **token != Token::LParen);
         inner.is_some_and(|token| {
             ["SELECT", "VALUES", "WITH", "TABLE"].iter().any(|word| is_word(token, word))
         })

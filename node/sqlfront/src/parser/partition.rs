@@ -65,10 +65,10 @@ fn tuple_follows(cursor: &Cursor<'_>) -> bool {
     let mut open = 0usize;
     // The cost of lookahead grows with its distance, so assume that a long item is a tuple.
     for at in 0..MAX_DEPTH {
-        match cursor.ahead(at) {
+        match cursor.peek_nth(at) {
             Token::LParen => open += 1,
             Token::RParen if open == 1 => {
-                return matches!(cursor.ahead(at + 1), Token::Comma | Token::RParen);
+                return matches!(cursor.peek_nth(at + 1), Token::Comma | Token::RParen);
             }
             Token::RParen => open -= 1,
             _ => {}

@@ -214,14 +214,14 @@ impl Rewrite {
             return Ok(2);
         }
         match (&token.token, rest.get(1).map(|next| &next.token)) {
-            (Token::DoubleColon, Some(Token::Colon)) if adjacent(rest) => {
+            (Token::DoubleColon, Some(Token::Colon)) if are_adjacent(rest) => {
                 self.tokens.push(token.clone());
                 Ok(2)
             }
-            (Token::Div, Some(Token::Div)) if adjacent(rest) => {
+            (Token::Div, Some(Token::Div)) if are_adjacent(rest) => {
                 Err(ParseError::unsupported("operator //", pos))
             }
-            (Token::LBracket, _) if self.table_expected() => self.bracketed(source, rest),
+            (Token::LBracket, _) if self.table_expected() => self.extract_show_source(source, rest),
 
             (Token::AtSign, Some(_)) if self.touches_word(token) => self.hint(source, rest),
             _ => {
@@ -309,7 +309,11 @@ impl Rewrite {
     }
 
     /// Records `[SHOW ...]`, and replaces it with a stand-in table name.
-    fn bracketed(&mut self, source: &Source<'_>, rest: &[TokenWithSpan]) -> Result<usize> {
+    fn extract_show_source(
+        &mut self,
+        source: &Source<'_>,
+        rest: &[TokenWithSpan],
+    ) -> Result<usize> {
         let pos = rest.first().map_or_else(Default::default, |token| source.span_pos(token.span));
         let mut open = 0_usize;
         let end = rest.iter().position(|token| {
@@ -405,7 +409,7 @@ fn followed_by_paren(rest: &[TokenWithSpan]) -> bool {
 }
 
 /// Whether there is no space between the first two tokens.
-fn adjacent(rest: &[TokenWithSpan]) -> bool {
+fn are_adjacent(rest: &[TokenWithSpan]) -> bool {
     match rest {
         [first, second, ..] => first.span.end == second.span.start,
         _ => false,

@@ -167,7 +167,7 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     let mut scope = SetScope::Session;
     // Before = or TO, the words LOCAL and SESSION are names of variables.
-    let after_scope = cursor.ahead(1);
+    let after_scope = cursor.peek_nth(1);
     if !matches!(after_scope, Token::Eq) && cursor.peek_nth_word(1).as_deref() != Some("TO") {
         if cursor.eat_word("LOCAL") {
             scope = SetScope::Local;
@@ -214,7 +214,7 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
 }
 
 fn assignment_at(cursor: &Cursor<'_>, offset: usize) -> bool {
-    matches!(cursor.ahead(offset), Token::Eq)
+    matches!(cursor.peek_nth(offset), Token::Eq)
         || cursor.peek_nth_word(offset).as_deref() == Some("TO")
 }
 
@@ -232,8 +232,8 @@ fn set_value(cursor: &mut Cursor<'_>) -> Result<SetValue> {
 /// Parses one value of a SET. A bare word is a string, and anything else is an expression.
 fn set_member(cursor: &mut Cursor<'_>) -> Result<Expr> {
     let pos = cursor.pos();
-    let word_alone = match cursor.ahead(0) {
-        Token::Word(_) => matches!(cursor.ahead(1), Token::Comma | Token::EOF),
+    let word_alone = match cursor.peek_nth(0) {
+        Token::Word(_) => matches!(cursor.peek_nth(1), Token::Comma | Token::EOF),
         _ => false,
     };
     if word_alone {

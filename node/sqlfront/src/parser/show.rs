@@ -117,7 +117,7 @@ fn create(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     }
     // `SHOW CREATE ALL TABLES` and the other kinds of object.
     let kind = cursor.peek_word().unwrap_or_default();
-    let named = cursor.ahead(1) != &sqlparser::tokenizer::Token::EOF;
+    let named = cursor.peek_nth(1) != &sqlparser::tokenizer::Token::EOF;
     if named
         && matches!(
             kind.as_str(),
