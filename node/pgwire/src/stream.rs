@@ -72,7 +72,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             }
             () = self.interrupts.flag.cancelled() => Some(self.interrupts.cancelled()),
             () = self.server.stopping.cancelled() => Some(WorkerError::Fatal(shutting_down())),
-            error = rest.overdue() => Some(WorkerError::Sql(error)),
+            error = rest.wait_for_timeout() => Some(WorkerError::Sql(error)),
         };
         match end {
             Some(end) => Err(end),

@@ -38,7 +38,7 @@ fn parsed(sql: &str) -> Arc<crdb_sqlfront::Parsed> {
 }
 
 /// Measures the KV requests that the statements send, without SQL.
-async fn bare(report: &Report, cluster: &Cluster) {
+async fn bench_raw_kv(report: &Report, cluster: &Cluster) {
     let key = |i: u32| {
         let mut key = crdb_keys::layout::index_prefix(999, 1);
         crdb_keys::encoding::encode_int_asc(&mut key, i64::from(i));
@@ -119,7 +119,7 @@ fn main() {
             );
             run(&mut session, &fill).await.expect("the rows");
         }
-        bare(&report, &cluster).await;
+        bench_raw_kv(&report, &cluster).await;
         let id = |i: u32| Datum::Int(i64::from(i) * 7919 % ROWS);
         let session = &mut session;
         prepared(&report, session, "SELECT v FROM t WHERE id = $1", |i| vec![id(i)]).await;

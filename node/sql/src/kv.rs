@@ -214,7 +214,7 @@ impl Reply {
     }
 
     /// Takes the resume span of the limited range deletion at `index`.
-    pub(crate) fn deleted(&mut self, index: usize) -> Result<ResumeSpan> {
+    pub(crate) fn take_delete_resume_span(&mut self, index: usize) -> Result<ResumeSpan> {
         match self.take(index) {
             Some(kv::response::Kind::DeleteRange(deleted)) => Ok(deleted.resume.into()),
             _ => Err(wrong_response_error()),

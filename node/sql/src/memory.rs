@@ -38,7 +38,7 @@ impl NodeMemory {
     }
 
     /// Reserves bytes, and returns false if that would exceed the limit.
-    fn take(&self, bytes: usize) -> bool {
+    fn try_reserve(&self, bytes: usize) -> bool {
         let taken = |used: usize| used.checked_add(bytes).filter(|used| *used <= self.limit);
         self.used.fetch_update(Ordering::AcqRel, Ordering::Relaxed, taken).is_ok()
     }
@@ -63,8 +63,8 @@ impl SessionMemory {
         (self.used.load(Ordering::Relaxed), self.most.load(Ordering::Relaxed))
     }
 
-    fn take(&self, bytes: usize) -> bool {
-        let taken = self.node.take(bytes);
+    fn try_reserve(&self, bytes: usize) -> bool {
+        let taken = self.node.try_reserve(bytes);
         if taken {
             let used = self.used.fetch_add(bytes, Ordering::Relaxed) + bytes;
             self.most.fetch_max(used, Ordering::Relaxed);
@@ -116,7 +116,7 @@ impl Account {
             let least = held - self.taken;
             // If a whole step is not available, reserve only what is needed.
             let more = [whole - self.taken, least];
-            let Some(more) = more.into_iter().find(|more| self.session.take(*more)) else {
+            let Some(more) = more.into_iter().find(|more| self.session.try_reserve(*more)) else {
                 return Err(node_out_of_memory(self.session.node.limit));
             };
             self.taken += more;

@@ -106,7 +106,7 @@ mod tests {
 
     /// Simulates rows with the given costs. Returns the longest slice and the number of clock
     /// checks.
-    fn longest(costs: impl IntoIterator<Item = u64>) -> (u64, usize) {
+    fn longest_slice(costs: impl IntoIterator<Item = u64>) -> (u64, usize) {
         let limits = Limits::default();
         let (mut now, mut longest, mut checks) = (1_000, 0, 0);
         let mut slice = Slice::begin(now, 1);
@@ -132,7 +132,7 @@ mod tests {
             (400_000, 2_000_000),
             (20_000_000, 40_000_000),
         ] {
-            let (longest, _) = longest(std::iter::repeat_n(cost, 50_000));
+            let (longest, _) = longest_slice(std::iter::repeat_n(cost, 50_000));
             assert!(longest <= most, "{cost} ns a row: {longest} ns");
         }
     }
@@ -140,13 +140,13 @@ mod tests {
     #[test]
     fn rows_that_become_dear_are_noticed_after_a_few() {
         let costs = std::iter::repeat_n(20, 100_000).chain(std::iter::repeat_n(1_000_000, 1000));
-        let (longest, _) = longest(costs);
+        let (longest, _) = longest_slice(costs);
         assert!(longest <= 66_000_000, "{longest} ns");
     }
 
     #[test]
     fn the_clock_is_looked_at_seldom_where_rows_are_cheap() {
-        let (_, checks) = longest(std::iter::repeat_n(100, 64_000));
+        let (_, checks) = longest_slice(std::iter::repeat_n(100, 64_000));
         assert!(checks <= 1_100, "{checks} looks");
     }
 

@@ -70,7 +70,7 @@ impl Analyzer<'_> {
             .with_position(pos.0));
         };
         let args = self.exprs(scope, args, clause)?;
-        let result = self.call_any(&name, args).map_err(|e| at(e, pos))?;
+        let result = self.resolve_call(&name, args).map_err(|e| at(e, pos))?;
         if result.expr.has_srf() {
             self.check_srf_allowed(clause).map_err(|e| at(e, pos))?;
         }
@@ -158,7 +158,7 @@ impl Analyzer<'_> {
             return Err(SqlError::new(SqlState::UNDEFINED_FUNCTION, "nullif takes two arguments"));
         };
         let ty = l.ty();
-        let (left, right) = self.comparable(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
+        let (left, right) = self.coerce_for_comparison(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
         let ty = if ty == SqlType::Unknown { SqlType::Text } else { ty };
         let value = self.coerce_implicit(l, ty)?;
         let equal = Raw::Compare(crate::expr::CmpOp::Eq, Box::new(left), Box::new(right));

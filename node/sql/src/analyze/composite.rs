@@ -57,7 +57,7 @@ impl Analyzer<'_> {
         let mut index = |e: Option<&ast::Expr>, default| {
             let Some(e) = e else { return Ok(integer(default).expr) };
             let index = self.expr(scope, e, clause)?;
-            let index = self.rebased(given, index, 1)?;
+            let index = self.rebase_subscript(given, index, 1)?;
             self.coerce_implicit(index, SqlType::Int8)
         };
         Ok(match subscript {
@@ -74,7 +74,7 @@ impl Analyzer<'_> {
     }
 
     /// Adds `by` to a subscript if `of` is a vector type. Vectors count from 0, and arrays from 1.
-    pub(super) fn rebased(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
+    pub(super) fn rebase_subscript(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
         if of == of.vector_as_array() {
             return Ok(index);
         }

@@ -131,12 +131,12 @@ impl Analyzer<'_> {
                 self.binary(scope, left, op, right, *pos, clause)
             }
             ast::Expr::Is { expr, test, negated } => {
-                self.is_test(scope, expr, *test, *negated, clause)
+                self.analyze_is_test(scope, expr, *test, *negated, clause)
             }
             ast::Expr::IsDistinctFrom { left, right, negated, pos } => {
                 let l = self.expr(scope, left, clause)?;
                 let r = self.expr(scope, right, clause)?;
-                let (left, right) = self.comparable(l, r, "IS DISTINCT FROM", *pos)?;
+                let (left, right) = self.coerce_for_comparison(l, r, "IS DISTINCT FROM", *pos)?;
                 Ok(boolean(Raw::Distinct {
                     left: Box::new(left),
                     right: Box::new(right),
@@ -387,7 +387,7 @@ impl Analyzer<'_> {
     }
 
     /// Coerces both operands to the type in which they are compared.
-    pub(super) fn comparable(
+    pub(super) fn coerce_for_comparison(
         &mut self,
         l: Typed,
         r: Typed,
@@ -406,7 +406,7 @@ impl Analyzer<'_> {
                     .with_position(pos.0));
             }
         }
-        let (l, r) = (self.padded(l, rt)?, self.padded(r, lt)?);
+        let (l, r) = (self.coerce_char_literal(l, rt)?, self.coerce_char_literal(r, lt)?);
         let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
         let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
@@ -418,7 +418,7 @@ impl Analyzer<'_> {
 
     /// Types a literal as `char(n)` if the other operand is one, so that trailing spaces are
     /// ignored.
-    fn padded(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
+    fn coerce_char_literal(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
         if (typed.ty(), other) != (SqlType::Unknown, SqlType::Bpchar) {
             return Ok(typed);
         }
@@ -426,7 +426,7 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
-        let (l, r) = self.comparable(l, r, op.as_str(), pos)?;
+        let (l, r) = self.coerce_for_comparison(l, r, op.as_str(), pos)?;
         Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
     }
 
@@ -478,7 +478,7 @@ impl Analyzer<'_> {
         result.ok_or_else(|| SqlError::internal("an empty row comparison"))
     }
 
-    fn is_test(
+    fn analyze_is_test(
         &mut self,
         scope: &mut Scope,
         e: &ast::Expr,
@@ -537,7 +537,10 @@ impl Analyzer<'_> {
                 .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
         }
         let others = value.ty();
-        items = items.into_iter().map(|i| self.padded(i, others)).collect::<Result<_>>()?;
+        items = items
+            .into_iter()
+            .map(|i| self.coerce_char_literal(i, others))
+            .collect::<Result<_>>()?;
         ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
         let to = TypeSpec::plain(ty);
         let expr = self.coerce(value, to, CastContext::Assignment)?;

@@ -26,7 +26,7 @@ impl Analyzer<'_> {
                 Some((left, mut left_scope)) => {
                     let right = self.right_side(&mut left_scope, member)?;
                     check_aliases(&left_scope, &right.scope)?;
-                    cross(left, left_scope, right)
+                    cross_join(left, left_scope, right)
                 }
             });
         }
@@ -162,7 +162,7 @@ impl Analyzer<'_> {
         }
         let mut scope = Scope::default();
         let args = self.exprs(&mut scope, args, Clause::Plain("functions in FROM"))?;
-        let call = self.call_any(&name, args).map_err(|e| e.with_position(pos.0))?;
+        let call = self.resolve_call(&name, args).map_err(|e| e.with_position(pos.0))?;
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = call.ty() != SqlType::Record;
@@ -282,7 +282,7 @@ impl Analyzer<'_> {
                 .with_position(join.pos.0));
             }
         };
-        let (plan, mut scope) = cross(left, left_scope, right);
+        let (plan, mut scope) = cross_join(left, left_scope, right);
         let Plan::LateralJoin(mut node) = plan else {
             return Err(SqlError::internal("a lateral join was planned as another operator"));
         };
@@ -418,7 +418,7 @@ fn with_ordinality(
     if !wanted {
         return (plan, scope);
     }
-    mark_all(&mut scope);
+    mark_all_used(&mut scope);
     let mut plan = plan;
     let width = scope.columns.len();
     crate::plan::use_columns(&mut plan, &vec![true; width]);
@@ -430,7 +430,7 @@ fn with_ordinality(
     (Plan::Ordinality(Box::new(plan)), scope)
 }
 
-fn mark_all(scope: &mut Scope) {
+fn mark_all_used(scope: &mut Scope) {
     for column in &mut scope.columns {
         column.used = true;
     }
@@ -485,7 +485,7 @@ struct JoinRight {
     correlated: bool,
 }
 
-fn cross(left: Plan, left_scope: Scope, right: JoinRight) -> (Plan, Scope) {
+fn cross_join(left: Plan, left_scope: Scope, right: JoinRight) -> (Plan, Scope) {
     let left_width = left_scope.columns.len();
     let right_width = right.scope.columns.len();
     let plan = if right.correlated {

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use names::{display_name, table_name, user_table};
-pub(crate) use partition::partitioned;
+pub(crate) use partition::apply_partitioning;
 pub(crate) use table::{new_table, with_primary_key};
 pub(crate) use utility::zone_field_type;
 

@@ -21,13 +21,13 @@ use crate::catalog::{CatalogData, KeyColumn, TableDesc};
 use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
 use crate::expr::EvalCtx;
-use crate::plan::volatile;
+use crate::plan::is_volatile;
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
 const ALLOW_IMPLICIT: &str = "experimental_enable_implicit_column_partitioning";
 
 /// Returns the table with the partitioning `by`. `None` stands for `PARTITION BY NOTHING`.
-pub(crate) fn partitioned(
+pub(crate) fn apply_partitioning(
     info: &SessionInfo,
     catalog: &CatalogData,
     table: &TableDesc,
@@ -266,7 +266,7 @@ impl Builder<'_> {
         let mut analyzer = Analyzer::new(self.info, self.catalog, Vec::new());
         let typed = analyzer.expr(&mut Scope::default(), expr, Clause::Plain("partitions"))?;
         let mut varies = |e: &Raw| matches!(e, Raw::Unplanned(..) | Raw::Param(_));
-        if volatile(&typed.expr) || typed.expr.any(&mut varies) {
+        if is_volatile(&typed.expr) || typed.expr.any(&mut varies) {
             return Err(SqlError::syntax(format!("partition value {expr} is not a constant")));
         }
         let (wanted, found) = (type_family(spec.ty), type_family(typed.ty()));

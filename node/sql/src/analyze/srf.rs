@@ -16,7 +16,7 @@ use crate::expr::SrfKind;
 
 impl Analyzer<'_> {
     /// Resolves a call of a scalar or set-returning function.
-    pub(super) fn call_any(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+    pub(super) fn resolve_call(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         if let Some(columns) = columns(name, &args) {
             let mut fields = Vec::new();
             for (column, kind, args) in columns {
@@ -31,7 +31,7 @@ impl Analyzer<'_> {
         };
         match name {
             "generate_subscripts" | "array_lower" | "array_upper" | "array_position" => {
-                self.rebased(first, result, -1)
+                self.rebase_subscript(first, result, -1)
             }
             _ => Ok(result),
         }

@@ -14,7 +14,7 @@ use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
 use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
-use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
+use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, is_volatile};
 
 /// An analyzed subquery, with its references to outer queries.
 struct AnalyzedSubquery {
@@ -193,7 +193,7 @@ impl Analyzer<'_> {
         let mut casts = Vec::new();
         for (i, (l, column)) in left.into_iter().zip(&nested.relation.columns).enumerate() {
             let right = Typed::new(Raw::Column(i), column.ty);
-            let (l, r) = self.comparable(l, right, op.as_str(), pos)?;
+            let (l, r) = self.coerce_for_comparison(l, right, op.as_str(), pos)?;
             left_exprs.push(l);
             casts.push(r);
         }
@@ -326,7 +326,7 @@ impl Analyzer<'_> {
 /// Adds `condition IS [NOT] TRUE` to a guard. A volatile condition is left out, because evaluating
 /// it again may give another result.
 fn add_guard(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
-    if volatile(condition) {
+    if is_volatile(condition) {
         return so_far;
     }
     let expr = Box::new(condition.clone());

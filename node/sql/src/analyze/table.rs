@@ -8,7 +8,7 @@ use super::names::table_name;
 use super::raw::Raw;
 use super::scope::{Clause, Scope};
 use super::types::type_spec;
-use super::{Analyzer, partitioned};
+use super::{Analyzer, apply_partitioning};
 use crate::catalog::{
     CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning, TableDesc,
 };
@@ -31,7 +31,7 @@ fn unsupported(what: &ast::Unsupported) -> SqlError {
     }
 }
 
-fn refuse(constraint: &ast::TableConstraint) -> SqlError {
+fn unsupported_constraint_error(constraint: &ast::TableConstraint) -> SqlError {
     let (what, pos) = match constraint {
         ast::TableConstraint::Unique { pos, .. } => ("UNIQUE constraints", pos),
         ast::TableConstraint::Check { pos, .. } => ("CHECK constraints", pos),
@@ -90,7 +90,7 @@ pub(crate) fn new_table(
         modified: 0,
         modified_nanos: 0,
     };
-    let desc = partitioned(info, snapshot, &desc, create.partition_by.as_ref())?;
+    let desc = apply_partitioning(info, snapshot, &desc, create.partition_by.as_ref())?;
     Ok(NewTable { database: name.database, if_not_exists: create.if_not_exists, desc })
 }
 
@@ -104,7 +104,7 @@ fn new_column(
         return Err(unsupported(first));
     }
     if let Some(constraint) = def.constraints.first() {
-        return Err(refuse(constraint));
+        return Err(unsupported_constraint_error(constraint));
     }
     if let Some(collation) = &def.collation {
         return Err(SqlError::unsupported("collations of columns").with_position(collation.pos().0));
@@ -308,7 +308,7 @@ fn primary_key(
     }
     for constraint in &create.constraints {
         let ast::TableConstraint::PrimaryKey { name, columns: parts, pos } = constraint else {
-            return Err(refuse(constraint));
+            return Err(unsupported_constraint_error(constraint));
         };
         let key = key_columns(columns, parts, *pos)?;
         keys.push((key, name.as_ref().map(|n| n.value.clone())));

@@ -76,13 +76,13 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
 }
 
 /// Whether a literal's meaning depends on the session or the time.
-fn session_dependent(ty: SqlType, text: &str) -> bool {
+fn is_session_dependent(ty: SqlType, text: &str) -> bool {
     match ty {
         SqlType::TimestampTz | SqlType::Regclass => true,
         SqlType::Date | SqlType::Time | SqlType::Timestamp => {
             !text.trim_start().starts_with(|c: char| c.is_ascii_digit())
         }
-        SqlType::Array(elem) => session_dependent(*elem, ""),
+        SqlType::Array(elem) => is_session_dependent(*elem, ""),
         _ => false,
     }
 }
@@ -134,7 +134,7 @@ pub(crate) fn coerce(
                 return Ok(with_typmod(typed.expr));
             }
             Raw::Const(Datum::Null) => return Ok(Raw::Const(Datum::Null)),
-            Raw::Const(Datum::Text(text)) if !session_dependent(to.ty, text) => {
+            Raw::Const(Datum::Text(text)) if !is_session_dependent(to.ty, text) => {
                 let value = Datum::decode_text(to.ty, text, format)?;
                 return Ok(with_typmod(Raw::Const(value)));
             }
@@ -147,7 +147,9 @@ pub(crate) fn coerce(
     }
     match cast_context(from, to.ty) {
         Some(allowed) if allowed <= context => {}
-        Some(_) | None if explicit => return Err(crdb_value::cast::undefined_cast_error(from, to.ty)),
+        Some(_) | None if explicit => {
+            return Err(crdb_value::cast::undefined_cast_error(from, to.ty));
+        }
         _ => {
             return Err(SqlError::new(
                 SqlState::DATATYPE_MISMATCH,

@@ -34,7 +34,7 @@ fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
     table.column_index(&name.value).ok_or_else(|| undefined_column(table, name))
 }
 
-fn wrong_type(column: &ColumnDesc, found: SqlType) -> SqlError {
+fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
     SqlError::new(
         SqlState::DATATYPE_MISMATCH,
         format!(
@@ -51,7 +51,11 @@ impl Analyzer<'_> {
     fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
         let found = typed.ty();
         self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
-            if e.code == SqlState::DATATYPE_MISMATCH { wrong_type(column, found) } else { e }
+            if e.code == SqlState::DATATYPE_MISMATCH {
+                type_mismatch_error(column, found)
+            } else {
+                e
+            }
         })
     }
 
@@ -330,7 +334,7 @@ impl Analyzer<'_> {
 
     /// Plans a locking scan of the target table, joined with the `extra` tables of FROM or USING.
     /// The target's columns come first.
-    fn changed_rows(
+    fn plan_target_rows(
         &mut self,
         target: &ast::TableRef,
         extra: &[ast::TableExpr],
@@ -403,7 +407,7 @@ impl Analyzer<'_> {
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {
         let scoped = self.with(update.with.as_ref())?;
-        let (table, plan, mut scope) = self.changed_rows(&update.table, &update.from)?;
+        let (table, plan, mut scope) = self.plan_target_rows(&update.table, &update.from)?;
         let plan = self.apply_where(plan, &mut scope, update.filter.as_ref())?;
         let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
         let plan =
@@ -423,7 +427,7 @@ impl Analyzer<'_> {
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Output> {
         let scoped = self.with(delete.with.as_ref())?;
-        let (table, plan, mut scope) = self.changed_rows(&delete.table, &delete.using)?;
+        let (table, plan, mut scope) = self.plan_target_rows(&delete.table, &delete.using)?;
         let plan = self.apply_where(plan, &mut scope, delete.filter.as_ref())?;
         let mut plan =
             self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;

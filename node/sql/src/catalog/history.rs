@@ -61,7 +61,7 @@ impl CatalogHistory {
     }
 
     /// Returns the cached version that has this stored version record.
-    pub(super) fn of_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
+    pub(super) fn find_by_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
         let known = self.known.lock();
         known.iter().find(|k| k.snapshot.record_bytes == record).map(|k| k.snapshot.data())
     }
@@ -207,7 +207,7 @@ mod tests {
         );
         assert_ne!(snapshot.version(), data.version());
         // The stored record still identifies the version.
-        let again = history.of_record(&data.record_bytes).map(|found| found.version());
+        let again = history.find_by_record(&data.record_bytes).map(|found| found.version());
         assert_eq!(again, Some(snapshot.version()));
         assert!(Arc::ptr_eq(&history.confirm(&data, at(20)), &snapshot));
         assert_eq!(history.confirm(&version(8, &[DescState::Public]), at(30)).version(), 8);

@@ -250,7 +250,7 @@ impl Catalog {
         let record = self.kv.read_as_of(batch, as_of).await?.value(0)?.ok_or_else(missing)?;
         let present = self.state.lock().current.as_ref().map(|s| s.data());
         let present = present.filter(|data| data.record_bytes == record);
-        let data = match present.or_else(|| self.history.of_record(&record)) {
+        let data = match present.or_else(|| self.history.find_by_record(&record)) {
             Some(data) => data,
             None => {
                 let mut reply = self.kv.read_as_of(CatalogData::batch(), as_of).await?;

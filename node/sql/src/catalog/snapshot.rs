@@ -164,7 +164,7 @@ impl CatalogData {
         self.zones.span_configs(self.zone_spans())
     }
 
-    pub(crate) fn unfinished(&self) -> impl Iterator<Item = &Arc<TableDesc>> {
+    pub(crate) fn unfinished_tables(&self) -> impl Iterator<Item = &Arc<TableDesc>> {
         self.tables.values().filter(|t| t.state != DescState::Public)
     }
 

@@ -104,7 +104,7 @@ impl ZoneObject {
     }
 
     /// A table, its index and its partitions.
-    pub(crate) fn within(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
+    pub(crate) fn table_and_subzones(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
         let whole = [Self::Table(Arc::clone(table)), Self::Index(Arc::clone(table))];
         whole.into_iter().chain(Self::partitions(table))
     }
@@ -114,7 +114,7 @@ impl ZoneObject {
         let mut objects = NamedZone::ALL.map(Self::Named).to_vec();
         for database in catalog.databases() {
             objects.push(Self::Database(Arc::clone(database)));
-            objects.extend(catalog.tables(database.id).flat_map(Self::within));
+            objects.extend(catalog.tables(database.id).flat_map(Self::table_and_subzones));
         }
         objects.retain(|object| catalog.zones.is_configured(object.path().id()));
         objects

@@ -55,13 +55,13 @@ pub(crate) fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: boo
             out.push(if descending { DECIMAL_DESC } else { DECIMAL_ASC });
             let start = out.len();
             decimal::encode(out, v);
-            flip(out, start, descending);
+            invert_if_descending(out, start, descending);
         }
         Datum::Interval(v) => {
             out.push(if descending { INTERVAL_DESC } else { INTERVAL_ASC });
             let start = out.len();
             decimal::encode_interval(out, *v);
-            flip(out, start, descending);
+            invert_if_descending(out, start, descending);
         }
         // CREATE TABLE rejects these as key columns. Any encoding keeps the function total.
         Datum::Json(_) | Datum::Array(_) | Datum::Record(_) => {
@@ -70,7 +70,7 @@ pub(crate) fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: boo
     }
 }
 
-fn flip(out: &mut [u8], start: usize, descending: bool) {
+fn invert_if_descending(out: &mut [u8], start: usize, descending: bool) {
     if descending {
         for byte in out.iter_mut().skip(start) {
             *byte = !*byte;

@@ -18,7 +18,7 @@ mod value;
 pub(crate) use key::{encode_key_datum, is_key_type};
 pub(crate) use row::{
     RowDecoder, checked_row_key, checked_row_value, decode_row_key, encode_declared_key,
-    encode_row_key, has_exact_keys, shown_implicit_key, shown_key,
+    encode_row_key, format_declared_key, format_implicit_key, has_exact_keys,
 };
 
 #[cfg(test)]

@@ -78,12 +78,16 @@ fn key_text(
 }
 
 /// Formats the declared key of a row as `(a, b)=(1, 2)`.
-pub(crate) fn shown_key(table: &TableDesc, row: &[Datum], format: &FormatSettings) -> String {
+pub(crate) fn format_declared_key(
+    table: &TableDesc,
+    row: &[Datum],
+    format: &FormatSettings,
+) -> String {
     key_text(table, table.declared_key(), row, format, usize::MAX)
 }
 
 /// Formats the implicit partition columns of a row as `(a, b)=(1, 2)`.
-pub(crate) fn shown_implicit_key(
+pub(crate) fn format_implicit_key(
     table: &TableDesc,
     row: &[Datum],
     format: &FormatSettings,

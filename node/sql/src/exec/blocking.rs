@@ -8,7 +8,7 @@ use crdb_value::{Result, Row, SqlError};
 use super::ExecCtx;
 use super::aggregate::AggregateOp;
 use super::op::{BuildFn, Op, Operator};
-use super::sort::ordered;
+use super::sort::sort_input;
 use crate::catalog::VirtualDesc;
 use crate::context::Params;
 use crate::expr::SortKey;
@@ -50,7 +50,7 @@ impl Operator for BlockingOp<'_> {
                 (ctx.info.tables.show_rows)(ctx.info, &plan.show, params).await?
             }
             Self::HashAggregate(aggregate) => aggregate.run(ctx).await?,
-            Self::Sort { input, keys, limit } => ordered(ctx, input, keys, *limit).await?,
+            Self::Sort { input, keys, limit } => sort_input(ctx, input, keys, *limit).await?,
             Self::WorkTable(number) => ctx.work_tables.get(number).cloned().ok_or_else(|| {
                 SqlError::internal("a work table was read outside its recursive query")
             })?,

@@ -276,7 +276,7 @@ impl<'p> ScanOp<'p> {
             let next = self.next_keys(ctx, behind);
             let budget = Some(LookupSizer::budget(&ctx.limits));
             self.prefetched_keys =
-                ctx.txn.read_ahead(self.gets(&next), budget)?.then_some(next.len());
+                ctx.txn.read_ahead(self.build_gets(&next), budget)?.then_some(next.len());
         }
         let Some(rows) = self.look_up(ctx, &keys).await? else {
             self.prefetched_keys = None;
@@ -293,7 +293,7 @@ impl<'p> ScanOp<'p> {
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
-    fn gets(&self, keys: &[Bytes]) -> Batch {
+    fn build_gets(&self, keys: &[Bytes]) -> Batch {
         let mut batch = Batch::new();
         for key in keys {
             batch.get_locked(key.clone(), strength(self.scan.lock), false);
@@ -304,7 +304,7 @@ impl<'p> ScanOp<'p> {
     /// Looks up `keys` with the scan's lock, and returns the rows that exist. Returns `None` if the
     /// rows exceed the budget; the caller then retries with fewer keys.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
-        let (batch, budget) = (self.gets(keys), LookupSizer::budget(&ctx.limits));
+        let (batch, budget) = (self.build_gets(keys), LookupSizer::budget(&ctx.limits));
         let result = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
         let mut reply = match result {
             LookupResult::Found(reply) => reply,

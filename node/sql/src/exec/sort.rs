@@ -40,21 +40,21 @@ fn compare(keys: &[SortKey], (a, _): &Keyed, (b, _): &Keyed) -> Ordering {
         .unwrap_or(Ordering::Equal)
 }
 
-fn keyed(ctx: &ExecCtx<'_>, row: Row, keys: &[SortKey]) -> Result<Keyed> {
+fn with_sort_keys(ctx: &ExecCtx<'_>, row: Row, keys: &[SortKey]) -> Result<Keyed> {
     let eval = ctx.eval();
     let values = keys.iter().map(|k| k.expr.eval(&eval, &row)).collect::<Result<_>>()?;
     Ok((values, row))
 }
 
 /// Returns the rows of `input` in order. The caller needs only the first `most`, if that is given.
-pub(super) async fn ordered(
+pub(super) async fn sort_input(
     ctx: &mut ExecCtx<'_>,
     input: &mut Op<'_>,
     keys: &[SortKey],
     most: Option<u64>,
 ) -> Result<Vec<Row>> {
     match most.filter(|most| *most <= TOP_ROWS).and_then(|most| usize::try_from(most).ok()) {
-        Some(most) => top(ctx, input, keys, most).await,
+        Some(most) => top_k(ctx, input, keys, most).await,
         None => {
             let rows = input.drain(ctx).await?;
             sort(ctx, rows, keys).await
@@ -63,7 +63,7 @@ pub(super) async fn ordered(
 }
 
 /// Returns the first `most` rows of `input` in order.
-async fn top(
+async fn top_k(
     ctx: &mut ExecCtx<'_>,
     input: &mut Op<'_>,
     keys: &[SortKey],
@@ -73,7 +73,7 @@ async fn top(
     while let Some(rows) = input.next(ctx).await? {
         for row in rows {
             ctx.yield_budget.spend().await?;
-            let row = keyed(ctx, row, keys)?;
+            let row = with_sort_keys(ctx, row, keys)?;
             // Skip the row if `most` rows already sort before it.
             let last = best.rows.get(most.saturating_sub(1)).filter(|_| best.cut);
             if last.is_some_and(|last| compare(keys, last, &row).is_le()) {
@@ -134,7 +134,7 @@ pub(super) async fn sort(
         let mut run = Vec::with_capacity(rows.len().min(RUN));
         for row in rows.by_ref().take(RUN) {
             ctx.yield_budget.spend().await?;
-            run.push(keyed(ctx, row, keys)?);
+            run.push(with_sort_keys(ctx, row, keys)?);
         }
         run.sort_by(|a, b| compare(keys, a, b));
         runs.push(run);

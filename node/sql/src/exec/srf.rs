@@ -71,7 +71,7 @@ impl Series {
         let args = args.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<Vec<_>>>()?;
         let (from, to, step) = match args.as_slice() {
             [Datum::Int(from), Datum::Int(to)] => (*from, *to, 1),
-            [Datum::Int(_), Datum::Int(_), Datum::Int(0)] => return Err(zero_step()),
+            [Datum::Int(_), Datum::Int(_), Datum::Int(0)] => return Err(zero_step_error()),
             [Datum::Int(from), Datum::Int(to), Datum::Int(step)] => (*from, *to, *step),
             _ => return Ok(None),
         };
@@ -115,7 +115,7 @@ async fn project_set(
     Ok(out)
 }
 
-fn zero_step() -> SqlError {
+fn zero_step_error() -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
@@ -143,7 +143,7 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
             };
             let zero = Decimal::zero();
             if step == zero {
-                return Err(zero_step());
+                return Err(zero_step_error());
             }
             let mut out = Vec::new();
             let mut at = from.as_ref().clone();
@@ -174,21 +174,21 @@ fn json_members(kind: SrfKind, value: &Json) -> Result<Vec<Datum>> {
     Ok(match (kind, value) {
         (JsonElements, Json::Array(items)) => items.iter().cloned().map(Datum::json).collect(),
         (JsonElementsText, Json::Array(items)) => items.iter().map(json::as_text).collect(),
-        (JsonElements | JsonElementsText, _) => return Err(not_json("an array")),
+        (JsonElements | JsonElementsText, _) => return Err(not_json_error("an array")),
         (JsonKeys, Json::Object(map)) => map.keys().map(|key| Datum::text(key.as_str())).collect(),
         (JsonValues, Json::Object(map)) => map.values().cloned().map(Datum::json).collect(),
         (JsonValuesText, Json::Object(map)) => map.values().map(json::as_text).collect(),
-        _ => return Err(not_json("an object")),
+        _ => return Err(not_json_error("an object")),
     })
 }
 
-fn not_json(wanted: &str) -> SqlError {
+fn not_json_error(wanted: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, format!("the JSON value is not {wanted}"))
 }
 
 async fn series(ctx: &mut ExecCtx<'_>, from: i64, to: i64, step: i64) -> Result<Vec<Datum>> {
     if step == 0 {
-        return Err(zero_step());
+        return Err(zero_step_error());
     }
     let distance = i128::from(to) - i128::from(from);
     let count = distance / i128::from(step) + 1;
@@ -215,7 +215,7 @@ async fn series_time(
 ) -> Result<Vec<Datum>> {
     let Datum::Interval(interval) = step else { return Ok(Vec::new()) };
     let forward = match interval.total_micros() {
-        0 => return Err(zero_step()),
+        0 => return Err(zero_step_error()),
         n => n > 0,
     };
     let ty = match from {

@@ -47,12 +47,12 @@ fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
 }
 
 #[cold]
-fn missing(what: &str) -> SqlError {
+fn missing_input_error(what: &str) -> SqlError {
     SqlError::internal(format!("an expression refers to a missing {what}"))
 }
 
 /// Converts a three-valued boolean to a datum.
-fn truth(value: Option<bool>) -> Datum {
+fn bool_to_datum(value: Option<bool>) -> Datum {
     value.map_or(Datum::Null, Datum::Bool)
 }
 
@@ -99,31 +99,37 @@ impl Expr {
         // Fast path: most operands are constants or columns.
         match self {
             Self::Const(value) => Ok(Cow::Borrowed(value)),
-            Self::Column(i) => row.get(*i).map(Cow::Borrowed).ok_or_else(|| missing("column")),
-            _ => self.eval_other(ctx, row),
+            Self::Column(i) => {
+                row.get(*i).map(Cow::Borrowed).ok_or_else(|| missing_input_error("column"))
+            }
+            _ => self.eval_ref_slow(ctx, row),
         }
     }
 
-    fn eval_other<'r>(&self, ctx: &'r EvalCtx<'_>, row: &[Datum]) -> Result<Cow<'r, Datum>> {
+    fn eval_ref_slow<'r>(&self, ctx: &'r EvalCtx<'_>, row: &[Datum]) -> Result<Cow<'r, Datum>> {
         Ok(match self {
             Self::Param(i) => {
-                Cow::Borrowed(ctx.params.get(*i).ok_or_else(|| missing("parameter"))?)
+                Cow::Borrowed(ctx.params.get(*i).ok_or_else(|| missing_input_error("parameter"))?)
             }
             Self::Outer { level, column } => {
-                let at = ctx.outer.len().checked_sub(*level).ok_or_else(|| missing("outer row"))?;
+                let at = ctx
+                    .outer
+                    .len()
+                    .checked_sub(*level)
+                    .ok_or_else(|| missing_input_error("outer row"))?;
                 let value = ctx.outer.get(at).and_then(|row| row.get(*column));
-                Cow::Borrowed(value.ok_or_else(|| missing("outer column"))?)
+                Cow::Borrowed(value.ok_or_else(|| missing_input_error("outer column"))?)
             }
             Self::Slot(i) => match ctx.slots.get(*i) {
                 Some(SlotValue::Value(value)) => Cow::Borrowed(value),
                 Some(SlotValue::Failed(error)) => return Err(error.clone()),
-                _ => return Err(missing("subquery result")),
+                _ => return Err(missing_input_error("subquery result")),
             },
-            _ => Cow::Owned(crdb_value::stack::maybe_grow(|| self.compute(ctx, row))?),
+            _ => Cow::Owned(crdb_value::stack::maybe_grow(|| self.eval_owned(ctx, row))?),
         })
     }
 
-    fn compute(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+    fn eval_owned(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         Ok(match self {
             Self::Compare(op, left, right) => {
                 let (l, r) = (left.eval_ref(ctx, row)?, right.eval_ref(ctx, row)?);
@@ -156,7 +162,7 @@ impl Expr {
                     _ => Datum::Null,
                 },
             },
-            Self::Not(expr) => truth(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
+            Self::Not(expr) => bool_to_datum(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
             Self::IsNull(expr, negated) => {
                 Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {
                     // Both tests apply to all fields, so a record can fail IS NULL and IS NOT NULL.
@@ -202,11 +208,11 @@ impl Expr {
                 check_size(ctx, &items)?;
                 Datum::array(*elem, items)
             }
-            _ => return self.compute_other(ctx, row),
+            _ => return self.eval_uncommon(ctx, row),
         })
     }
 
-    fn compute_other(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
+    fn eval_uncommon(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         Ok(match self {
             Self::InList { expr, list, negated } => {
                 let value = expr.eval_ref(ctx, row)?;
@@ -227,13 +233,13 @@ impl Expr {
             Self::InSlot { left, slot, op, all } => {
                 let rows = ctx.slot_rows(*slot)?;
                 let left = left.iter().map(|e| e.eval(ctx, row)).collect::<Result<Vec<Datum>>>()?;
-                truth(quantified(*op, *all, &left, rows))
+                bool_to_datum(quantified(*op, *all, &left, rows))
             }
             Self::Quantified { left, op, array, all } => {
                 let left = left.eval_ref(ctx, row)?;
                 let array = array.eval_ref(ctx, row)?;
                 match array.as_ref() {
-                    Datum::Array(array) => truth(any_all(
+                    Datum::Array(array) => bool_to_datum(any_all(
                         *all,
                         array.items.iter().map(|item| {
                             compare_rows(

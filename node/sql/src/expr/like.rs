@@ -56,12 +56,12 @@ fn compile(source: &str, insensitive: bool) -> Result<Regex> {
         .dot_matches_new_line(true)
         .delegate_size_limit(1 << 20)
         .build()
-        .map_err(failure)
+        .map_err(regex_error)
 }
 
 /// Converts a regex error. The library's messages refer to the translated pattern, which the user
 /// never saw.
-pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
+pub(crate) fn regex_error(error: fancy_regex::Error) -> SqlError {
     use fancy_regex::{Error, ParseError};
     let cause = match error {
         Error::RuntimeError(_) => {
@@ -165,7 +165,7 @@ fn matches_regex(
         source.push('$');
         compile(&source, insensitive)
     })?;
-    regex.is_match(text).map_err(failure)
+    regex.is_match(text).map_err(regex_error)
 }
 
 /// Evaluates `text SIMILAR TO pattern`.
@@ -192,7 +192,7 @@ pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result
         source.push_str(")$");
         compile(&source, false)
     })?;
-    regex.is_match(text).map_err(failure)
+    regex.is_match(text).map_err(regex_error)
 }
 
 #[cfg(test)]

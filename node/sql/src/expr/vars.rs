@@ -388,7 +388,7 @@ impl Vars {
     }
 
     /// Makes the current values the ones that RESET restores.
-    pub(crate) fn keep_as_initial(&mut self) {
+    pub(crate) fn save_as_reset_values(&mut self) {
         self.initial = self.values.clone();
     }
 

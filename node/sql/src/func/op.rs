@@ -72,7 +72,7 @@ fn by_int_width(ty: S, ops: [OperatorFn; 3]) -> OperatorFn {
     }
 }
 
-fn zero_checked(l: &Datum, r: &Datum) -> Result<()> {
+fn check_nonzero_divisor(l: &Datum, r: &Datum) -> Result<()> {
     match (l, r) {
         (Datum::Int(_), Datum::Int(0)) => Err(division_by_zero()),
         (Datum::Float(_), Datum::Float(b)) if *b == 0.0 => Err(division_by_zero()),
@@ -108,20 +108,20 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         ("*", t) if t.is_int() => by_int_width(ty, int_ops!(i64::checked_mul)),
         ("/" | "//", t) if t.is_int() => match ty {
             S::Int2 => |_, l, r| {
-                zero_checked(l, r)?;
+                check_nonzero_divisor(l, r)?;
                 int_op(S::Int2, l, r, i64::checked_div)
             },
             S::Int4 => |_, l, r| {
-                zero_checked(l, r)?;
+                check_nonzero_divisor(l, r)?;
                 int_op(S::Int4, l, r, i64::checked_div)
             },
             _ => |_, l, r| {
-                zero_checked(l, r)?;
+                check_nonzero_divisor(l, r)?;
                 int_op(S::Int8, l, r, i64::checked_div)
             },
         },
         ("%", t) if t.is_int() => |_, l, r| {
-            zero_checked(l, r)?;
+            check_nonzero_divisor(l, r)?;
             int_op(S::Int8, l, r, |a, b| Some(a.wrapping_rem(b)))
         },
         ("&", t) if t.is_int() => |_, l, r| int_op(S::Int8, l, r, |a, b| Some(a & b)),
@@ -138,15 +138,15 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         ("-", S::Float8) => |_, l, r| float_op(l, r, |a, b| a - b),
         ("*", S::Float8) => |_, l, r| float_op(l, r, |a, b| a * b),
         ("/", S::Float8) => |_, l, r| {
-            zero_checked(l, r)?;
+            check_nonzero_divisor(l, r)?;
             float_op(l, r, |a, b| a / b)
         },
         ("//", S::Float8) => |_, l, r| {
-            zero_checked(l, r)?;
+            check_nonzero_divisor(l, r)?;
             float_op(l, r, |a, b| (a / b).trunc())
         },
         ("%", S::Float8) => |_, l, r| {
-            zero_checked(l, r)?;
+            check_nonzero_divisor(l, r)?;
             float_op(l, r, |a, b| a % b)
         },
         ("^", S::Float8) => |_, l, r| match (l, r) {
@@ -157,7 +157,7 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         ("-", S::Float4) => |_, l, r| float_op(l, r, |a, b| round_float4(a - b)),
         ("*", S::Float4) => |_, l, r| float_op(l, r, |a, b| round_float4(a * b)),
         ("/", S::Float4) => |_, l, r| {
-            zero_checked(l, r)?;
+            check_nonzero_divisor(l, r)?;
             float_op(l, r, |a, b| round_float4(a / b))
         },
         _ => return None,
@@ -238,7 +238,7 @@ fn scale_interval(_: &EvalCtx<'_>, l: &Datum, r: &Datum) -> Result<Datum> {
 }
 
 /// Resolves an arithmetic operator on dates, times and intervals.
-fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
+fn resolve_datetime_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     let make = |left, right, result, f: OperatorFn| Some(BinaryFn { name, left, right, result, f });
     match (name, l, r) {
         ("+", S::Interval, S::Interval) => make(l, r, S::Interval, plus_interval),
@@ -309,7 +309,7 @@ fn matches(
         (Datum::Text(text), Datum::Text(pattern)) => {
             let flags = Flags { insensitive, ..Flags::default() };
             let regex = like::regex(&ctx.env.node.limits, text, pattern, flags)?;
-            Ok(Datum::Bool(regex.is_match(&**text).map_err(like::failure)? != negated))
+            Ok(Datum::Bool(regex.is_match(&**text).map_err(like::regex_error)? != negated))
         }
         _ => Err(mismatch()),
     }
@@ -458,13 +458,13 @@ pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         (S::Unknown, t) if number(t) => binary(name, t, t),
         (t, S::Unknown) if number(t) => binary(name, t, t),
         (S::Unknown, S::Unknown) => arithmetic(name, S::Float8),
-        (S::Unknown, t) => temporal(name, t, t)
-            .or_else(|| temporal(name, S::Interval, t))
-            .or_else(|| temporal(name, S::Float8, t)),
-        (t, S::Unknown) => temporal(name, t, t)
-            .or_else(|| temporal(name, t, S::Interval))
-            .or_else(|| temporal(name, t, S::Float8)),
-        (l, r) => temporal(name, l, r),
+        (S::Unknown, t) => resolve_datetime_op(name, t, t)
+            .or_else(|| resolve_datetime_op(name, S::Interval, t))
+            .or_else(|| resolve_datetime_op(name, S::Float8, t)),
+        (t, S::Unknown) => resolve_datetime_op(name, t, t)
+            .or_else(|| resolve_datetime_op(name, t, S::Interval))
+            .or_else(|| resolve_datetime_op(name, t, S::Float8)),
+        (l, r) => resolve_datetime_op(name, l, r),
     }
 }
 

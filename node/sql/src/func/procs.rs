@@ -88,7 +88,7 @@ fn io_function_name(ty: SqlType, suffix: &str) -> String {
 }
 
 /// Returns the OID of a type's I/O function.
-pub(crate) fn of_type(ty: SqlType, wanted: IoFunction) -> u32 {
+pub(crate) fn io_function_oid(ty: SqlType, wanted: IoFunction) -> u32 {
     let same = |other: SqlType| {
         other == ty || matches!((other, ty), (SqlType::Array(_), SqlType::Array(_)))
     };
@@ -108,7 +108,7 @@ pub(crate) fn all() -> impl Iterator<Item = Proc> {
                 IoFunction::Send => (ty.oid(), SqlType::Bytea.oid()),
             };
             Proc {
-                oid: of_type(ty, *wanted),
+                oid: io_function_oid(ty, *wanted),
                 name: io_function_name(ty, suffix),
                 args: vec![arg],
                 result,
@@ -118,10 +118,10 @@ pub(crate) fn all() -> impl Iterator<Item = Proc> {
             }
         })
     });
-    of_types.chain((FIRST_OF_LIBRARY..).zip(library()).map(|(oid, entry)| of_library(oid, entry)))
+    of_types.chain((FIRST_OF_LIBRARY..).zip(library()).map(|(oid, entry)| library_proc(oid, entry)))
 }
 
-fn of_library(oid: u32, entry: &Builtin) -> Proc {
+fn library_proc(oid: u32, entry: &Builtin) -> Proc {
     let arg = |arg: &Arg| match arg {
         Arg::T(ty) => ty.oid(),
         Arg::Any => ANY,

@@ -124,7 +124,7 @@ pub(crate) fn regexp_split(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datu
     )?;
     let (source, mut from, mut pieces) = (str_at(args, 0), 0, Vec::new());
     for found in regex.find_iter(source) {
-        let found = found.map_err(like::failure)?;
+        let found = found.map_err(like::regex_error)?;
         // An empty match at either end, or right after another match, separates nothing.
         if found.end() > from && found.start() < source.len() {
             pieces.extend(source.get(from..found.start()).map(Datum::text));
@@ -167,7 +167,7 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let mut out = String::new();
     let mut copied = 0;
     for captures in regex.captures_iter(source).take(if all { usize::MAX } else { 1 }) {
-        let captures = captures.map_err(like::failure)?;
+        let captures = captures.map_err(like::regex_error)?;
         let Some(found) = captures.get(0) else { break };
         out.push_str(source.get(copied..found.start()).unwrap_or_default());
         captures.expand(&replacement, &mut out);
@@ -185,7 +185,7 @@ fn regexp_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         str_at(args, 1),
         Flags::parse(str_at(args, 2))?,
     )?;
-    let captures = regex.captures(str_at(args, 0)).map_err(like::failure)?;
+    let captures = regex.captures(str_at(args, 0)).map_err(like::regex_error)?;
     Ok(captures.as_ref().map_or(Datum::Null, groups))
 }
 
@@ -197,7 +197,7 @@ pub(crate) fn regexp_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Da
     let regex = like::regex(&ctx.env.node.limits, source, str_at(args, 1), flags)?;
     let (mut rows, mut bytes) = (Vec::new(), 0);
     for captures in regex.captures_iter(source).take(max) {
-        let row = groups(&captures.map_err(like::failure)?);
+        let row = groups(&captures.map_err(like::regex_error)?);
         // Groups may overlap, so the rows can be far larger than the source.
         bytes += row.memory();
         check_length(ctx, bytes)?;
@@ -371,7 +371,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("substring", &[TEXT, TEXT], S::Text, |ctx, a| {
         let regex =
             like::regex(&ctx.env.node.limits, str_at(a, 0), str_at(a, 1), Flags::default())?;
-        Ok(match regex.captures(str_at(a, 0)).map_err(like::failure)? {
+        Ok(match regex.captures(str_at(a, 0)).map_err(like::regex_error)? {
             Some(c) => {
                 c.get(usize::from(c.len() > 1)).map_or(Datum::Null, |m| Datum::text(m.as_str()))
             }

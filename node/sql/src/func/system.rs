@@ -146,7 +146,7 @@ fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 }
 
 /// Implements `to_regclass` and its siblings: resolves a name to an OID of type `ty`, or to NULL.
-fn named(ctx: &EvalCtx<'_>, ty: S, args: &[Datum]) -> Result<Datum> {
+fn to_reg_oid(ctx: &EvalCtx<'_>, ty: S, args: &[Datum]) -> Result<Datum> {
     let name = str_at(args, 0);
     // A cast accepts a numeric OID, but these functions accept only names.
     let is_number = name.trim().parse::<u32>().is_ok();
@@ -219,10 +219,13 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
     Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).non_strict().volatile(),
-    Builtin::new("to_regclass", &[TEXT], S::Regclass, |c, a| named(c, S::Regclass, a)).stable(),
-    Builtin::new("to_regnamespace", &[TEXT], S::Regnamespace, |c, a| named(c, S::Regnamespace, a))
+    Builtin::new("to_regclass", &[TEXT], S::Regclass, |c, a| to_reg_oid(c, S::Regclass, a))
         .stable(),
-    Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| named(c, S::Regtype, a)).stable(),
+    Builtin::new("to_regnamespace", &[TEXT], S::Regnamespace, |c, a| {
+        to_reg_oid(c, S::Regnamespace, a)
+    })
+    .stable(),
+    Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| to_reg_oid(c, S::Regtype, a)).stable(),
     Builtin::new("pg_size_pretty", &[INT], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
     // Session-level advisory locks are not supported, so there is nothing to unlock.
     Builtin::new("pg_advisory_unlock_all", &[], S::Void, |_, _| text("")).volatile(),

@@ -37,13 +37,13 @@ pub(super) fn out_of_range() -> SqlError {
     SqlError::new(SqlState::DATETIME_OVERFLOW, "timestamp out of range")
 }
 
-fn infinite(micros: i64) -> bool {
+fn is_infinite_timestamp(micros: i64) -> bool {
     matches!(micros, TS_INFINITY | TS_NEG_INFINITY)
 }
 
 /// Adds an interval to a local timestamp: first months, then days, then microseconds.
 pub(super) fn add_interval(local: i64, interval: Interval) -> Result<i64> {
-    if infinite(local) {
+    if is_infinite_timestamp(local) {
         return Ok(local);
     }
     (|| {
@@ -59,7 +59,7 @@ pub(super) fn add_interval(local: i64, interval: Interval) -> Result<i64> {
 
 /// Adds an interval to a UTC timestamp. Months and days are added in the session's time zone.
 pub(super) fn add_interval_tz(ctx: &EvalCtx<'_>, utc: i64, interval: Interval) -> Result<i64> {
-    if infinite(utc) {
+    if is_infinite_timestamp(utc) {
         return Ok(utc);
     }
     let by_days = Interval { micros: 0, ..interval };
@@ -73,7 +73,7 @@ pub(super) fn add_interval_tz(ctx: &EvalCtx<'_>, utc: i64, interval: Interval) -
 
 /// Returns `a - b` as an interval of days and microseconds.
 pub(super) fn difference(a: i64, b: i64) -> Result<Interval> {
-    if infinite(a) || infinite(b) {
+    if is_infinite_timestamp(a) || is_infinite_timestamp(b) {
         let message = "cannot subtract infinite timestamps";
         return Err(SqlError::new(SqlState::DATETIME_OVERFLOW, message));
     }
@@ -101,7 +101,7 @@ fn age(a: i64, b: i64) -> Result<Interval> {
     Ok(Interval { months: months * sign, days: days * sign, micros: micros * i64::from(sign) })
 }
 
-fn bad_unit(unit: &str, ty: S) -> SqlError {
+fn unknown_unit_error(unit: &str, ty: S) -> SqlError {
     SqlError::new(
         SqlState::INVALID_PARAMETER_VALUE,
         format!("unit \"{unit}\" not recognized for type {ty}"),
@@ -123,7 +123,7 @@ const DAY_PARTS: [&str; 10] = [
 ];
 
 fn trunc(unit: &str, micros: i64, ty: S) -> Result<i64> {
-    if infinite(micros) {
+    if is_infinite_timestamp(micros) {
         return Ok(micros);
     }
     let c = Civil::from_micros(micros);
@@ -143,7 +143,7 @@ fn trunc(unit: &str, micros: i64, ty: S) -> Result<i64> {
         "decade" | "decades" => date(c.year.div_euclid(10) * 10, 1, 1),
         "century" | "centuries" => date((c.year - 1).div_euclid(100) * 100 + 1, 1, 1),
         "millennium" | "millenniums" => date((c.year - 1).div_euclid(1000) * 1000 + 1, 1, 1),
-        _ => return Err(bad_unit(unit, ty)),
+        _ => return Err(unknown_unit_error(unit, ty)),
     })
 }
 
@@ -169,12 +169,12 @@ fn part_of_infinity(unit: &str, later: bool, ty: S) -> Result<Option<Decimal>> {
         "year" | "years" | "decade" | "century" | "millennium" | "isoyear" | "julian" | "epoch" => {
             Ok(Some(if later { Decimal::PosInfinity } else { Decimal::NegInfinity }))
         }
-        unit => part(unit, 0, 0, Some(0), ty).map(|_| None),
+        unit => extract_field(unit, 0, 0, Some(0), ty).map(|_| None),
     }
 }
 
 /// Extracts a field of a local time. `utc` is the same instant in UTC, for `epoch`.
-fn part(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<Decimal> {
+fn extract_field(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<Decimal> {
     let c = Civil::from_micros(local);
     let whole = |v: i64| Ok(Decimal::from(v));
     match unit {
@@ -200,7 +200,7 @@ fn part(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<
         "timezone" if offset.is_some() => whole(offset.unwrap_or(0)),
         "timezone_hour" if offset.is_some() => whole(offset.unwrap_or(0) / 3600),
         "timezone_minute" if offset.is_some() => whole(offset.unwrap_or(0) / 60 % 60),
-        _ => Err(bad_unit(unit, ty)),
+        _ => Err(unknown_unit_error(unit, ty)),
     }
 }
 
@@ -223,7 +223,7 @@ fn interval_part(unit: &str, i: Interval) -> Result<Decimal> {
             let whole = (years + months + i128::from(i.days) * 86_400) * i128::from(SECOND);
             Ok(seconds(whole + i128::from(i.micros), 6))
         }
-        _ => Err(bad_unit(unit, S::Interval)),
+        _ => Err(unknown_unit_error(unit, S::Interval)),
     }
 }
 
@@ -232,8 +232,8 @@ fn extract(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Option<Decimal>> {
     let unit = str_at(args, 0).to_ascii_lowercase();
     let (later, ty) = match args.get(1) {
         Some(Datum::Date(d @ (DATE_INFINITY | DATE_NEG_INFINITY))) => (*d > 0, S::Date),
-        Some(Datum::Timestamp(t)) if infinite(*t) => (*t > 0, S::Timestamp),
-        Some(Datum::TimestampTz(t)) if infinite(*t) => (*t > 0, S::TimestampTz),
+        Some(Datum::Timestamp(t)) if is_infinite_timestamp(*t) => (*t > 0, S::Timestamp),
+        Some(Datum::TimestampTz(t)) if is_infinite_timestamp(*t) => (*t > 0, S::TimestampTz),
         _ => return extract_finite(ctx, &unit, args).map(Some),
     };
     part_of_infinity(&unit, later, ty)
@@ -245,20 +245,22 @@ fn extract_finite(ctx: &EvalCtx<'_>, unit: &str, args: &[Datum]) -> Result<Decim
         Some(Datum::Time(t)) => match unit {
             "epoch" => Ok(seconds(*t, 6)),
             "hour" | "hours" | "minute" | "minutes" | "second" | "seconds" | "millisecond"
-            | "milliseconds" | "microsecond" | "microseconds" => part(unit, *t, *t, None, S::Time),
-            _ => Err(bad_unit(unit, S::Time)),
+            | "milliseconds" | "microsecond" | "microseconds" => {
+                extract_field(unit, *t, *t, None, S::Time)
+            }
+            _ => Err(unknown_unit_error(unit, S::Time)),
         },
         Some(Datum::TimestampTz(t)) => {
             let local = to_local(*t, &ctx.env.format);
-            part(unit, local, *t, Some((local - *t) / SECOND), S::TimestampTz)
+            extract_field(unit, local, *t, Some((local - *t) / SECOND), S::TimestampTz)
         }
         Some(Datum::Date(_)) => {
             let micros = datetime::check_timestamp(micros_at(args, 1)).ok_or_else(out_of_range)?;
-            part(unit, micros, micros, None, S::Date)
+            extract_field(unit, micros, micros, None, S::Date)
         }
         _ => {
             let micros = micros_at(args, 1);
-            part(unit, micros, micros, None, S::Timestamp)
+            extract_field(unit, micros, micros, None, S::Timestamp)
         }
     }
 }
@@ -322,7 +324,7 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let (format, micros) =
         (FormatSettings { zone, ..FormatSettings::default() }, micros_at(args, 1));
     let checked = |moved| {
-        if infinite(micros) {
+        if is_infinite_timestamp(micros) {
             Ok(micros)
         } else {
             datetime::check_timestamp(moved).ok_or_else(out_of_range)
@@ -336,7 +338,7 @@ fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 
 fn to_char(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let micros = micros_at(args, 0);
-    if infinite(micros) {
+    if is_infinite_timestamp(micros) {
         return Ok(Datum::Null);
     }
     let zone = matches!(args, [Datum::TimestampTz(_), _]).then_some(&ctx.env.format.zone);
@@ -394,7 +396,7 @@ pub(super) const TABLE: &[Builtin] = &[
         let local = to_local(utc, &c.env.format);
         let cut = trunc(&unit, local, S::TimestampTz)?;
         // Units below a day keep the offset, even in an hour that daylight saving time repeats.
-        let same_day = !infinite(utc) && DAY_PARTS.contains(&unit.as_str());
+        let same_day = !is_infinite_timestamp(utc) && DAY_PARTS.contains(&unit.as_str());
         let utc = if same_day { cut - (local - utc) } else { from_local(cut, &c.env.format) };
         Ok(Datum::TimestampTz(utc))
     })
@@ -445,7 +447,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("timezone", &[INTERVAL, TS], S::TimestampTz, at_zone),
     Builtin::new("to_char", &[TS, TEXT], S::Text, to_char),
     Builtin::new("to_char", &[TSTZ, TEXT], S::Text, to_char).stable(),
-    Builtin::new("isfinite", &[TSTZ], S::Bool, |_, a| Ok(Datum::Bool(!infinite(micros_at(a, 0))))),
+    Builtin::new("isfinite", &[TSTZ], S::Bool, |_, a| {
+        Ok(Datum::Bool(!is_infinite_timestamp(micros_at(a, 0))))
+    }),
     Builtin::new("justify_days", &[INTERVAL], S::Interval, |_, a| {
         let i = interval_at(a, 0);
         let months = i.months.checked_add(i.days / 30).ok_or_else(out_of_range)?;

@@ -35,7 +35,7 @@ const PATTERNS: &[&str] = &[
     "am", "pm", "YY", "MM", "DD", "DY", "Dy", "dy", "TZ", "OF", "IW", "WW", "ID", "D", "Q", "J",
 ];
 
-fn cased(name: &str, pattern: &str) -> String {
+fn apply_case(name: &str, pattern: &str) -> String {
     if pattern.chars().all(char::is_uppercase) {
         name.to_uppercase()
     } else if pattern.starts_with(char::is_lowercase) {
@@ -78,7 +78,7 @@ pub(super) fn timestamp(micros: i64, zone: Option<&TimeZone>, template: &str) ->
         rest = rest.strip_prefix(pattern).unwrap_or("");
         match *pattern {
             "TZ" | "tz" => out.extend(
-                zone.map(|zone| cased(&datetime::zone_abbreviation(zone, micros), pattern)),
+                zone.map(|zone| apply_case(&datetime::zone_abbreviation(zone, micros), pattern)),
             ),
             _ => write_pattern(&mut out, pattern, c, offset, trim),
         }
@@ -96,13 +96,13 @@ fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: i32, trim: b
     // As in PostgreSQL, names are padded to the longest one unless FM is given.
     let name = |out: &mut String, names: &[&str], index: i64, width: usize| {
         let name = usize::try_from(index).ok().and_then(|i| names.get(i)).copied().unwrap_or("");
-        let name = cased(name, pattern);
+        let name = apply_case(name, pattern);
         let width = if trim { 0 } else { width };
         write!(out, "{name:width$}").expect("writing to a string cannot fail");
     };
     let short = |out: &mut String, names: &[&str], index: i64| {
         let name = usize::try_from(index).ok().and_then(|i| names.get(i)).copied().unwrap_or("");
-        out.push_str(&cased(name.get(..3).unwrap_or(name), pattern));
+        out.push_str(&apply_case(name.get(..3).unwrap_or(name), pattern));
     };
     match pattern {
         "YYYY" => number(out, c.year, 4),

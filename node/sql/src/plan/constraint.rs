@@ -239,7 +239,10 @@ impl Constraint {
             is_filtered |= matches!(part, KeyPart::Slot(_));
             if prefixes.len().saturating_mul(values.len()) > max {
                 if is_filtered {
-                    return Ok(ordered(prefixes.iter().map(|p| layout::prefix_span(p)), reverse));
+                    return Ok(sort_and_dedup(
+                        prefixes.iter().map(|p| layout::prefix_span(p)),
+                        reverse,
+                    ));
                 }
                 return Err(SqlError::new(
                     SqlState::PROGRAM_LIMIT,
@@ -267,7 +270,7 @@ impl Constraint {
                 }
             }
         }
-        Ok(ordered(spans, reverse))
+        Ok(sort_and_dedup(spans, reverse))
     }
 
     /// Encodes a column's bounds as key bytes, in key order. Returns `None` if a bound is NULL.
@@ -294,7 +297,7 @@ impl Constraint {
 }
 
 /// Sorts and deduplicates spans.
-pub(super) fn ordered(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
+pub(super) fn sort_and_dedup(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
     let mut spans: Vec<Span> = spans.into_iter().collect();
     spans.sort();
     spans.dedup();

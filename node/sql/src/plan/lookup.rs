@@ -4,7 +4,7 @@ use crdb_keys::{Span, encoding as prim, layout};
 use crdb_value::{Datum, Row};
 
 use super::Scan;
-use super::constraint::{key_columns, key_prefixes, ordered};
+use super::constraint::{key_columns, key_prefixes, sort_and_dedup};
 use crate::catalog::{KeyColumn, TableDesc};
 use crate::encoding::encode_key_datum;
 use crate::expr::Expr;
@@ -55,6 +55,6 @@ impl KeyLookup {
             prim::encode_uvarint(&mut key, 0);
             Span::point(key)
         });
-        ordered(spans, scan.reverse)
+        sort_and_dedup(spans, scan.reverse)
     }
 }

@@ -2,7 +2,7 @@
 
 use crdb_value::Datum;
 
-use super::{Join, JoinKind, Plan, Scan, volatile};
+use super::{Join, JoinKind, Plan, Scan, is_volatile};
 use crate::expr::{AggCall, Expr};
 use crate::func::agg::AggKind;
 
@@ -24,7 +24,7 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
             let Plan::Scan(scan) = input.as_ref() else { return };
             let ends: Option<Vec<ScanEnd>> = aggs.iter().map(|agg| scan_end(scan, agg)).collect();
             if let Some(ends) = ends
-                && let Some(short) = from_ends(scan, aggs, &ends)
+                && let Some(short) = plan_from_scan_ends(scan, aggs, &ends)
             {
                 *plan = short;
             }
@@ -55,7 +55,7 @@ fn scan_end(scan: &Scan, agg: &AggCall) -> Option<ScanEnd> {
     }
 }
 
-fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[ScanEnd]) -> Option<Plan> {
+fn plan_from_scan_ends(scan: &Scan, aggs: &[AggCall], ends: &[ScanEnd]) -> Option<Plan> {
     let side = |end: ScanEnd| {
         let aggs: Vec<AggCall> = aggs
             .iter()
@@ -69,7 +69,7 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[ScanEnd]) -> Option<Plan> {
         (Some((_, only)), None) | (None, Some((_, only))) => Some(only),
         // Two scans see the same rows only if the filter is not volatile.
         (Some((left_width, left)), Some((right_width, right)))
-            if !scan.filter.as_ref().is_some_and(volatile) =>
+            if !scan.filter.as_ref().is_some_and(is_volatile) =>
         {
             let (mut next_left, mut next_right) = (0..left_width, left_width..);
             let exprs = ends

@@ -18,7 +18,7 @@ pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
 pub(crate) use prepared::{CachedPlan, PlanSettings};
 pub use prepared::{Column, Prepared};
-pub(crate) use pushdown::{push_filter, use_columns, volatile, with_condition};
+pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};
 
 use crate::catalog::{TableDesc, VirtualDesc};
 use crate::expr::{AggCall, CmpOp, EvalCtx, Expr, SortKey, SrfKind};

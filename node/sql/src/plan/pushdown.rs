@@ -26,7 +26,7 @@ pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
             let width = join.left_width;
             let (left, above): (Vec<Expr>, Vec<Expr>) =
                 conditions.into_iter().partition(|condition| {
-                    !volatile(condition) && !referenced_sides(condition, width).1
+                    !is_volatile(condition) && !referenced_sides(condition, width).1
                 });
             join.left = push_filter(join.left, left);
             Plan::LateralJoin(join).filter(Expr::all_of(above))
@@ -43,7 +43,7 @@ fn referenced_sides(condition: &Expr, left_width: usize) -> (bool, bool) {
 }
 
 /// Whether an expression calls a volatile function.
-pub(crate) fn volatile<U>(condition: &Expr<U>) -> bool {
+pub(crate) fn is_volatile<U>(condition: &Expr<U>) -> bool {
     condition.any(&mut |e| matches!(e, Expr::Call(f, _) if f.0.volatile))
 }
 
@@ -54,7 +54,7 @@ fn push_into_join(mut join: Join, conditions: Vec<Expr>) -> Plan {
     for mut condition in conditions {
         let (l, r) = referenced_sides(&condition, join.left_width);
         match (l, r, join.kind) {
-            _ if volatile(&condition) => above.push(condition),
+            _ if is_volatile(&condition) => above.push(condition),
             (_, false, JoinKind::Inner | JoinKind::Left) => left.push(condition),
             (false, true, JoinKind::Inner | JoinKind::Right) => {
                 condition.shift(-offset);
@@ -88,7 +88,7 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
                 ((false, true), (true, false)) => Some((b, a)),
                 _ => None,
             };
-            if let Some((l, r)) = pair.filter(|_| !volatile(&condition)) {
+            if let Some((l, r)) = pair.filter(|_| !is_volatile(&condition)) {
                 let (l, mut r) = (l.as_ref().clone(), r.as_ref().clone());
                 r.shift(-offset);
                 join.keys.push((l, r));
@@ -99,7 +99,7 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
         // rows.
         let (l, r) = referenced_sides(&condition, join.left_width);
         match (l, r, join.kind) {
-            _ if volatile(&condition) => rest.push(condition),
+            _ if is_volatile(&condition) => rest.push(condition),
             (false, true, JoinKind::Inner | JoinKind::Left) => {
                 let mut condition = condition;
                 condition.shift(-offset);

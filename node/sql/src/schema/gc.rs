@@ -21,12 +21,15 @@ impl SqlNode {
         let (tables, databases, rewriting) = {
             let snapshot = self.catalog().pin().await?;
             let rewriting: Vec<(u64, Option<u64>)> = snapshot
-                .unfinished()
+                .unfinished_tables()
                 .filter(|t| t.rewriting.is_some() && stale(t.modified_nanos))
                 .map(|t| (t.id, t.rewriting))
                 .collect();
-            let tables: Vec<u64> =
-                snapshot.unfinished().filter(|t| stale(t.modified_nanos)).map(|t| t.id).collect();
+            let tables: Vec<u64> = snapshot
+                .unfinished_tables()
+                .filter(|t| stale(t.modified_nanos))
+                .map(|t| t.id)
+                .collect();
             let databases: Vec<u64> = snapshot
                 .unfinished_databases()
                 .filter(|d| stale(d.modified_nanos))
@@ -78,7 +81,7 @@ impl SqlNode {
             let mut batch = Batch::new();
             batch.delete_range(&piece, self.limits.delete_keys);
             at = match self.kv.send(batch, None, None).await {
-                Ok(mut reply) => match reply.deleted(0)? {
+                Ok(mut reply) => match reply.take_delete_resume_span(0)? {
                     ResumeSpan::Nothing => end,
                     ResumeSpan::More(rest) => rest.start,
                 },

@@ -33,7 +33,7 @@ use super::change::{Change, Decision, mark_table};
 use crate::activity::CancelFlag;
 use crate::catalog::{DescState, Retained, Snapshot, TableDesc, TableName, undefined_table};
 use crate::encoding::{
-    RowDecoder, checked_row_key, checked_row_value, shown_implicit_key, shown_key,
+    RowDecoder, checked_row_key, checked_row_value, format_declared_key, format_implicit_key,
 };
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
@@ -90,7 +90,7 @@ impl SqlNode {
                     _ => return Err(undefined_table(&name.shown)),
                 };
                 let new = new_key(table)?;
-                if same_rows(table, &new)
+                if has_same_row_encoding(table, &new)
                     && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
                     let (change, notices) = swap_change(snapshot, table, &new, zoning, now);
@@ -99,7 +99,7 @@ impl SqlNode {
                 let mut change = Change::new(snapshot);
                 let mut offline = mark_table(table, DescState::Offline, snapshot, now);
                 offline.rewriting = Some(offline.take_index_id());
-                if zoning.retains && !same_rows(table, &new) {
+                if zoning.retains && !has_same_row_encoding(table, &new) {
                     let mut target = rekeyed_table(&offline, new_key)?;
                     let zones = zoning.zones_for(snapshot, &mut target)?;
                     change.retain_partitions(
@@ -124,7 +124,7 @@ impl SqlNode {
                 "The table is unchanged; repeat the statement when long transactions have ended.";
             self.wait_for_adoption(version).await.map_err(|error| error.with_hint(hint))?;
             let new = rekeyed_table(&old, new_key)?;
-            if same_rows(&old, &new) {
+            if has_same_row_encoding(&old, &new) {
                 self.check_removed_values(&old, &new, cancel).await?;
             } else {
                 self.copy_rows(&old, &new, cancel).await?;
@@ -205,7 +205,7 @@ impl SqlNode {
         for row in &rows {
             let key = checked_row_key(&self.limits, new, row, &format)?;
             if !seen.insert(key.clone()) {
-                return Err(duplicate(new, row));
+                return Err(duplicate_key_error(new, row));
             }
             let value = checked_row_value(&self.limits, new, &key, row, &format)?;
             pairs.push((key, value));
@@ -229,8 +229,8 @@ impl SqlNode {
                 Err(SendError::ConditionFailed { key, .. }) => {
                     let at = pairs.iter().position(|(written, _)| **written == *key);
                     return Err(match at.and_then(|at| rows.get(at)) {
-                        Some(row) => duplicate(new, row),
-                        None => duplicate(new, &[]),
+                        Some(row) => duplicate_key_error(new, row),
+                        None => duplicate_key_error(new, &[]),
                     });
                 }
                 // The outcome of the write does not matter, because the new index is abandoned.
@@ -323,7 +323,7 @@ impl SqlNode {
 }
 
 /// Whether both descriptors store rows in the same way.
-fn same_rows(old: &TableDesc, new: &TableDesc) -> bool {
+fn has_same_row_encoding(old: &TableDesc, new: &TableDesc) -> bool {
     old.primary.key == new.primary.key && old.columns == new.columns
 }
 
@@ -426,7 +426,7 @@ fn rewrite_aborted() -> SqlError {
 /// The table with its new key, under the index that the rows are copied to.
 fn rekeyed_table(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
     let mut new = new_key(old)?;
-    if !same_rows(old, &new) {
+    if !has_same_row_encoding(old, &new) {
         new.primary.id = old.rewriting.unwrap_or(new.primary.id);
     }
     new.rewriting = None;
@@ -457,18 +457,21 @@ fn convert_row(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
 }
 
 fn no_partition_error(new: &TableDesc, row: &[Datum]) -> SqlError {
-    let values = shown_implicit_key(new, row, &FormatSettings::default());
+    let values = format_implicit_key(new, row, &FormatSettings::default());
     SqlError::unsupported("rows outside of every partition of an implicitly partitioned table")
         .with_detail(format!("Table \"{}\" has rows with {values}.", new.name))
         .with_hint("List the value in a partition, or update or delete these rows first.")
 }
 
-fn duplicate(new: &TableDesc, row: &[Datum]) -> SqlError {
+fn duplicate_key_error(new: &TableDesc, row: &[Datum]) -> SqlError {
     SqlError::new(
         SqlState::UNIQUE_VIOLATION,
         format!("could not create unique index \"{}\"", new.primary.name),
     )
-    .with_detail(format!("Key {} is duplicated.", shown_key(new, row, &FormatSettings::default())))
+    .with_detail(format!(
+        "Key {} is duplicated.",
+        format_declared_key(new, row, &FormatSettings::default())
+    ))
     .with_constraint(new.primary.name.clone())
 }
 

@@ -41,7 +41,7 @@ impl Change {
         table: &Arc<TableDesc>,
         retains: bool,
     ) {
-        let mut paths = ZoneObject::within(table).map(|object| object.path());
+        let mut paths = ZoneObject::table_and_subzones(table).map(|object| object.path());
         if !retains {
             paths.for_each(|path| self.drop_zone(snapshot, path.id()));
         } else if paths.any(|path| snapshot.zones.source(&path) != NamedZone::Default.id()) {
@@ -106,7 +106,7 @@ impl Change {
             self.writes.push((layout::retained_key(*id), None));
             let table_is_needed = snapshot.table_by_id(table.id).is_some()
                 || kept.iter().any(|it| it.table.id == table.id);
-            let objects = ZoneObject::within(table);
+            let objects = ZoneObject::table_and_subzones(table);
             let objects = objects.filter(|it| it.partition().is_some() || !table_is_needed);
             unused.extend(objects.map(|object| object.path().id()));
             if !snapshot.has_database(table.database)

@@ -111,7 +111,7 @@ impl Session {
         ago: bool,
     ) -> Result<Timestamp> {
         let value = match e {
-            Expr::Literal(Literal::Number(digits), _) => return hlc(digits),
+            Expr::Literal(Literal::Number(digits), _) => return parse_hlc(digits),
             Expr::Literal(Literal::String(text), _) => Datum::text(text.as_str()),
             _ => {
                 let snapshot = self.begin_statement().await?;
@@ -125,7 +125,7 @@ impl Session {
             Datum::Int(nanos) => u64::try_from(nanos)
                 .map(|nanos| Timestamp::new(nanos, 0))
                 .map_err(|_| invalid("the timestamp is before 1970")),
-            Datum::Decimal(decimal) => hlc(&decimal.to_string()),
+            Datum::Decimal(decimal) => parse_hlc(&decimal.to_string()),
             _ => Err(invalid("expected timestamp, decimal, or interval")),
         }
     }
@@ -139,8 +139,8 @@ impl Session {
         if let Ok(micros) = parse_timestamp(text, Some(&format.zone), &context) {
             return micros_at(micros);
         }
-        if text.trim().parse::<u64>().is_ok() || text.contains('.') && hlc(text).is_ok() {
-            return hlc(text);
+        if text.trim().parse::<u64>().is_ok() || text.contains('.') && parse_hlc(text).is_ok() {
+            return parse_hlc(text);
         }
         match Interval::parse(text) {
             Ok(interval) => offset_from_now(now, interval, ago),
@@ -181,7 +181,7 @@ fn offset_from_now(now: Timestamp, interval: Interval, ago: bool) -> Result<Time
 
 /// Parses a timestamp in the format of `cluster_logical_timestamp()`: nanoseconds, then ten
 /// decimals for the logical part.
-fn hlc(text: &str) -> Result<Timestamp> {
+fn parse_hlc(text: &str) -> Result<Timestamp> {
     let bad = || invalid(format!("\"{text}\" is not a timestamp"));
     let (wall, logical) = text.trim().split_once('.').unwrap_or((text.trim(), ""));
     if logical.len() > 10 || !logical.chars().all(|c| c.is_ascii_digit()) {

@@ -93,7 +93,7 @@ impl CopyLines {
 impl Session {
     /// Begins a COPY ... FROM STDIN.
     pub async fn copy_in(&mut self, copy: &ast::Copy) -> Result<CopyIn> {
-        let listed = self.list_copy(copy);
+        let listed = self.register_copy(copy);
         let format = Format::new(&copy.options)?;
         let CopyTarget::Table(name, named) = &copy.target else {
             return Err(SqlError::syntax("COPY FROM STDIN takes a table"));
@@ -149,8 +149,8 @@ impl Session {
     }
 
     /// Lists the COPY as the running statement, which hides the statements that it runs internally.
-    fn list_copy(&self, copy: &ast::Copy) -> StatementGuard {
-        self.list_statement(StatementText::Generated(copy.to_string().into()), false)
+    fn register_copy(&self, copy: &ast::Copy) -> StatementGuard {
+        self.register_statement(StatementText::Generated(copy.to_string().into()), false)
     }
 
     /// Consumes a chunk of the input, and inserts rows whenever enough are buffered.
@@ -234,7 +234,7 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
     ) -> Result<CopyOut> {
-        let listed = CopyGuard(self.list_copy(copy));
+        let listed = CopyGuard(self.register_copy(copy));
         let format = Format::new(&copy.options)?;
         let text = match &copy.target {
             CopyTarget::Query(query) => query.to_string(),

@@ -57,7 +57,7 @@ impl Session {
     /// Runs a statement under its timeout, and adds the pending notices and variable changes.
     async fn execute_request(&mut self, request: Request<'_>) -> Result<Execution> {
         let Request { prepared, cancel, .. } = request;
-        let listed = self.list_statement(text_of(prepared), false);
+        let listed = self.register_statement(text_of(prepared), false);
         // ROLLBACK has no timeout, so that a transaction that timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
             Statement::Rollback { .. } => None,
@@ -164,8 +164,9 @@ impl Session {
             return Ok(());
         }
         // A read-only transaction commits instantly, so it is not worth listing.
-        let _listed =
-            self.has_written().then(|| self.list_statement(StatementText::Fixed("COMMIT"), false));
+        let _listed = self
+            .has_written()
+            .then(|| self.register_statement(StatementText::Fixed("COMMIT"), false));
         let committed = match self.time_limit().map(|limit| self.start(limit)) {
             None => self.commit(cancel).await,
             Some(limit) => limit.enforce(cancel, Box::pin(self.commit(cancel))).await,

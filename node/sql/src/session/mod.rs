@@ -125,7 +125,7 @@ impl Session {
             session.set_variable(&name.to_ascii_lowercase(), value)?;
         }
         // RESET restores the values that the client connected with, which connection pools rely on.
-        session.info.env.vars.keep_as_initial();
+        session.info.env.vars.save_as_reset_values();
         Ok(session)
     }
 
@@ -301,7 +301,7 @@ impl Session {
         i64::try_from(self.info.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX)
     }
 
-    async fn wait_offline(&self) -> Result<()> {
+    async fn wait_for_offline_table(&self) -> Result<()> {
         let node = &self.info.node;
         node.timer.sleep(node.limits.offline_poll_interval).await;
         self.info.node.catalog().adopt_latest().await?;
@@ -316,7 +316,7 @@ impl Session {
     }
 
     /// Lists a statement as running until the returned guard is dropped.
-    fn list_statement(&self, text: StatementText, preparing: bool) -> StatementGuard {
+    fn register_statement(&self, text: StatementText, preparing: bool) -> StatementGuard {
         self.registration.begin_statement(text, self.info.node.clock.wall_nanos(), preparing)
     }
 

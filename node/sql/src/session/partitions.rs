@@ -4,7 +4,7 @@ use crdb_sqlfront::ast;
 use crdb_value::Result;
 
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::{partitioned, table_name};
+use crate::analyze::{apply_partitioning, table_name};
 use crate::catalog::TableDesc;
 
 impl Session {
@@ -21,7 +21,7 @@ impl Session {
         let placement = info.node.placement().await?;
         let new_key = |table: &TableDesc| {
             alter.of.index.iter().try_for_each(|index| table.check_index(&index.value))?;
-            partitioned(info, &catalog, table, alter.partition_by.as_ref())
+            apply_partitioning(info, &catalog, table, alter.partition_by.as_ref())
         };
         let altered = info.node.alter_primary_index(&name, &new_key, Some(&placement), cancel);
         let tag = if alter.of.index.is_some() { "ALTER INDEX" } else { "ALTER TABLE" };

@@ -23,7 +23,7 @@ impl Session {
     /// Analyzes a statement. `param_oids` are the types that the client gave for `$1`, `$2` and so
     /// on, where 0 means infer.
     pub async fn prepare(&mut self, parsed: &Arc<Parsed>, param_oids: &[u32]) -> Result<Prepared> {
-        let _listed = self.list_statement(StatementText::Parsed(Arc::clone(parsed)), true);
+        let _listed = self.register_statement(StatementText::Parsed(Arc::clone(parsed)), true);
         let prepared = self.try_prepare(parsed, param_oids).await;
         if prepared.is_err() {
             self.fail().await;
@@ -70,7 +70,7 @@ impl Session {
                 Ok(prepared) => return Ok(prepared),
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_offline().await?;
+                    self.wait_for_offline_table().await?;
                 }
                 Err(error) => return Err(error),
             }
@@ -188,7 +188,7 @@ impl Session {
 
     /// Plans a statement again after a catalog change. Fails if its result columns have changed.
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
-        let _listed = self.list_statement(text_of(prepared), true);
+        let _listed = self.register_statement(text_of(prepared), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
@@ -214,7 +214,7 @@ fn has_as_of(statement: &Statement) -> bool {
 }
 
 /// Whether two results have the same column names and types.
-pub(super) fn same_shape(a: Option<&[Column]>, b: Option<&[Column]>) -> bool {
+pub(super) fn has_same_columns(a: Option<&[Column]>, b: Option<&[Column]>) -> bool {
     match (a, b) {
         (None, None) => true,
         (Some(a), Some(b)) => {

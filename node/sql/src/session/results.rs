@@ -77,7 +77,7 @@ impl RemainingRows {
     /// Returns a future that completes with the error when the statement times out. The task that
     /// waits for the client to receive rows must watch it.
     #[must_use]
-    pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
+    pub fn wait_for_timeout(&self) -> BoxFuture<'static, SqlError> {
         match &self.clock {
             Some(clock) => clock.expired(),
             None => Box::pin(std::future::pending()),
@@ -113,9 +113,8 @@ impl Session {
         };
         let clock = match rest.clock.take() {
             Some(clock) => clock,
-            None => {
-                self.start_clock(self.list_statement(rest.text.clone(), false), self.time_limit())
-            }
+            None => self
+                .start_clock(self.register_statement(rest.text.clone(), false), self.time_limit()),
         };
         let limit = clock.time_remaining().map(|limit| self.start(limit));
         let kv = &mut self.open_transaction()?.kv;

@@ -123,7 +123,7 @@ impl Session {
                 LogStep::Statement { prepared, params, micros, rows, tag } => {
                     self.set_transaction_time(Some(began));
                     self.info.env.statement_micros = *micros;
-                    match self.step(prepared, params, cancel, usize::MAX).await {
+                    match self.attempt_statement(prepared, params, cancel, usize::MAX).await {
                         Ok(Execution::Complete(result))
                             if result.rows == *rows && result.tag == *tag => {}
                         Ok(_) => return Ok(false),

@@ -121,7 +121,7 @@ impl Session {
         let began = self.open_transaction()?.micros;
         loop {
             self.set_transaction_time(Some(began));
-            let error = match self.step(prepared, params, cancel, buffer).await {
+            let error = match self.attempt_statement(prepared, params, cancel, buffer).await {
                 Ok(answer) => {
                     if let Execution::Complete(result) = &answer {
                         self.log_statement(prepared, params, result);
@@ -137,7 +137,7 @@ impl Session {
 
     /// Makes one attempt at a statement in the open transaction. Under READ COMMITTED, a conflict
     /// rolls the statement back.
-    pub(super) async fn step(
+    pub(super) async fn attempt_statement(
         &mut self,
         prepared: &Prepared,
         params: &[Datum],
@@ -236,12 +236,15 @@ impl Session {
                 Ok(again) => again,
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_offline().await?;
+                    self.wait_for_offline_table().await?;
                     continue;
                 }
                 Err(error) => return Err(error),
             };
-            if !super::prepare::same_shape(again.columns.as_deref(), prepared.columns.as_deref()) {
+            if !super::prepare::has_same_columns(
+                again.columns.as_deref(),
+                prepared.columns.as_deref(),
+            ) {
                 return Err(SqlError::new(
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "cached plan must not change result type",

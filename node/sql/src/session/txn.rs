@@ -234,7 +234,8 @@ impl OpenTxn {
     pub(super) fn blocking_snapshot(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
         let last = self.pins.last().filter(|last| last.version() < newest.version())?;
         let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
-        let mut offline = newest.unfinished().filter(|table| table.state == DescState::Offline);
+        let mut offline =
+            newest.unfinished_tables().filter(|table| table.state == DescState::Offline);
         offline.any(|table| was_public(table.id)).then(|| Arc::clone(last))
     }
 

@@ -259,7 +259,7 @@ impl Session {
                 }
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_offline().await?;
+                    self.wait_for_offline_table().await?;
                 }
                 Err(error) => return Err(error),
             }

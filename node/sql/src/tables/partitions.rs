@@ -74,7 +74,7 @@ pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> St
         let own = catalog.zones.own(object.path().id())?;
         Some(format!(";\n{}", own.to_sql(&object.qualified_name(catalog))))
     };
-    let zones: String = ZoneObject::within(table).filter_map(statement).collect();
+    let zones: String = ZoneObject::table_and_subzones(table).filter_map(statement).collect();
     let clause = partition_by(table, None, "");
     if !clause.is_empty() && zones.is_empty() {
         return clause + "\n-- Warning: Partitioned table with no zone configurations.";

@@ -23,7 +23,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
 }
 
 /// The tables of the database `system`.
-fn of_system() -> impl Iterator<Item = &'static VirtualTable> {
+fn system_tables() -> impl Iterator<Item = &'static VirtualTable> {
     system::TABLES.iter().chain(conformance::OF_SYSTEM)
 }
 
@@ -36,7 +36,7 @@ pub(crate) fn find(schema: Option<&str>, name: &str) -> Option<&'static VirtualT
 pub(super) fn describe(database: &str, schema: Option<&str>, name: &str) -> Option<VirtualDesc> {
     let in_system = database == SYSTEM && schema.is_none_or(|schema| schema == PUBLIC);
     let table =
-        find(schema, name).or_else(|| of_system().find(|it| in_system && it.name == name))?;
+        find(schema, name).or_else(|| system_tables().find(|it| in_system && it.name == name))?;
     Some(VirtualDesc {
         database: database.to_owned(),
         schema: table.schema,
@@ -52,8 +52,9 @@ pub(super) fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedR
         if !desc.database.is_empty() {
             info.env.database.clone_from(&desc.database);
         }
-        let table =
-            all().chain(of_system()).find(|it| (it.schema, it.name) == (desc.schema, desc.name));
+        let table = all()
+            .chain(system_tables())
+            .find(|it| (it.schema, it.name) == (desc.schema, desc.name));
         match table.ok_or_else(|| undefined_table(desc.name))?.rows {
             Rows::Computed(rows) => rows(&info),
             Rows::Introspected(rows) => rows(&info, &all().collect::<Vec<_>>()),

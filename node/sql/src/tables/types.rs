@@ -115,7 +115,7 @@ fn type_row(ty: S) -> Row {
         8 | 16 => "d",
         _ => "i",
     };
-    let function = |wanted| oid(procs::of_type(ty, wanted));
+    let function = |wanted| oid(procs::io_function_oid(ty, wanted));
     vec![
         oid(ty.oid()),
         text(ty.pg_name()),

@@ -83,7 +83,7 @@ fn fixture() -> Fixture {
     let delays_commits: Arc<AtomicBool> = Arc::default();
     let (notes, loses, delays) =
         (Arc::clone(&log), Arc::clone(&loses_commits), Arc::clone(&delays_commits));
-    let cluster = Cluster::over(1, move |local| {
+    let cluster = Cluster::with_sender(1, move |local| {
         let (log, loses_commits) = (Arc::clone(&notes), Arc::clone(&loses));
         let delays_commits = Arc::clone(&delays);
         Arc::new(RecordingSender { local, log, loses_commits, delays_commits })

@@ -45,7 +45,7 @@ fn ids(rows: &[Vec<Datum>]) -> Vec<i64> {
 
 async fn writer(cluster: &Cluster, history: &History, gateway: usize, stop: &AtomicBool) {
     let mut session = cluster.session(gateway);
-    let mut next = i64::try_from(gateway).expect("few gateways") * 100_000;
+    let mut next = i64::try_from(gateway).expect("the gateway index fits") * 100_000;
     while !stop.load(Ordering::SeqCst) {
         next += 1;
         let began = history.now();

@@ -113,11 +113,11 @@ struct Peers {
 }
 
 fn at(node: NodeId) -> usize {
-    usize::try_from(node.get()).expect("few nodes") - 1
+    usize::try_from(node.get()).expect("the node id fits") - 1
 }
 
 impl Peers {
-    async fn ask<T>(&self, node: NodeId, what: impl Fn(&SqlNode) -> T) -> Result<T, String> {
+    async fn call_peer<T>(&self, node: NodeId, what: impl Fn(&SqlNode) -> T) -> Result<T, String> {
         yield_now().await;
         let cluster = self.cluster.upgrade().ok_or("the test is over")?;
         if cluster.down[at(node)].load(Ordering::Relaxed) {
@@ -162,11 +162,11 @@ impl SqlPeers for Peers {
     }
 
     fn sessions(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<SqlSession>, String>> {
-        self.ask(node, SqlNode::sessions).boxed()
+        self.call_peer(node, SqlNode::sessions).boxed()
     }
 
     fn cancel(&self, node: NodeId, target: CancelTarget) -> BoxFuture<'_, Result<bool, String>> {
-        self.ask(node, move |sql| sql.cancel(target)).boxed()
+        self.call_peer(node, move |sql| sql.cancel(target)).boxed()
     }
 
     fn cancel_backend(
@@ -190,7 +190,7 @@ impl SqlPeers for Peers {
     }
 
     fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<kv::RangeDescriptor>, String>> {
-        self.ask(node, |_| Vec::new()).boxed()
+        self.call_peer(node, |_| Vec::new()).boxed()
     }
 
     fn adopt_catalog(&self, _version: u64) -> BoxFuture<'_, ()> {
@@ -200,7 +200,7 @@ impl SqlPeers for Peers {
 
 impl Cluster {
     pub(crate) fn new(gateways: u32) -> Arc<Self> {
-        Self::over(gateways, |local| Arc::new(YieldingSender(local)))
+        Self::with_sender(gateways, |local| Arc::new(YieldingSender(local)))
     }
 
     /// Creates gateways with the usual limits, or with random ones for every fourth seed. The
@@ -211,15 +211,19 @@ impl Cluster {
         }
         let Limits { retries, log_steps, log_bytes, results_bytes, .. } = Limits::default();
         let drawn = |limits| Limits { retries, log_steps, log_bytes, results_bytes, ..limits };
-        Self::changed(gateways, seed, drawn)
+        Self::with_changed_limits(gateways, seed, drawn)
     }
 
     /// Creates gateways with random limits derived from `seed`.
-    pub(crate) fn drawn(gateways: u32, seed: u64) -> Arc<Self> {
-        Self::changed(gateways, seed, |limits| limits)
+    pub(crate) fn with_random_limits(gateways: u32, seed: u64) -> Arc<Self> {
+        Self::with_changed_limits(gateways, seed, |limits| limits)
     }
 
-    fn changed(gateways: u32, seed: u64, change: impl Fn(Limits) -> Limits) -> Arc<Self> {
+    fn with_changed_limits(
+        gateways: u32,
+        seed: u64,
+        change: impl Fn(Limits) -> Limits,
+    ) -> Arc<Self> {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut below = |below: u64| rng.random_range(0..below);
         let drawn = change(Limits::draw(&mut below));
@@ -236,7 +240,7 @@ impl Cluster {
     }
 
     /// Creates gateways that reach the store through a custom sender.
-    pub(crate) fn over(
+    pub(crate) fn with_sender(
         gateways: u32,
         sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
     ) -> Arc<Self> {
@@ -309,9 +313,9 @@ impl Cluster {
         }
         let node = &self.nodes[at];
         node.catalog().adopt_latest().await.expect("the catalog can be read");
-        let validity = u64::try_from(VALIDITY.as_nanos()).expect("it is short");
+        let validity = u64::try_from(VALIDITY.as_nanos()).expect("the validity fits in u64");
         let record = LivenessRecord {
-            node: NodeId(u32::try_from(at + 1).expect("few nodes")),
+            node: NodeId(u32::try_from(at + 1).expect("the node id fits")),
             epoch: 1,
             expiration: self.clock.now().add_nanos(validity),
             min_catalog_version_in_use: node.catalog().min_version_in_use(),
@@ -393,7 +397,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
         let statement = async {
             let prepared = session.prepare(&Arc::new(parsed.remove(0)), &[]).await?;
             let answer = session.execute_streaming(&Arc::new(prepared), &[], &flag, true).await?;
-            whole(session, answer, &flag).await
+            read_to_end(session, answer, &flag).await
         };
         let cancelled = std::pin::pin!(flag.cancelled());
         match select(std::pin::pin!(statement), cancelled).await {
@@ -413,7 +417,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
 }
 
 /// Reads a result to its end, as a client does.
-pub(crate) async fn whole(
+pub(crate) async fn read_to_end(
     session: &mut Session,
     answer: Execution,
     flag: &CancelFlag,
@@ -423,7 +427,7 @@ pub(crate) async fn whole(
         Execution::Partial(result, rest) => (result, rest),
     };
     while let Some(rows) = session.fetch(&mut rest, flag).await? {
-        assert!(!rows.is_empty(), "a piece of a result has rows");
+        assert!(!rows.is_empty(), "a result batch is not empty");
         result.rows.extend(rows);
     }
     drop(rest);

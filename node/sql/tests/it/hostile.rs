@@ -17,7 +17,7 @@ fn code(sql: &str) -> Option<SqlState> {
 }
 
 /// Whether a statement fails on a size or memory limit.
-fn refused(sql: &str) -> bool {
+fn exceeds_limit(sql: &str) -> bool {
     matches!(code(sql), Some(SqlState::PROGRAM_LIMIT | SqlState::OUT_OF_MEMORY))
 }
 
@@ -38,13 +38,13 @@ fn values_do_not_grow_without_bound() {
         "regexp_replace(s, '^.*$', '\\&\\&', 'g')",
         "array_to_string(ARRAY[s, s], s)",
     ] {
-        assert!(refused(&doubled(step, 60)), "{step}");
+        assert!(exceeds_limit(&doubled(step, 60)), "{step}");
     }
     let mut query = "SELECT to_jsonb(repeat('x', 1000)) AS s".to_owned();
     for _ in 0..60 {
         query = format!("SELECT jsonb_build_array(s, s) AS s FROM ({query}) AS q");
     }
-    assert!(refused(&query), "jsonb_build_array");
+    assert!(exceeds_limit(&query), "jsonb_build_array");
 }
 
 #[test]

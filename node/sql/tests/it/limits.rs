@@ -118,7 +118,7 @@ fn every_kind_of_write_reports_an_oversized_key() {
     let error = block_on(run(&mut session, sql)).unwrap_err();
     assert_eq!(error.code, SqlState::PROGRAM_LIMIT, "{error:?}");
     assert_eq!(error.fields().detail, Some(detail("v")), "{error:?}");
-    assert_eq!(number(&mut session, "SELECT count(*) FROM h"), 1, "the table is as it was");
+    assert_eq!(number(&mut session, "SELECT count(*) FROM h"), 1, "the table is unchanged");
     // Searching for an oversized key is not an error.
     assert_eq!(number(&mut session, "SELECT count(*) FROM s WHERE k = repeat('x', 5000)"), 0);
     assert_eq!(number(&mut session, "SELECT count(*) FROM s"), 2);

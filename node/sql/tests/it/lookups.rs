@@ -17,7 +17,7 @@ const ROWS: i64 = 100;
 const LARGE: i64 = 500_000;
 const BYTES: i64 = 40 + (ROWS - 40) * LARGE;
 /// The maximum size of a response: the budget, plus one more response from each of the two ranges.
-const HELD: usize = (1 << 20) + 2 * (5 << 20);
+const RESPONSE_BYTES_MAX: usize = (1 << 20) + 2 * (5 << 20);
 
 /// A sender that records the size of the largest response.
 struct SizeRecorder {
@@ -63,7 +63,7 @@ fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Sess
         txns.close();
     }));
     let largest = largest.load(Ordering::Relaxed);
-    assert!(largest <= HELD, "an answer had {largest} bytes");
+    assert!(largest <= RESPONSE_BYTES_MAX, "a response had {largest} bytes");
 }
 
 const PLAIN: &[&str] = &[

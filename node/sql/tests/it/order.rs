@@ -30,7 +30,7 @@ const TYPES: &[Type] = &[
 ];
 
 /// Words in EXPLAIN output that show a hash or sort operator.
-const GENERAL: &[&str] = &["hash", "sort"];
+const HASH_OR_SORT_OPERATORS: &[&str] = &["hash", "sort"];
 
 fn rows(session: &mut Session, sql: &str) -> Vec<Vec<Datum>> {
     let result = block_on(run(session, sql));
@@ -58,8 +58,11 @@ fn check(session: &mut Session, query: &str, in_order: bool) {
     }
     let quick = query.replace('@', "");
     let (quick_plan, general_plan) = (plan(session, &quick), plan(session, &hidden));
-    assert!(!GENERAL.iter().any(|word| quick_plan.contains(word)), "{quick}\n{quick_plan}");
-    let general = GENERAL.iter().any(|word| general_plan.contains(word));
+    assert!(
+        !HASH_OR_SORT_OPERATORS.iter().any(|word| quick_plan.contains(word)),
+        "{quick}\n{quick_plan}"
+    );
+    let general = HASH_OR_SORT_OPERATORS.iter().any(|word| general_plan.contains(word));
     assert!(general || general_plan.contains("group (scalar)"), "{hidden}\n{general_plan}");
     let (mut found, mut expected) = (rows(session, &quick), rows(session, &hidden));
     if !in_order {
@@ -160,7 +163,7 @@ fn seeds() -> impl Iterator<Item = u64> {
 #[test]
 fn results_are_the_same_with_and_without_known_order() {
     for seed in seeds() {
-        let cluster = Cluster::drawn(1, seed);
+        let cluster = Cluster::with_random_limits(1, seed);
         let mut rng = StdRng::seed_from_u64(seed);
         check_all(&mut cluster.session(0), &mut rng);
     }
@@ -170,7 +173,7 @@ fn results_are_the_same_with_and_without_known_order() {
 #[test]
 fn min_and_max_of_a_key_match_a_full_scan() {
     for seed in seeds() {
-        let cluster = Cluster::drawn(1, seed);
+        let cluster = Cluster::with_random_limits(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
         let table = tables(&mut session, &mut rng, &TYPES[..TYPES.len() - 1]);
         let one = pick(&mut rng, table.first);
@@ -191,7 +194,7 @@ fn min_and_max_of_a_key_match_a_full_scan() {
 #[test]
 fn a_pushed_down_count_matches_a_row_count() {
     for seed in seeds() {
-        let cluster = Cluster::drawn(1, seed);
+        let cluster = Cluster::with_random_limits(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
         let table = tables(&mut session, &mut rng, TYPES);
         let one = pick(&mut rng, table.first);

@@ -119,7 +119,7 @@ impl Sender for LockLosingSender {
     }
 }
 
-fn lock_losing(local: Arc<LocalSender>) -> Arc<dyn Sender> {
+fn lock_losing_sender(local: Arc<LocalSender>) -> Arc<dyn Sender> {
     Arc::new(LockLosingSender(Cluster::yielding(local)))
 }
 
@@ -148,7 +148,11 @@ fn client<'c>(
 fn gateways_that_write_one_id_to_different_partitions_leave_one_row() {
     for seed in 0..100 {
         let mut rng = StdRng::seed_from_u64(seed);
-        let cluster = if rng.random() { Cluster::over(3, lock_losing) } else { Cluster::new(3) };
+        let cluster = if rng.random() {
+            Cluster::with_sender(3, lock_losing_sender)
+        } else {
+            Cluster::new(3)
+        };
         let mut admin = session(&cluster, &format!("{TABLE} {BY_R}"));
         rows(&mut admin, "INSERT INTO t VALUES (10, 0), (11, 1), (12, 2)");
         if rng.random() {

@@ -172,7 +172,7 @@ fn ranges_are_listed_split_and_moved() {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts");
     let input = std::fs::read_to_string(dir.join("ranges.sql")).expect("the script");
     let ranges: Mutex<Option<Arc<FakeRanges>>> = Mutex::new(None);
-    let cluster = Cluster::over(1, |local| {
+    let cluster = Cluster::with_sender(1, |local| {
         describe_nodes(&local);
         let kept = Arc::new(FakeRanges::new(local));
         *ranges.lock() = Some(Arc::clone(&kept));
@@ -237,7 +237,7 @@ const PARAMETERIZED: &[(&str, &[&str], &str)] = &[
 #[test]
 fn parameters_of_utility_statements_act_as_literals() {
     let clusters = [(); 2].map(|()| {
-        Cluster::over(1, |local| {
+        Cluster::with_sender(1, |local| {
             describe_nodes(&local);
             Arc::new(FakeRanges::new(local))
         })

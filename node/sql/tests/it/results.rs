@@ -17,10 +17,13 @@ const ROWS: i64 = 2_000;
 
 /// Creates gateways with no results buffer and small scan pages, and the table `t`.
 fn cluster(limits: Limits) -> Arc<Cluster> {
-    over(limits, |local| local)
+    cluster_with_sender(limits, |local| local)
 }
 
-fn over(limits: Limits, sender: fn(Arc<LocalSender>) -> Arc<dyn Sender>) -> Arc<Cluster> {
+fn cluster_with_sender(
+    limits: Limits,
+    sender: fn(Arc<LocalSender>) -> Arc<dyn Sender>,
+) -> Arc<Cluster> {
     let scan_rows = limits.scan_rows.min(100);
     let limits = Limits { results_bytes: 0, scan_rows, ..limits };
     let cluster = Cluster::with(2, (limits, crdb_kv::Limits::default()), sender);
@@ -38,7 +41,7 @@ fn ok(session: &mut Session, sql: &str) -> Vec<Row> {
 }
 
 /// Advances the clock while the nodes keep heartbeating.
-fn pass(cluster: &Cluster, seconds: u64) {
+fn advance_clock(cluster: &Cluster, seconds: u64) {
     for _ in 0..seconds {
         cluster.advance(Duration::from_secs(1));
         block_on(cluster.heartbeat());
@@ -55,13 +58,16 @@ fn begin(session: &mut Session, sql: &str) -> (Vec<Row>, RemainingRows) {
     }
 }
 
-fn more(session: &mut Session, rest: &mut RemainingRows) -> Result<Option<Vec<Row>>, SqlError> {
+fn fetch_more(
+    session: &mut Session,
+    rest: &mut RemainingRows,
+) -> Result<Option<Vec<Row>>, SqlError> {
     block_on(session.fetch(rest, &CancelFlag::new()))
 }
 
 /// Reads the remaining rows.
 fn all(session: &mut Session, (mut rows, mut rest): (Vec<Row>, RemainingRows)) -> Vec<Row> {
-    while let Some(next) = more(session, &mut rest).unwrap() {
+    while let Some(next) = fetch_more(session, &mut rest).unwrap() {
         rows.extend(next);
     }
     rows
@@ -76,7 +82,7 @@ fn pairs(rows: &[Row]) -> Vec<(i64, i64)> {
     rows.iter().map(pair).collect()
 }
 
-fn untouched() -> Vec<(i64, i64)> {
+fn original_rows() -> Vec<(i64, i64)> {
     (1..=ROWS).map(|k| (k, 0)).collect()
 }
 
@@ -89,11 +95,11 @@ fn a_result_larger_than_memory_is_streamed() {
         ok(&mut session, begin_with);
         let (mut rows, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
         let mut most = 0;
-        while let Some(next) = more(&mut session, &mut rest).unwrap() {
+        while let Some(next) = fetch_more(&mut session, &mut rest).unwrap() {
             most = most.max(node.memory_used());
             rows.extend(next);
         }
-        assert_eq!(pairs(&rows), untouched());
+        assert_eq!(pairs(&rows), original_rows());
         assert!(most <= 256 << 10, "{most} bytes were held");
         drop(rest);
         block_on(session.finish(&CancelFlag::new())).unwrap();
@@ -123,10 +129,10 @@ fn a_result_does_not_see_what_its_transaction_writes_later() {
         ok(&mut session, "DELETE FROM t WHERE k > 1000");
         let fourth = begin(&mut session, "SELECT k, v FROM t");
         ok(&mut session, "ROLLBACK TO SAVEPOINT s");
-        assert_eq!(pairs(&all(&mut session, first)), untouched());
+        assert_eq!(pairs(&all(&mut session, first)), original_rows());
         let mut down = pairs(&all(&mut session, second));
         down.reverse();
-        assert_eq!(down, untouched());
+        assert_eq!(down, original_rows());
         let ones: Vec<(i64, i64)> = (1..=ROWS).map(|k| (k, 1)).collect();
         assert_eq!(pairs(&all(&mut session, third)), ones);
         assert_eq!(pairs(&all(&mut session, fourth)), ones[..1000]);
@@ -143,13 +149,16 @@ fn a_result_too_large_to_buffer_fails_only_when_fetched() {
     let (_, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
     // The write succeeds, and a client that reads no further sees no error.
     ok(&mut session, "UPDATE t SET v = 1 WHERE k = 1");
-    assert!(cluster.nodes[0].memory_used() < 1 << 18, "nothing of it is held");
+    assert!(cluster.nodes[0].memory_used() < 1 << 18, "the result's memory is released");
     ok(&mut session, "COMMIT");
     ok(&mut session, "BEGIN");
-    assert_eq!(more(&mut session, &mut rest).unwrap_err().code, SqlState::INVALID_CURSOR_NAME);
+    assert_eq!(
+        fetch_more(&mut session, &mut rest).unwrap_err().code,
+        SqlState::INVALID_CURSOR_NAME
+    );
     let (_, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
     ok(&mut session, "UPDATE t SET v = 2 WHERE k = 1");
-    let error = more(&mut session, &mut rest).unwrap_err();
+    let error = fetch_more(&mut session, &mut rest).unwrap_err();
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY, "{error:?}");
     ok(&mut session, "ROLLBACK");
     assert_eq!(pairs(&ok(&mut session, "SELECT k, v FROM t WHERE k = 1")), [(1, 1)]);
@@ -163,7 +172,7 @@ fn a_result_is_one_snapshot_whatever_others_write() {
     for level in ["SERIALIZABLE", "READ COMMITTED"] {
         ok(&mut reader, &format!("BEGIN TRANSACTION ISOLATION LEVEL {level}"));
         let first = begin(&mut reader, "SELECT k, v FROM t");
-        pass(&cluster, 1);
+        advance_clock(&cluster, 1);
         ok(&mut writer, "UPDATE t SET v = v + 1");
         let same = begin(&mut reader, "SELECT k, v FROM t");
         let first = pairs(&all(&mut reader, first));
@@ -187,7 +196,7 @@ fn a_conflict_after_the_first_rows_is_reported_to_the_client() {
         // A write just after the reader's start falls in its uncertainty interval.
         ok(&mut writer, "UPDATE t SET v = 1 WHERE k = 1 OR k = 2000");
         let error = loop {
-            match more(&mut reader, &mut rest) {
+            match fetch_more(&mut reader, &mut rest) {
                 Ok(Some(_)) => {}
                 Ok(None) => panic!("the reader saw half of a transaction"),
                 Err(error) => break error,
@@ -211,7 +220,8 @@ async fn sum(session: &mut Session) -> Result<(i64, usize), SqlError> {
 fn streamed_results_are_consistent_under_concurrent_writes() {
     let (mut whole, mut lost) = (0, 0);
     for seed in 0..12 {
-        let cluster = over(Limits { scan_rows: 5, ..Limits::default() }, Cluster::yielding);
+        let cluster =
+            cluster_with_sender(Limits { scan_rows: 5, ..Limits::default() }, Cluster::yielding);
         let cluster = &cluster;
         let mut tasks: Vec<futures::future::BoxFuture<'_, ()>> = Vec::new();
         for writer in 0..2 {
@@ -263,16 +273,19 @@ fn a_streamed_result_obeys_timeout_and_cancellation() {
     for begin_with in ["SELECT 1", "BEGIN"] {
         ok(&mut session, begin_with);
         let (_, mut rest) = begin(&mut session, "SELECT k, v FROM t");
-        pass(&cluster, 6);
-        assert!(more(&mut session, &mut rest).unwrap().is_some());
+        advance_clock(&cluster, 6);
+        assert!(fetch_more(&mut session, &mut rest).unwrap().is_some());
         // The timeout restarts when a client resumes a paused result.
         rest.pause();
-        pass(&cluster, 6);
-        assert!(more(&mut session, &mut rest).unwrap().is_some());
-        pass(&cluster, 11);
-        let error = more(&mut session, &mut rest).unwrap_err();
+        advance_clock(&cluster, 6);
+        assert!(fetch_more(&mut session, &mut rest).unwrap().is_some());
+        advance_clock(&cluster, 11);
+        let error = fetch_more(&mut session, &mut rest).unwrap_err();
         assert_eq!(error.message, "canceling statement due to statement timeout");
-        assert_eq!(more(&mut session, &mut rest).unwrap_err().code, SqlState::INVALID_CURSOR_NAME);
+        assert_eq!(
+            fetch_more(&mut session, &mut rest).unwrap_err().code,
+            SqlState::INVALID_CURSOR_NAME
+        );
         drop(block_on(run(&mut session, "ROLLBACK")));
 
         ok(&mut session, begin_with);
@@ -309,7 +322,7 @@ fn locks_of_a_result_last_as_long_as_its_transaction() {
 fn a_transaction_ends_although_a_cancel_drops_its_rollback_halfway() {
     // There is no background task here, so the session waits for its own cleanup, as it does on a
     // node whose cleanup queue is full.
-    let cluster = over(Limits::default(), Cluster::yielding);
+    let cluster = cluster_with_sender(Limits::default(), Cluster::yielding);
     let (mut session, mut other) = (cluster.session(0), cluster.session(0));
     let flag = CancelFlag::new();
     let prepare = |session: &mut Session, sql: &str| {

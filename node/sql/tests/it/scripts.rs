@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::harness::{Cluster, block_on, run, show};
 
 fn script(name: &str) {
-    let drawn = Cluster::drawn(1, crdb_testkit::seed());
+    let drawn = Cluster::with_random_limits(1, crdb_testkit::seed());
     for cluster in [Cluster::new(1), drawn] {
         match name {
             "zones" | "zone_errors" => cluster.set_regions(&["eu", "us"]),

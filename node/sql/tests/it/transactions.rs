@@ -29,7 +29,7 @@ use futures::future::BoxFuture;
 use crate::harness::{Cluster, run, show};
 
 /// The time for which a statement must stay blocked to count as blocked.
-const WATCH: Duration = Duration::from_millis(30);
+const BLOCKED_THRESHOLD: Duration = Duration::from_millis(30);
 
 /// A session that is idle, running a statement, or holding its result.
 enum SessionState {
@@ -114,7 +114,7 @@ fn script(name: &str) {
             out.push_str(&text.unwrap_or_else(|| panic!("{line}: it never ends\n{out}")));
         } else if let Some((name, statement)) = line.split_once("& ") {
             sessions.start(&cluster, name, statement);
-            if let Some(text) = sessions.wait(name, WATCH) {
+            if let Some(text) = sessions.wait(name, BLOCKED_THRESHOLD) {
                 panic!("{line}: it did not wait\n{out}{text}");
             }
         } else if let Some(name) = line.strip_suffix('.') {

@@ -72,7 +72,7 @@ fn session_with_rows(cluster: &Cluster) -> Session {
 
 /// Runs a statement, and cancels it at yield number `cancel_at`. Returns the number of yields and
 /// the result.
-fn turns(
+fn count_yields(
     session: &mut Session,
     sql: &str,
     cancel_at: Option<usize>,
@@ -100,7 +100,7 @@ fn a_long_statement_yields_regularly() {
     for (sql, rows) in STATEMENTS {
         let cluster = cluster();
         let mut session = session_with_rows(&cluster);
-        let (turns, result) = turns(&mut session, sql, None);
+        let (turns, result) = count_yields(&mut session, sql, None);
         result.unwrap();
         assert!(turns >= rows / SLICE_ROWS, "{turns} turns of {SLICE_ROWS} rows: {sql}");
     }
@@ -113,7 +113,7 @@ fn a_cancelled_statement_stops_at_its_next_yield() {
         let mut session = session_with_rows(&cluster);
         // In the middle, and just before the end.
         for at in [rows / SLICE_ROWS / 2, rows / SLICE_ROWS] {
-            let (turns, result) = turns(&mut session, sql, Some(at));
+            let (turns, result) = count_yields(&mut session, sql, Some(at));
             assert_eq!(result.unwrap_err().code, SqlState::QUERY_CANCELED, "{sql}");
             assert_eq!(turns, at, "{sql}");
             session.cancel_flag().reset();
@@ -127,7 +127,7 @@ fn a_long_statement_obeys_its_timeout() {
         let cluster = cluster();
         let mut session = session_with_rows(&cluster);
         block_on(run(&mut session, "SET statement_timeout = '1s'")).unwrap();
-        let (_, result) = turns(&mut session, sql, None);
+        let (_, result) = count_yields(&mut session, sql, None);
         let error = result.unwrap_err();
         assert_eq!(error.message, "canceling statement due to statement timeout", "{sql}");
     }

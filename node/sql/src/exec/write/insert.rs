@@ -236,7 +236,7 @@ async fn lock_existing_rows(
     }
 }
 
-fn affected_twice(command: &str) -> SqlError {
+fn affected_twice_error(command: &str) -> SqlError {
     SqlError::new(
         SqlState::CARDINALITY,
         format!("{command} command cannot affect row a second time"),
@@ -254,7 +254,7 @@ async fn upsert(
     for (key, row) in &rows {
         ctx.yield_budget.spend().await?;
         if !seen.insert_if_new(ctx, &identity(table, key, row))? {
-            return Err(affected_twice("UPSERT"));
+            return Err(affected_twice_error("UPSERT"));
         }
     }
     // Columns that are not named keep the value of the row that exists.
@@ -317,7 +317,7 @@ async fn insert_or_update(
             let again = !seen.insert_if_new(ctx, &identity)?;
             match (&plan.conflict, found.remove(&identity)) {
                 (Conflict::DoUpdate { .. }, _) if again => {
-                    return Err(affected_twice("ON CONFLICT DO UPDATE"));
+                    return Err(affected_twice_error("ON CONFLICT DO UPDATE"));
                 }
                 (_, _) if again => {}
                 (_, None) => {

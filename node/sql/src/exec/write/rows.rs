@@ -7,7 +7,7 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 use super::unique::{self, unique_violation};
 use super::writer::RowWriter;
 use crate::catalog::TableDesc;
-use crate::encoding::{checked_row_key, decode_row_key, encode_row_key, shown_implicit_key};
+use crate::encoding::{checked_row_key, decode_row_key, encode_row_key, format_implicit_key};
 use crate::exec::ExecCtx;
 use crate::exec::txn::NewKeys;
 use crate::expr::Expr;
@@ -84,7 +84,7 @@ impl ExecCtx<'_> {
     pub(super) fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
         if !table.accepts(row) {
             let message = format!("no partition of relation \"{}\" found for row", table.name);
-            let values = shown_implicit_key(table, row, &self.info.env.format);
+            let values = format_implicit_key(table, row, &self.info.env.format);
             return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
                 .with_detail(format!("Partition key of the failing row contains {values}."))
                 .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")

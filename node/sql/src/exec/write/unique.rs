@@ -26,7 +26,7 @@ use crdb_proto::kv::LockStrength;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use crate::catalog::TableDesc;
-use crate::encoding::{encode_declared_key, shown_key};
+use crate::encoding::{encode_declared_key, format_declared_key};
 use crate::exec::ExecCtx;
 use crate::exec::context::LookupSizer;
 use crate::exec::txn::LookupResult;
@@ -132,7 +132,10 @@ pub(super) fn unique_violation(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datu
         SqlState::UNIQUE_VIOLATION,
         format!("duplicate key value violates unique constraint \"{}\"", table.primary.name),
     )
-    .with_detail(format!("Key {} already exists.", shown_key(table, row, &ctx.info.env.format)))
+    .with_detail(format!(
+        "Key {} already exists.",
+        format_declared_key(table, row, &ctx.info.env.format)
+    ))
     .with_table(&table.name)
     .with_constraint(&table.primary.name)
 }
