@@ -161,8 +161,8 @@ where
     for (name, value) in session.parameters() {
         output.parameter(&name, &value);
     }
-    output.key(registered.pid, registered.key.clone());
-    output.ready(session.status());
+    output.backend_key_data(registered.pid, registered.key.clone());
+    output.ready_for_query(session.status());
     let interrupts = Interrupts {
         flag: session.cancel_flag(),
         write: session.write_flag(),

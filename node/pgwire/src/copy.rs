@@ -25,7 +25,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         } else {
             self.copy_to(copy, last).await?
         };
-        self.output.complete(&tag);
+        self.output.command_complete(&tag);
         Ok(())
     }
 

@@ -16,7 +16,7 @@ use crate::report::{from_parse, protocol_violation};
 use crate::rows::{PendingRows, RowEncoding, tag};
 use crate::worker::Worker;
 
-fn no_statement(name: &str) -> SqlError {
+fn unknown_statement_error(name: &str) -> SqlError {
     let message = if name.is_empty() {
         "unnamed prepared statement does not exist".to_owned()
     } else {
@@ -25,7 +25,7 @@ fn no_statement(name: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_STATEMENT_NAME, message)
 }
 
-fn no_portal(name: &str) -> SqlError {
+fn unknown_portal_error(name: &str) -> SqlError {
     SqlError::new(SqlState("34000"), format!("portal \"{name}\" does not exist"))
 }
 
@@ -80,7 +80,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             return Err(error.with_hint("Close unused portals, or end the transaction.").into());
         }
         let statement = self.statements.get(&bind.statement);
-        let statement = Arc::clone(statement.ok_or_else(|| no_statement(&bind.statement))?);
+        let statement =
+            Arc::clone(statement.ok_or_else(|| unknown_statement_error(&bind.statement))?);
         let prepared = statement.prepared.clone();
         let types = prepared.as_ref().map_or(&[][..], |prepared| &prepared.param_types);
         if types.contains(&SqlType::Regclass) {
@@ -110,7 +111,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     pub(crate) async fn describe(&mut self, target: Target, name: &str) -> WorkerResult {
         let (prepared, formats) = match target {
             Target::Statement => {
-                let statement = self.statements.get(name).ok_or_else(|| no_statement(name))?;
+                let statement =
+                    self.statements.get(name).ok_or_else(|| unknown_statement_error(name))?;
                 let statement = Arc::clone(statement);
                 self.revalidate(statement.prepared.as_ref()).await?;
                 let types = statement.prepared.iter().flat_map(|one| &one.param_types);
@@ -118,7 +120,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 (statement.prepared.clone(), &Formats::Text)
             }
             Target::Portal => {
-                let portal = self.portals.get(name).ok_or_else(|| no_portal(name))?;
+                let portal = self.portals.get(name).ok_or_else(|| unknown_portal_error(name))?;
                 (portal.prepared.clone(), &portal.formats)
             }
         };
@@ -151,7 +153,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         last: bool,
         inbox: &mut Inbox,
     ) -> WorkerResult {
-        let mut portal = self.portals.remove(name).ok_or_else(|| no_portal(name))?;
+        let mut portal = self.portals.remove(name).ok_or_else(|| unknown_portal_error(name))?;
         let Some(prepared) = portal.prepared.clone() else {
             self.output.empty_query();
             self.portals.insert(name.to_owned(), portal);
@@ -167,7 +169,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).into());
             }
             PortalState::Done => {
-                self.output.complete("SELECT 0");
+                self.output.command_complete("SELECT 0");
                 self.portals.insert(name.to_owned(), portal);
                 return Ok(());
             }
@@ -194,7 +196,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         formats: &Formats,
     ) -> WorkerResult<PortalState> {
         let Some(columns) = &result.columns else {
-            self.output.complete(&result.tag);
+            self.output.command_complete(&result.tag);
             return Ok(PortalState::Done);
         };
         let max = if max_rows == 0 { usize::MAX } else { max_rows };
@@ -206,7 +208,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             return Ok(PortalState::Suspended(Box::new((result, rows))));
         }
         // As in PostgreSQL, the tag of a SELECT fetched in parts counts only the last part.
-        self.output.complete(&tag(&result, sent));
+        self.output.command_complete(&tag(&result, sent));
         Ok(PortalState::Done)
     }
 }

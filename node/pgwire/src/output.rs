@@ -79,11 +79,11 @@ impl Output {
         self.put(&ParameterStatus::new(name.to_owned(), value.to_owned()));
     }
 
-    pub(crate) fn key(&mut self, pid: i32, key: SecretKey) {
+    pub(crate) fn backend_key_data(&mut self, pid: i32, key: SecretKey) {
         self.put(&BackendKeyData::new(pid, key));
     }
 
-    pub(crate) fn ready(&mut self, status: crdb_sql::TransactionStatus) {
+    pub(crate) fn ready_for_query(&mut self, status: crdb_sql::TransactionStatus) {
         self.put(&ReadyForQuery::new(match status {
             crdb_sql::TransactionStatus::Idle => TransactionStatus::Idle,
             crdb_sql::TransactionStatus::Open => TransactionStatus::Transaction,
@@ -99,7 +99,7 @@ impl Output {
         self.put(&NoticeResponse::new(fields));
     }
 
-    pub(crate) fn complete(&mut self, tag: &str) {
+    pub(crate) fn command_complete(&mut self, tag: &str) {
         self.put(&CommandComplete::new(tag.to_owned()));
     }
 

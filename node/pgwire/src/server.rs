@@ -61,7 +61,7 @@ impl PgServer {
 
     /// Cancels the statement of a session on this node, if the secret matches.
     #[must_use]
-    pub fn cancel_here(&self, process_id: i32, secret: &[u8]) -> bool {
+    pub fn cancel_local(&self, process_id: i32, secret: &[u8]) -> bool {
         self.registry.cancel(process_id, secret)
     }
 
@@ -70,7 +70,7 @@ impl PgServer {
     pub async fn cancel(&self, process_id: i32, secret: Bytes) -> bool {
         let owner = cancel::node_of(process_id);
         if owner == self.registry.node() {
-            return self.cancel_here(process_id, &secret);
+            return self.cancel_local(process_id, &secret);
         }
         self.node.forward_cancel(owner, process_id, secret).await
     }

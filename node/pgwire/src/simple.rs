@@ -44,7 +44,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             Err(WorkerError::Sql(error)) => self.send_error(&error).await,
             outcome => outcome?,
         }
-        self.ready().await
+        self.ready_for_query().await
     }
 
     /// Sends the latencies of the last statement.
@@ -53,7 +53,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.output.row_description(&columns, &Formats::Text);
         let mut rows = PendingRows::from_rows(vec![row]);
         self.send(&mut rows, &RowEncoding::DataRow(&columns, &Formats::Text), usize::MAX).await?;
-        self.output.complete("SHOW LAST QUERY STATISTICS");
+        self.output.command_complete("SHOW LAST QUERY STATISTICS");
         Ok(())
     }
 
@@ -129,7 +129,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             let encoding = RowEncoding::DataRow(columns, &Formats::Text);
             sent = self.send(&mut rows, &encoding, usize::MAX).await?;
         }
-        self.output.complete(&tag(&result, sent));
+        self.output.command_complete(&tag(&result, sent));
         Ok(())
     }
 }

@@ -56,7 +56,7 @@ impl From<std::io::Error> for StartupError {
     }
 }
 
-fn refused<T>(code: &'static str, message: impl Into<String>) -> Result<T, StartupError> {
+fn refuse<T>(code: &'static str, message: impl Into<String>) -> Result<T, StartupError> {
     Err(StartupError::Refused(Fatal::new(code, message)))
 }
 
@@ -78,7 +78,7 @@ where
             SSL_REQUEST | GSS_REQUEST => {
                 encryption_requests += 1;
                 if encryption_requests > ENCRYPTION_REQUESTS_MAX {
-                    return refused("08P01", "too many requests for encryption");
+                    return refuse("08P01", "too many requests for encryption");
                 }
                 stream.write_all(b"N").await?;
                 stream.flush().await?;
@@ -88,7 +88,7 @@ where
                 let major = version >> 16;
                 if major != 3 {
                     let minor = version & 0xffff;
-                    return refused(
+                    return refuse(
                         "0A000",
                         format!(
                             "unsupported frontend protocol {major}.{minor}: \
@@ -114,7 +114,7 @@ async fn packet<S: AsyncRead + Unpin>(
             let length = u32::from_be_bytes(*length);
             let total = usize::try_from(length).unwrap_or(usize::MAX);
             if total < 8 || total > packet_bytes_max {
-                return refused(
+                return refuse(
                     "08P01",
                     format!(
                         "invalid length of startup packet: {length} bytes, \
@@ -133,14 +133,14 @@ async fn packet<S: AsyncRead + Unpin>(
             if buffer.is_empty() {
                 return Ok(None);
             }
-            return refused("08P01", "incomplete startup packet");
+            return refuse("08P01", "incomplete startup packet");
         }
     }
 }
 
 fn cancel(mut body: Bytes) -> Result<StartupRequest, StartupError> {
     if !(8..=260).contains(&body.len()) {
-        return refused("08P01", "invalid length of cancel request packet");
+        return refuse("08P01", "invalid length of cancel request packet");
     }
     let pid = body.get_i32();
     Ok(StartupRequest::Cancel { pid, key: body })
@@ -149,26 +149,26 @@ fn cancel(mut body: Bytes) -> Result<StartupRequest, StartupError> {
 fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
     const LAYOUT: &str = "invalid startup packet layout: expected terminator as last byte";
     let Some((0, pairs)) = body.split_last().map(|(last, rest)| (*last, rest)) else {
-        return refused("08P01", LAYOUT);
+        return refuse("08P01", LAYOUT);
     };
     let Ok(text) = std::str::from_utf8(pairs) else {
-        return refused("22021", "the startup packet is not valid UTF-8");
+        return refuse("22021", "the startup packet is not valid UTF-8");
     };
     let mut startup = Startup { minor: negotiated_minor(minor), ..Startup::default() };
     let mut unknown = Vec::new();
     let Some(text) = (if text.is_empty() { Some("") } else { text.strip_suffix('\0') }) else {
-        return refused("08P01", LAYOUT);
+        return refuse("08P01", LAYOUT);
     };
     let mut parts = text.split('\0');
     while let Some(name) = parts.next().filter(|name| !name.is_empty()) {
-        let Some(value) = parts.next() else { return refused("08P01", LAYOUT) };
+        let Some(value) = parts.next() else { return refuse("08P01", LAYOUT) };
         match name {
             "user" => value.clone_into(&mut startup.user),
             "database" => value.clone_into(&mut startup.database),
             "options" => options(value, &mut startup.settings)?,
             "replication" => {
                 if !matches!(value, "false" | "off" | "no" | "0") {
-                    return refused("0A000", "replication connections are not supported");
+                    return refuse("0A000", "replication connections are not supported");
                 }
             }
             _ if name.starts_with("_pq_.") => unknown.push(name.to_owned()),
@@ -176,7 +176,7 @@ fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
         }
     }
     if startup.user.is_empty() {
-        return refused("28000", "no user name specified in startup packet");
+        return refuse("28000", "no user name specified in startup packet");
     }
     if startup.minor != minor || !unknown.is_empty() {
         startup.negotiate = Some(unknown);
@@ -223,10 +223,7 @@ fn options(text: &str, settings: &mut Vec<(String, String)>) -> Result<(), Start
                 settings.push((name.replace('-', "_"), value.to_owned()));
             }
             None => {
-                return refused(
-                    "42601",
-                    format!("option \"{word}\" is invalid: use -c name=value"),
-                );
+                return refuse("42601", format!("option \"{word}\" is invalid: use -c name=value"));
             }
         }
     }

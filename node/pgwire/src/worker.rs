@@ -180,7 +180,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 let error = frame_error(&error);
                 if kind == b'Q' {
                     self.send_error(&error).await;
-                    return self.ready().await;
+                    return self.ready_for_query().await;
                 }
                 return Err(WorkerError::Sql(error));
             }
@@ -193,7 +193,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                     Err(WorkerError::Sql(error)) => self.send_error(&error).await,
                     finished => finished?,
                 }
-                return self.ready().await;
+                return self.ready_for_query().await;
             }
             _ if self.skipping => return Ok(()),
             Message::Query(text) => return Box::pin(self.simple_query(&text, inbox)).await,
@@ -206,7 +206,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             Message::FunctionCall => {
                 let error = SqlError::unsupported("the function call protocol");
                 self.send_error(&error).await;
-                return self.ready().await;
+                return self.ready_for_query().await;
             }
             // A client keeps sending after its COPY has failed. The protocol says to drop that
             // data.
@@ -231,7 +231,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    pub(crate) async fn ready(&mut self) -> WorkerResult {
+    pub(crate) async fn ready_for_query(&mut self) -> WorkerResult {
         self.skipping = false;
         self.in_batch = false;
         let status = self.session.status();
@@ -239,7 +239,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             // Portals end with their transaction.
             self.portals.clear();
         }
-        self.output.ready(status);
+        self.output.ready_for_query(status);
         self.flush().await
     }
 

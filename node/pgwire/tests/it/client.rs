@@ -17,7 +17,7 @@ use tokio_postgres::types::Type;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use tokio_util::task::TaskTracker;
 
-use crate::fixture::{self, Node, V3, client, connect, message, node, startup, until};
+use crate::fixture::{self, Node, V3, client, connect, message, node, poll_until, startup};
 
 async fn started() -> (Node, u16) {
     let node =
@@ -27,7 +27,7 @@ async fn started() -> (Node, u16) {
 }
 
 /// Returns everything that the server sends until it closes the connection.
-async fn until_closed(stream: &mut tokio::net::TcpStream) -> Vec<u8> {
+async fn read_until_closed(stream: &mut tokio::net::TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
     let read = tokio::time::timeout(Timeout::Short.duration(), stream.read_to_end(&mut all)).await;
     // A connection reset after the response also counts as a close.
@@ -231,7 +231,7 @@ async fn cancel_stops_a_statement_and_not_the_session() {
 
 /// Cancels a 30 MB result after its first row, and reads the rest. Returns the row count and the
 /// error code, if any.
-async fn cancelled_midway<T>(
+async fn cancel_mid_result<T>(
     client: &Client,
     answer: impl Stream<Item = Result<T, tokio_postgres::Error>>,
     is_row: impl Fn(&T) -> bool,
@@ -245,7 +245,7 @@ async fn cancelled_midway<T>(
             Err(error) => return (count, error.code().cloned()),
         }
         if count == 1 {
-            client.cancel_token().cancel_query(NoTls).await.expect("it is sent");
+            client.cancel_token().cancel_query(NoTls).await.expect("the cancel request is sent");
         }
     }
     (count, None)
@@ -259,12 +259,12 @@ async fn cancel_truncates_results_unless_they_are_committed() {
     let cut = Some(SqlState::QUERY_CANCELED);
     let prepared = async |query: &str| {
         let rows = client.query_raw(query, std::iter::empty::<i32>()).await.unwrap();
-        cancelled_midway(&client, rows, |_| true).await
+        cancel_mid_result(&client, rows, |_| true).await
     };
     let simple = async |query: &str| {
         let messages = client.simple_query_raw(query).await.unwrap();
         let is_row = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(_));
-        cancelled_midway(&client, messages, is_row).await
+        cancel_mid_result(&client, messages, is_row).await
     };
     let read = "SELECT repeat('x', 100000) FROM generate_series(1, 300)";
     assert_eq!((prepared(read).await.1, simple(read).await.1), (cut.clone(), cut.clone()));
@@ -308,10 +308,10 @@ async fn cancel_session_closes_a_stalled_connection() {
     // Read only the start of the row, so that the server blocks in its write.
     stream.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
     operator.simple_query(&format!("CANCEL SESSIONS SELECT session_id {stalled}")).await.unwrap();
-    until_rows(&operator, &format!("SELECT session_id {stalled}"), &[]).await;
-    let answer = until_closed(&mut stream).await;
+    wait_for_rows(&operator, &format!("SELECT session_id {stalled}"), &[]).await;
+    let answer = read_until_closed(&mut stream).await;
     assert!(answer.len() > 1 << 20, "{}", String::from_utf8_lossy(&answer));
-    assert!(!contains(&answer, "SELECT 1"), "the row was cut off");
+    assert!(!contains(&answer, "SELECT 1"), "the result was truncated");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -328,7 +328,7 @@ async fn a_disconnect_waits_for_a_write_in_flight() {
     node.gate.wait_until_blocked().await;
     drop(stream);
     node.gate.open();
-    until("the session ends", async || node.server.connections() <= 1).await;
+    poll_until("the session ends", async || node.server.connections() <= 1).await;
     // The session has ended, so its write has either committed or aborted.
     let rows = first.query("SELECT a FROM t", &[]).await.unwrap();
     assert!(rows.len() <= 1);
@@ -348,7 +348,7 @@ async fn draining_ends_idle_sessions_and_lets_statements_finish() {
     node.gate.wait_until_blocked().await;
     let server = Arc::clone(&node.server);
     let drained = tasks.spawn(async move { server.drain().await });
-    until("the idle session is closed", async || idle.is_closed()).await;
+    poll_until("the idle session is closed", async || idle.is_closed()).await;
     assert!(!drained.is_finished(), "a statement is still running");
     node.gate.open();
     tokio::time::timeout(Timeout::Short.duration(), drained)
@@ -358,7 +358,7 @@ async fn draining_ends_idle_sessions_and_lets_statements_finish() {
     statement.await.unwrap().unwrap();
     let mut late = connect(port).await;
     late.write_all(&startup(V3, &[("user", "root")])).await.unwrap();
-    assert!(contains(&until_closed(&mut late).await, "57P01"));
+    assert!(contains(&read_until_closed(&mut late).await, "57P01"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -439,7 +439,7 @@ async fn a_disconnect_rolls_back_and_releases_locks() {
     let second = client(port).await;
     second.batch_execute("BEGIN; UPDATE t SET b = 2; INSERT INTO t VALUES (2, 2)").await.unwrap();
     drop(second);
-    until("the session ends", async || node.server.connections() <= 1).await;
+    poll_until("the session ends", async || node.server.connections() <= 1).await;
     let rows = first.query("SELECT b FROM t FOR UPDATE NOWAIT", &[]).await.unwrap();
     let values: Vec<i64> = rows.iter().map(|row| row.get(0)).collect();
     assert_eq!(values, [1]);
@@ -453,7 +453,7 @@ async fn draining_waits_for_open_transactions() {
     client.batch_execute("BEGIN; INSERT INTO t VALUES (1)").await.unwrap();
     let server = Arc::clone(&node.server);
     let drained = TaskTracker::new().spawn(async move { server.drain().await });
-    until("the server drains", async || node.server.is_draining()).await;
+    poll_until("the server drains", async || node.server.is_draining()).await;
     client.batch_execute("INSERT INTO t VALUES (2)").await.unwrap();
     assert!(!drained.is_finished(), "a transaction is open");
     client.batch_execute("COMMIT").await.unwrap();
@@ -461,7 +461,7 @@ async fn draining_waits_for_open_transactions() {
         .await
         .expect("all sessions end")
         .unwrap();
-    until("the session is closed", async || client.is_closed()).await;
+    poll_until("the session is closed", async || client.is_closed()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -511,13 +511,13 @@ async fn malformed_input_gets_an_error_and_the_node_stays_up() {
     ] {
         let mut stream = connect(port).await;
         stream.write_all(&bytes).await.unwrap();
-        let answer = until_closed(&mut stream).await;
+        let answer = read_until_closed(&mut stream).await;
         assert!(contains(&answer, expected), "{expected}: {}", String::from_utf8_lossy(&answer));
     }
     let mut truncated = connect(port).await;
     truncated.write_all(&greeting[..9]).await.unwrap();
     truncated.shutdown().await.unwrap();
-    assert!(contains(&until_closed(&mut truncated).await, "incomplete startup packet"));
+    assert!(contains(&read_until_closed(&mut truncated).await, "incomplete startup packet"));
     client(port).await.simple_query("SELECT 1").await.unwrap();
 }
 
@@ -526,7 +526,7 @@ async fn a_client_without_a_startup_packet_times_out() {
     let config = Config { startup_timeout: Duration::from_millis(50), ..Config::default() };
     let node = node(config).await;
     let mut stream = connect(node.listen().await).await;
-    assert!(contains(&until_closed(&mut stream).await, "no startup packet arrived in time"));
+    assert!(contains(&read_until_closed(&mut stream).await, "no startup packet arrived in time"));
 }
 
 /// The node keeps serving after random frames that follow a valid startup.
@@ -544,14 +544,14 @@ async fn random_bytes_do_no_harm() {
         }
         stream.write_all(&bytes).await.unwrap();
         stream.shutdown().await.unwrap();
-        until_closed(&mut stream).await;
+        read_until_closed(&mut stream).await;
     }
     client(port).await.simple_query("SELECT 1").await.unwrap();
 }
 
 /// Returns the first column of a query's rows.
 async fn column(client: &Client, query: &str) -> Vec<String> {
-    let messages = client.simple_query(query).await.expect("an answer");
+    let messages = client.simple_query(query).await.expect("a response");
     let rows = messages.iter().filter_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
         _ => None,
@@ -560,7 +560,7 @@ async fn column(client: &Client, query: &str) -> Vec<String> {
 }
 
 /// Repeats a query until its first column is `expected`.
-async fn until_rows(client: &Client, query: &str, expected: &[&str]) {
+async fn wait_for_rows(client: &Client, query: &str, expected: &[&str]) {
     let check = async || {
         let rows = column(client, query).await;
         if rows == expected { Ok(()) } else { Err(format!("{rows:?}")) }
@@ -572,7 +572,7 @@ async fn until_rows(client: &Client, query: &str, expected: &[&str]) {
 /// has started.
 async fn cancel_until_finished<T>(client: &Client, running: JoinHandle<T>) -> T {
     let token = client.cancel_token();
-    until("the statement is cancelled", async || {
+    poll_until("the statement is cancelled", async || {
         let finished = running.is_finished();
         if !finished {
             token.cancel_query(NoTls).await.unwrap();
@@ -592,7 +592,7 @@ async fn a_waiting_query_of_another_session_is_seen_and_cancelled() {
     waiter.batch_execute("SET application_name = 'waiter'").await.unwrap();
     let theirs = "FROM [SHOW CLUSTER QUERIES] WHERE application_name = 'waiter'";
     let cancelled = async {
-        until_rows(&operator, &format!("SELECT query {theirs}"), &["UPDATE t SET b = $1"]).await;
+        wait_for_rows(&operator, &format!("SELECT query {theirs}"), &["UPDATE t SET b = $1"]).await;
         let id = column(&operator, &format!("SELECT query_id {theirs}")).await.remove(0);
         operator.simple_query(&format!("CANCEL QUERY '{id}'")).await.unwrap();
         id
@@ -624,15 +624,15 @@ async fn sessions_are_closed_whether_busy_or_idle() {
         |name: &str| format!("SELECT session_id {sessions} AND application_name = '{name}'");
     let closed = async {
         let running = format!("SELECT active_queries {sessions} AND application_name = 'busy'");
-        until_rows(&operator, &running, &["UPDATE t SET b = 3"]).await;
+        wait_for_rows(&operator, &running, &["UPDATE t SET b = 3"]).await;
         operator.simple_query(&format!("CANCEL SESSIONS {}", close("busy"))).await.unwrap();
     };
     let (error, ()) = tokio::join!(busy.simple_query("UPDATE t SET b = 3"), closed);
     assert_eq!(error.unwrap_err().code(), Some(&SqlState::ADMIN_SHUTDOWN));
-    until_rows(&operator, &format!("SELECT application_name {sessions}"), &["idle"]).await;
+    wait_for_rows(&operator, &format!("SELECT application_name {sessions}"), &["idle"]).await;
     operator.simple_query(&format!("CANCEL SESSIONS {}", close("idle"))).await.unwrap();
     // The session's transaction is rolled back.
-    until_rows(&operator, &format!("SELECT application_name {sessions}"), &[]).await;
+    wait_for_rows(&operator, &format!("SELECT application_name {sessions}"), &[]).await;
     assert!(idle.simple_query("COMMIT").await.is_err());
     operator.simple_query("UPDATE t SET b = b + 10").await.unwrap();
     assert_eq!(column(&operator, "SELECT b FROM t").await, ["11"]);
@@ -648,14 +648,14 @@ async fn a_copy_is_one_statement_until_it_is_cancelled() {
     operator.batch_execute("CREATE TABLE t (a INT PRIMARY KEY)").await.unwrap();
     let sink = copier.copy_in::<_, bytes::Bytes>("COPY t FROM STDIN").await.unwrap();
     let copies = "FROM crdb_internal.node_queries WHERE query LIKE 'COPY%'";
-    until_rows(&operator, &format!("SELECT query {copies}"), &["COPY t FROM STDIN"]).await;
+    wait_for_rows(&operator, &format!("SELECT query {copies}"), &["COPY t FROM STDIN"]).await;
     assert_eq!(node.sql.activity_counts().0, 1);
     operator.simple_query(&format!("CANCEL QUERIES SELECT query_id {copies}")).await.unwrap();
     let mut sink = Box::pin(sink);
     let error = sink.as_mut().finish().await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
     drop((copier, sink));
-    until_rows(&operator, "SELECT count(*) FROM crdb_internal.node_sessions", &["1"]).await;
+    wait_for_rows(&operator, "SELECT count(*) FROM crdb_internal.node_sessions", &["1"]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

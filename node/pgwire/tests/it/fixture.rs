@@ -58,7 +58,7 @@ impl Gate {
 
     /// Waits until a batch is blocked.
     pub(crate) async fn wait_until_blocked(&self) {
-        until("a batch is blocked", async || self.waiting.load(Ordering::SeqCst) > 0).await;
+        poll_until("a batch is blocked", async || self.waiting.load(Ordering::SeqCst) > 0).await;
     }
 }
 
@@ -163,7 +163,7 @@ pub(crate) async fn node_with(config: Config, limits: Limits) -> Node {
     // because the clock is frozen and no transaction expires.
     let (cleaner, mut tasks) = (txns.clone(), JoinSet::new());
     let mut cleaning = Box::pin(async move { cleaner.run_cleanup().await });
-    assert!(futures::poll!(&mut cleaning).is_pending(), "it takes jobs from now on");
+    assert!(futures::poll!(&mut cleaning).is_pending(), "the cleanup task waits for jobs");
     tasks.spawn(cleaning);
     let sql = SqlNode::new(SqlNodeConfig {
         node_id: NodeId(1),
@@ -187,7 +187,7 @@ impl Node {
     /// Serves on a free port of the loopback address; returns the port.
     pub(crate) async fn listen(&self) -> u16 {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.expect("a free port");
-        let port = listener.local_addr().expect("it is bound").port();
+        let port = listener.local_addr().expect("the listener is bound").port();
         let server = Arc::clone(&self.server);
         let tasks = TaskTracker::new();
         tasks.clone().spawn(async move {
@@ -234,13 +234,14 @@ pub(crate) const V3: u32 = 3 << 16;
 /// Connects and drives the connection in the background.
 pub(crate) async fn client(port: u16) -> Client {
     let url = format!("host=127.0.0.1 port={port} user=root dbname=defaultdb");
-    let (client, connection) = tokio_postgres::connect(&url, NoTls).await.expect("it connects");
+    let (client, connection) =
+        tokio_postgres::connect(&url, NoTls).await.expect("the client connects");
     TaskTracker::new().spawn(async move { drop(connection.await) });
     client
 }
 
 /// Polls until `holds` returns true.
-pub(crate) async fn until(condition: &str, mut holds: impl AsyncFnMut() -> bool) {
+pub(crate) async fn poll_until(condition: &str, mut holds: impl AsyncFnMut() -> bool) {
     let check = async || holds().await.then_some(()).ok_or("not yet");
     Timeout::Short.poll(condition).until_async(check).await.unwrap();
 }

@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::fixture::{self, Node, V3, client, connect, message, node, startup, until};
+use crate::fixture::{self, Node, V3, client, connect, message, node, poll_until, startup};
 
 /// The number of 8 KiB rows in `t`, which together exceed the socket buffers.
 const ROWS: usize = 4_000;
@@ -31,7 +31,7 @@ async fn started() -> (Node, u16, Client) {
     client.batch_execute(&rows).await.unwrap();
     // Wait for intent resolution, or the INSERT's intents could be mistaken for later locks.
     let locks = "SELECT count(*) FROM crdb_internal.cluster_locks";
-    until("the INSERT is cleaned up", async || {
+    poll_until("the INSERT is cleaned up", async || {
         client.batch_execute("SELECT count(*) FROM t").await.unwrap();
         client.query_one(locks, &[]).await.unwrap().get::<_, i64>(0) == 0
     })
@@ -40,7 +40,7 @@ async fn started() -> (Node, u16, Client) {
 }
 
 /// Connects a client that selects all of `t` FOR UPDATE and never reads the result.
-async fn stalled(port: u16, settings: &[(&str, &str)]) -> TcpStream {
+async fn connect_stalled_client(port: u16, settings: &[(&str, &str)]) -> TcpStream {
     let mut stream = connect(port).await;
     let who = [("user", "root"), ("application_name", "stalled")];
     let settings: Vec<(&str, &str)> = who.iter().chain(settings).copied().collect();
@@ -50,8 +50,8 @@ async fn stalled(port: u16, settings: &[(&str, &str)]) -> TcpStream {
 }
 
 /// Waits until the stalled client's statement has locked its first rows.
-async fn locked(client: &Client) {
-    until("the rows are locked", async || {
+async fn wait_until_locked(client: &Client) {
+    poll_until("the rows are locked", async || {
         let update = "UPDATE t SET v = 0 WHERE k = 1";
         client.batch_execute("SET lock_timeout = '5ms'").await.unwrap();
         let outcome = client.batch_execute(update).await;
@@ -62,7 +62,7 @@ async fn locked(client: &Client) {
 }
 
 /// Updates the first row, which waits for its lock.
-async fn unlocked(client: &Client) {
+async fn wait_until_unlocked(client: &Client) {
     let update = client.batch_execute("UPDATE t SET v = 1 WHERE k = 1");
     let updated = tokio::time::timeout(Timeout::Short.duration(), update).await;
     updated.expect("the locks are released").unwrap();
@@ -82,7 +82,7 @@ async fn error_of(stream: &mut TcpStream) -> String {
             }
         }
     };
-    tokio::time::timeout(Timeout::Short.duration(), found).await.expect("an answer")
+    tokio::time::timeout(Timeout::Short.duration(), found).await.expect("a response")
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,16 +140,16 @@ async fn results_of_any_size_take_little_memory() {
     }
     assert_eq!(count, ROWS);
     assert!(max <= MEMORY_MAX, "{max} bytes were held");
-    until("all memory is released", async || node.sql.memory_used() == 0).await;
+    poll_until("all memory is released", async || node.sql.memory_used() == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statement_timeout_releases_the_locks_of_a_stalled_client() {
     let (node, port, client) = started().await;
-    let mut stream = stalled(port, &[("statement_timeout", "2s")]).await;
-    locked(&client).await;
+    let mut stream = connect_stalled_client(port, &[("statement_timeout", "2s")]).await;
+    wait_until_locked(&client).await;
     // This waits for the lock, which only the statement timeout releases.
-    unlocked(&client).await;
+    wait_until_unlocked(&client).await;
     assert!(node.sql.memory_used() <= MEMORY_MAX);
     let error = error_of(&mut stream).await;
     assert!(error.contains("canceling statement due to statement timeout"), "{error}");
@@ -158,12 +158,12 @@ async fn statement_timeout_releases_the_locks_of_a_stalled_client() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_query_of_a_stalled_client_can_be_cancelled() {
     let (_node, port, client) = started().await;
-    let mut stream = stalled(port, &[]).await;
-    locked(&client).await;
+    let mut stream = connect_stalled_client(port, &[]).await;
+    wait_until_locked(&client).await;
     let cancel =
         "CANCEL QUERIES SELECT query_id FROM [SHOW QUERIES] WHERE application_name = 'stalled'";
     client.batch_execute(cancel).await.unwrap();
-    unlocked(&client).await;
+    wait_until_unlocked(&client).await;
     let error = error_of(&mut stream).await;
     assert!(error.contains("query execution canceled"), "{error}");
     // The session is still usable.
@@ -175,19 +175,19 @@ async fn the_query_of_a_stalled_client_can_be_cancelled() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_disconnect_during_a_result_releases_locks_and_memory() {
     let (node, port, client) = started().await;
-    let stream = stalled(port, &[]).await;
-    locked(&client).await;
+    let stream = connect_stalled_client(port, &[]).await;
+    wait_until_locked(&client).await;
     drop(stream);
-    unlocked(&client).await;
-    until("the session ends", async || node.server.connections() == 1).await;
+    wait_until_unlocked(&client).await;
+    poll_until("the session ends", async || node.server.connections() == 1).await;
     assert_eq!(node.sql.memory_used(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stop_does_not_wait_for_a_stalled_client() {
     let (node, port, client) = started().await;
-    let _stream = stalled(port, &[]).await;
-    locked(&client).await;
+    let _stream = connect_stalled_client(port, &[]).await;
+    wait_until_locked(&client).await;
     let stopped = tokio::time::timeout(Timeout::Short.duration(), node.server.stop()).await;
     stopped.expect("all sessions end");
 }

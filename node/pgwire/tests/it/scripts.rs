@@ -67,7 +67,7 @@ impl ScriptClient {
         let stream = self.stream.as_mut().expect("open first");
         self.runtime.block_on(async {
             loop {
-                while let Some((kind, body, length)) = whole(&self.buffer) {
+                while let Some((kind, body, length)) = split_message(&self.buffer) {
                     let text = describe(kind, body);
                     self.buffer.drain(..length);
                     writeln!(out, "{text}").unwrap();
@@ -96,7 +96,7 @@ impl ScriptClient {
     }
 }
 
-fn whole(buffer: &[u8]) -> Option<(u8, &[u8], usize)> {
+fn split_message(buffer: &[u8]) -> Option<(u8, &[u8], usize)> {
     let length = usize::try_from(u32::from_be_bytes(*buffer.get(1..)?.first_chunk()?)).ok()?;
     Some((buffer[0], buffer.get(5..=length)?, length + 1))
 }

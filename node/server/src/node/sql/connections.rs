@@ -98,7 +98,7 @@ impl SqlConnections {
 
     /// Cancels the statement of a local session, if the secret matches.
     pub(crate) fn cancel_local(&self, process_id: i32, secret: &[u8]) -> bool {
-        self.current().cancel_here(process_id, secret)
+        self.current().cancel_local(process_id, secret)
     }
 
     /// Cancels the statement of a session on any node, if the secret matches.
