@@ -118,7 +118,7 @@ impl Session {
         let outcome = match self.connection.send(statement).await {
             Ok(()) => self.print_responses(&mut copy).await?,
             Err(error) => {
-                self.report_lost(&error)?;
+                self.report_connection_lost(&error)?;
                 Outcome::Failed
             }
         };
@@ -171,7 +171,7 @@ impl Session {
                 Ok(Event::Ready) => break,
                 Ok(event) => self.handle(event, &mut state, copy).await?,
                 Err(error) => {
-                    self.report_lost(&error)?;
+                    self.report_connection_lost(&error)?;
                     return Ok(Outcome::Failed);
                 }
             }
@@ -283,7 +283,7 @@ impl Session {
     }
 
     /// Reports that the connection broke during a statement.
-    fn report_lost(&mut self, error: &io::Error) -> Result<(), EarlyExit> {
+    fn report_connection_lost(&mut self, error: &io::Error) -> Result<(), EarlyExit> {
         if error.kind() == io::ErrorKind::InvalidInput && !self.connection.is_broken() {
             // Nothing was sent, because the text cannot be encoded as a message.
             return self.print_message(&format!("ERROR: {error}"));

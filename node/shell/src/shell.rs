@@ -193,7 +193,7 @@ impl Shell {
         };
         let outcome = self.session.execute(statement, CopyIo::ToFile(&mut file)).await;
         if !matches!(outcome, Ok(Outcome::Ok))
-            && let Some(warning) = file.incomplete()
+            && let Some(warning) = file.partial_file_warning()
         {
             self.session.print_message(&warning)?;
         }

@@ -35,7 +35,7 @@ fn complete(tag: &str) -> Vec<u8> {
     message(b'C', format!("{tag}\0").as_bytes())
 }
 
-fn problem(kind: u8, severity: &str, code: &str, text: &str, hint: &str) -> Vec<u8> {
+fn error_or_notice(kind: u8, severity: &str, code: &str, text: &str, hint: &str) -> Vec<u8> {
     let body = format!("S{severity}\0V{severity}\0C{code}\0M{text}\0H{hint}\0\0");
     message(kind, body.as_bytes())
 }
@@ -89,13 +89,13 @@ fn reply(statement: &str) -> Reply {
         "no rows" => [columns(&[("id", 20)]), complete("SELECT 0"), ready(b'I')].concat(),
         "create" | "say 'a\r\nb'" => [complete("CREATE TABLE"), ready(b'I')].concat(),
         "notice" => [
-            problem(b'N', "NOTICE", "00000", "mind the gap", "step over"),
+            error_or_notice(b'N', "NOTICE", "00000", "mind the gap", "step over"),
             complete("DO"),
             ready(b'I'),
         ]
         .concat(),
         "fail" => [
-            problem(b'E', "ERROR", "42P01", "relation \"x\" does not exist", "make it"),
+            error_or_notice(b'E', "ERROR", "42P01", "relation \"x\" does not exist", "make it"),
             ready(b'I'),
         ]
         .concat(),
@@ -115,7 +115,7 @@ fn reply(statement: &str) -> Reply {
         "COPY t TO STDOUT" | "COPY broken TO STDOUT" => {
             let rows = [message(b'H', &[0, 0, 0]), message(b'd', b"1\n"), message(b'd', b"2\n")];
             let end = match statement.contains("broken") {
-                true => problem(b'E', "ERROR", "22012", "division by zero", "-"),
+                true => error_or_notice(b'E', "ERROR", "22012", "division by zero", "-"),
                 false => [message(b'c', b""), complete("COPY 2")].concat(),
             };
             [rows.concat(), end, ready(b'I')].concat()
@@ -188,7 +188,7 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, received: &mut Vec<Stri
         }
         if tag == *b"f" {
             received.push(format!("copy refused: {text}"));
-            let failed = problem(b'E', "ERROR", "57014", "COPY failed", "no");
+            let failed = error_or_notice(b'E', "ERROR", "57014", "COPY failed", "no");
             stream.write_all(&[failed, ready(b'I')].concat()).unwrap();
             continue;
         }
@@ -201,7 +201,7 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, received: &mut Vec<Stri
                 let body = read_startup(&mut cancel);
                 received.push(format!("cancel with key {}", body[11]));
                 drop(cancel);
-                let failed = problem(b'E', "ERROR", "57014", "canceled", "-");
+                let failed = error_or_notice(b'E', "ERROR", "57014", "canceled", "-");
                 stream.write_all(&[failed, ready(b'I')].concat()).unwrap();
             }
         }
@@ -472,7 +472,7 @@ async fn an_interrupt_cancels_the_statement() {
 
 #[tokio::test]
 async fn refusals_say_why() {
-    let fatal = |code, text| problem(b'E', "FATAL", code, text, "try another");
+    let fatal = |code, text| error_or_notice(b'E', "FATAL", code, text, "try another");
     let text = run(execute(&["create"]), "", vec![fatal("28000", "no such user")]).await;
     expect![[r#"
         --
@@ -502,7 +502,7 @@ async fn refusals_say_why() {
 
 #[tokio::test]
 async fn connecting_is_retried_while_the_node_is_not_ready() {
-    let wait = problem(b'E', "FATAL", "57P03", "node is not initialized", "run crdb init");
+    let wait = error_or_notice(b'E', "FATAL", "57P03", "node is not initialized", "run crdb init");
     let text = run(execute(&["create"]), "", vec![wait, greeting()]).await;
     expect![[r#"
         CREATE TABLE

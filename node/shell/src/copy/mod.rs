@@ -40,7 +40,7 @@ fn is_end_marker(line: &str) -> bool {
     line.trim_end_matches(['\n', '\r']) == "\\."
 }
 
-fn unreadable(name: &str, error: &io::Error) -> String {
+fn read_error(name: &str, error: &io::Error) -> String {
     format!("cannot read {name}: {error}")
 }
 
@@ -62,12 +62,12 @@ impl<'a> Source<'a> {
     /// Returns the next chunk of data, or `None` at the end. Cancel-safe, except on a terminal.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, String> {
         match self {
-            Self::File { name, chunks } => chunks.next().await.map_err(|e| unreadable(name, &e)),
+            Self::File { name, chunks } => chunks.next().await.map_err(|e| read_error(name, &e)),
             Self::Inline { ended: true, .. } => Ok(None),
             Self::Inline { script, ended } => {
                 let rows = inline_rows(script, ended).await;
                 *ended |= !matches!(rows, Ok(Some(_)));
-                rows.map_err(|error| unreadable(&script.name, &error))
+                rows.map_err(|error| read_error(&script.name, &error))
             }
         }
     }
@@ -125,16 +125,16 @@ impl OutputFile {
     /// Appends data. The first call truncates the file.
     pub(crate) fn write(&mut self, data: &[u8]) -> Result<(), String> {
         let written = self.start().and_then(|()| self.writer.write_all(data));
-        written.map_err(|error| self.unwritable(&error))
+        written.map_err(|error| self.write_error(&error))
     }
 
     /// Flushes the file, truncating it if there were no rows.
     pub(crate) fn finish(&mut self) -> Result<(), String> {
-        self.start().and_then(|()| self.writer.flush()).map_err(|error| self.unwritable(&error))
+        self.start().and_then(|()| self.writer.flush()).map_err(|error| self.write_error(&error))
     }
 
     /// Returns the warning to print after a failure, if the file was changed.
-    pub(crate) fn incomplete(&self) -> Option<String> {
+    pub(crate) fn partial_file_warning(&self) -> Option<String> {
         self.started.then(|| format!("warning: {} is incomplete", self.name))
     }
 
@@ -147,7 +147,7 @@ impl OutputFile {
         Ok(())
     }
 
-    fn unwritable(&self, error: &io::Error) -> String {
+    fn write_error(&self, error: &io::Error) -> String {
         format!("cannot write {}: {error}", self.name)
     }
 }
