@@ -84,7 +84,7 @@ pub(crate) fn main() -> ExitCode {
     background::leave_session();
     let cli = match Cli::try_parse() {
         Ok(cli) => cli,
-        Err(error) => return bad_arguments(&error),
+        Err(error) => return report_usage_error(&error),
     };
     let (name, outcome) = match cli.command {
         Command::Start(args) => ("start", start::run_start(*args)),
@@ -104,7 +104,7 @@ pub(crate) fn main() -> ExitCode {
 }
 
 /// Prints the requested help, or the usage error.
-fn bad_arguments(error: &clap::Error) -> ExitCode {
+fn report_usage_error(error: &clap::Error) -> ExitCode {
     use clap::error::ErrorKind;
     let help = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     drop(error.print());

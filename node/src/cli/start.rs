@@ -188,7 +188,7 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         );
         return Err(Failure::bad_flag(text));
     }
-    if let Some(code) = already_running(&config)? {
+    if let Some(code) = check_already_running(&config)? {
         return Ok(code);
     }
     if args.background && !background::is_child() {
@@ -260,7 +260,7 @@ fn config(
 }
 
 /// Checks whether the store is in use. Repeating the command of a running node is not an error.
-fn already_running(config: &NodeConfig) -> Result<Option<ExitCode>, Failure> {
+fn check_already_running(config: &NodeConfig) -> Result<Option<ExitCode>, Failure> {
     let Some(owner) = StoreDir::owner(&config.store) else { return Ok(None) };
     if background::is_child() && owner.pid == std::process::id() {
         return Ok(None);
@@ -329,7 +329,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
         }
     }
     background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))?;
-    let serving = match until_serving(&node, &mode, &mut signals).await? {
+    let serving = match wait_until_serving(&node, &mode, &mut signals).await? {
         StartupEvent::Serving(serving) => serving,
         StartupEvent::Signal(signal) => return Ok(stop(args, &node, signal, &mut signals).await),
     };
@@ -356,7 +356,7 @@ enum StartupEvent {
 }
 
 /// Waits until the node serves, and prints troubleshooting hints if that takes long.
-async fn until_serving(
+async fn wait_until_serving(
     node: &Node,
     mode: &StartMode,
     signals: &mut Signals,
