@@ -198,7 +198,7 @@ fn european_nodes_come_and_go(sql: &Address) -> Result<()> {
 
 #[test]
 fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
-    let _turn = installation::acquire(Access::OwnDatabaseLong)?;
+    let _turn = installation::acquire(Access::ExclusiveFirst)?;
     let _namespace = Namespace::new(NAMESPACE)?;
     with_diagnostics(NAMESPACE, || {
         declare([1, 1, 1])?;

@@ -1,18 +1,21 @@
 //! Decides which tests run concurrently.
 //!
-//! The harness starts all tests at once, and each waits here for its turn. Tests that can share
-//! the Kubernetes cluster run first, a few at a time. The exclusive ones follow, one by one.
+//! The harness starts all tests at once, and each waits here for its turn, in the order of
+//! [`Access`].
 
 use std::io::Write as _;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-/// The limit on concurrent tests that run a database of their own, which bounds the CPU load.
-const OWN_DATABASES: usize = 2;
+/// The limit on concurrent tests. With three databases starting on two cores, pods miss their
+/// probes and the control plane its leases.
+const MAX_CONCURRENT: usize = 2;
 
 /// The resources that a test needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Access {
-    /// A database of its own, for several minutes. These tests start first.
+    /// The whole Kubernetes cluster, before the shared database exists and uses CPU time.
+    ExclusiveFirst,
+    /// A database of its own, for several minutes.
     OwnDatabaseLong,
     /// A database of its own.
     OwnDatabase,
@@ -23,8 +26,13 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    fn has_own_database(self) -> bool {
-        matches!(self, Access::OwnDatabaseLong | Access::OwnDatabase)
+    fn is_exclusive(self) -> bool {
+        matches!(self, Access::ExclusiveFirst | Access::Exclusive)
+    }
+
+    fn conflicts_with(self, other: Access) -> bool {
+        let both_share = self == Access::SharedDatabase && other == self;
+        both_share || self.is_exclusive() || other.is_exclusive()
     }
 }
 
@@ -35,16 +43,9 @@ struct State {
 
 impl State {
     fn admits(&self, access: Access) -> bool {
-        let own_databases = self.running.iter().filter(|it| it.has_own_database()).count();
-        let is_next = self.waiting.iter().all(|other| *other >= access);
-        !self.running.contains(&Access::Exclusive)
-            && match access {
-                Access::OwnDatabaseLong | Access::OwnDatabase => {
-                    is_next && own_databases < OWN_DATABASES
-                }
-                Access::SharedDatabase => !self.running.contains(&access),
-                Access::Exclusive => is_next && self.running.is_empty(),
-            }
+        self.running.len() < MAX_CONCURRENT
+            && self.waiting.iter().all(|other| *other >= access)
+            && !self.running.iter().any(|other| access.conflicts_with(*other))
     }
 }
 
