@@ -2,6 +2,16 @@
 
 use std::fmt::Write as _;
 
+/// The first kubeadm patch. There is one control plane node, so leader election only makes its
+/// controllers exit when a busy machine delays a lease renewal.
+const NO_LEADER_ELECTION: &str = r#"kubeadmConfigPatches:
+  - |
+    apiVersion: kubeadm.k8s.io/v1beta3
+    kind: ClusterConfiguration
+    controllerManager: {extraArgs: {leader-elect: "false"}}
+    scheduler: {extraArgs: {leader-elect: "false"}}
+"#;
+
 /// A port of the control plane node that is reachable on this machine's loopback interface.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HostPort {
@@ -57,8 +67,8 @@ impl ClusterConfig {
                           ipFamily: ipv4\n  \
                           kubeProxyMode: iptables\n"
             .to_owned();
+        yaml.push_str(NO_LEADER_ELECTION);
         if !negative_oom_scores {
-            yaml.push_str("kubeadmConfigPatches:\n");
             for kind in ["KubeletConfiguration", "KubeProxyConfiguration"] {
                 append(&mut yaml, format_args!("  - |\n    kind: {kind}\n    oomScoreAdj: 0\n"));
             }
@@ -115,6 +125,11 @@ mod tests {
               ipFamily: ipv4
               kubeProxyMode: iptables
             kubeadmConfigPatches:
+              - |
+                apiVersion: kubeadm.k8s.io/v1beta3
+                kind: ClusterConfiguration
+                controllerManager: {extraArgs: {leader-elect: "false"}}
+                scheduler: {extraArgs: {leader-elect: "false"}}
               - |
                 kind: KubeletConfiguration
                 oomScoreAdj: 0
