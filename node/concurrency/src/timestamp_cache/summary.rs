@@ -145,7 +145,7 @@ fn mark(timestamp: Option<kv::Timestamp>, reader: &[u8]) -> LatestRead {
 }
 
 impl LatestRead {
-    fn to_wire(&self) -> (Option<kv::Timestamp>, Bytes) {
+    fn to_wire(self) -> (Option<kv::Timestamp>, Bytes) {
         let reader = self.reader.map(|reader| Bytes::copy_from_slice(&reader.0));
         (Some(self.timestamp.into()), reader.unwrap_or_default())
     }
