@@ -147,8 +147,9 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Demo { args } => {
             machine::ready_to_build(progress)?;
-            let demo =
-                workspace.with_rocksdb()?.cargo("run --profile quick --package crdb -- demo");
+            let demo = workspace
+                .with_rocksdb(Profile::Quick)?
+                .cargo("run --profile quick --package crdb -- demo");
             run_interactive(args.iter().fold(demo, |demo, arg| demo.arg(arg)))
         }
         Verb::Check => test::run(&workspace, &test::Options::for_tier(Tier::Check)),
@@ -165,7 +166,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Golden => {
             machine::ready_to_build(progress)?;
-            let workspace = workspace.with_rocksdb()?;
+            let workspace = workspace.with_rocksdb(Profile::Dev)?;
             let test = format!("test {TEST_SELECTION} --lib --bins --test it --no-fail-fast");
             run_interactive(rewriting(workspace.cargo(&test)))?;
             manifests(&workspace)
@@ -176,14 +177,14 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         Verb::Image { release } => {
             machine::ready_for_kubernetes(progress)?;
             let profile = if *release { Profile::Release } else { Profile::Dev };
-            images::build(&workspace.with_rocksdb()?, profile).map(drop)
+            images::build(&workspace.with_rocksdb(profile)?, profile).map(drop)
         }
     }
 }
 
 fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    run_interactive(workspace.with_rocksdb()?.build_binaries(profile))?;
+    run_interactive(workspace.with_rocksdb(profile)?.build_binaries(profile))?;
     let bin = workspace.root().join("target/bin");
     for name in images::BINARIES {
         // Unlike a copy, `install` can replace a binary that is running.
@@ -196,7 +197,7 @@ fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
 
 fn bench(workspace: &Workspace, package: &str, name: &str, args: &[String]) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    let workspace = workspace.with_rocksdb()?;
+    let workspace = workspace.with_rocksdb(Profile::Release)?;
     // Built separately, so that the node is built without the features of the tests.
     run_interactive(workspace.cargo("build --release --package crdb"))?;
     let node = workspace.bin_dir(Profile::Release).join("crdb");

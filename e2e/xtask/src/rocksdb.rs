@@ -1,4 +1,4 @@
-//! Builds the static RocksDB library that every profile links.
+//! Builds the static RocksDB library that cargo's builds link.
 //!
 //! The `rocksdb` crate compiles 343 files separately for each profile. That takes 20 minutes on two
 //! cores, mostly to parse the same headers. This is a cached unity build of the same files in
@@ -14,6 +14,8 @@ use crdb_kind::tools::in_path;
 use crdb_kind::{Cmd, Progress};
 use serde_json::Value;
 
+use crate::workspace::Profile;
+
 const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.
 const BYTES_PER_COMPILER: u64 = 3 << 30;
@@ -24,7 +26,7 @@ const PIECE_S: u64 = 1800;
 /// The archive is only linked into executables, and `-fPIE` allows more inlining than `-fPIC`. The
 /// per-thread counters (`PERF_CONTEXT`, `IOSTATS_CONTEXT`) are unused and would slow every iterator
 /// step.
-const FLAGS: &str = "-O3 -std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
+const FLAGS: &str = "-std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
     -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT \
     -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT \
     -DROCKSDB_SUPPORT_THREAD_LOCAL -D_FILE_OFFSET_BITS=64 -D_LARGEFILE64_SOURCE=1 \
@@ -33,15 +35,25 @@ const FLAGS: &str = "-O3 -std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_
 
 /// Returns the directory of `librocksdb.a`, which is built unless it is cached. `metadata` is the
 /// output of `cargo metadata`.
-pub(crate) fn archive(metadata: &str, cache: &Cache, progress: &Progress) -> Result<PathBuf> {
+pub(crate) fn archive(
+    metadata: &str,
+    profile: Profile,
+    cache: &Cache,
+    progress: &Progress,
+) -> Result<PathBuf> {
+    let (name, optimization) = match profile {
+        Profile::Dev | Profile::Quick => ("rocksdb-quick", "-O1"),
+        Profile::Release => ("rocksdb", "-O3"),
+    };
+    let flags = format!("{optimization} {FLAGS}");
     let sources = Sources::find(metadata)?;
     let compiler = Cmd::new("g++").arg("--version").output()?;
     let compiler = compiler.lines().next().unwrap_or_default();
     let pieces = [PIECES.to_string(), sources.versions.join(" ")];
     let key = Key::of(
-        [compiler, FLAGS].into_iter().chain(pieces.iter().map(String::as_str)).map(str::as_bytes),
+        [compiler, &flags].into_iter().chain(pieces.iter().map(String::as_str)).map(str::as_bytes),
     );
-    cache.get("rocksdb", &key, progress, |out| sources.build(out))
+    cache.get(name, &key, progress, |out| sources.build(&flags, out))
 }
 
 /// The source directories of the crates that make up the library.
@@ -74,14 +86,14 @@ impl Sources {
         Ok(Sources { rocksdb, lz4, zstd, versions })
     }
 
-    fn build(&self, out: &Path) -> Result<()> {
+    fn build(&self, flags: &str, out: &Path) -> Result<()> {
         let pieces = self.write_pieces(out)?;
         // A work queue shared by one thread per compiler.
         let queue = Mutex::new(pieces.clone());
         let take = || queue.lock().map_or(None, |mut left| left.pop());
         let compile = || -> Result<()> {
             while let Some(piece) = take() {
-                self.compile(out, &piece)?;
+                self.compile(flags, out, &piece)?;
             }
             Ok(())
         };
@@ -128,7 +140,7 @@ impl Sources {
         }
     }
 
-    fn compile(&self, out: &Path, piece: &str) -> Result<()> {
+    fn compile(&self, flags: &str, out: &Path, piece: &str) -> Result<()> {
         let compiler = match in_path("ccache") {
             Some(ccache) => Cmd::new(ccache).arg("g++"),
             None => Cmd::new("g++"),
@@ -145,7 +157,7 @@ impl Sources {
         ];
         let compiler = include
             .iter()
-            .fold(compiler.words(FLAGS), |cmd, dir| cmd.arg(format_args!("-I{}", dir.display())));
+            .fold(compiler.words(flags), |cmd, dir| cmd.arg(format_args!("-I{}", dir.display())));
         compiler.words(&format!("-c {piece}.cc -o {piece}.o")).dir(out).seconds(PIECE_S).run()
     }
 }

@@ -31,7 +31,8 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
     // Creating the cluster mostly waits, so it overlaps with the build.
     let (cluster, images) = std::thread::scope(|scope| {
         let cluster = scope.spawn(|| cluster_on(&host, workers_per_zone));
-        let images = workspace.with_rocksdb().and_then(|built| images::build(&built, profile));
+        let images =
+            workspace.with_rocksdb(profile).and_then(|built| images::build(&built, profile));
         (cluster.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), images)
     });
     let (cluster, images) = (cluster?, images?);

@@ -66,10 +66,11 @@ impl Workspace {
         Ok(Workspace { root, target, cache, progress, rocksdb: None })
     }
 
-    /// Returns a workspace whose builds link the cached RocksDB, which is built if necessary.
-    pub(crate) fn with_rocksdb(&self) -> Result<Workspace> {
+    /// Returns a workspace whose builds link the cached RocksDB of `profile`, which is built if
+    /// necessary.
+    pub(crate) fn with_rocksdb(&self, profile: Profile) -> Result<Workspace> {
         let metadata = self.cargo("metadata --format-version 1 --locked").output()?;
-        let rocksdb = rocksdb::archive(&metadata, &self.cache, &self.progress)?;
+        let rocksdb = rocksdb::archive(&metadata, profile, &self.cache, &self.progress)?;
         Ok(Workspace { rocksdb: Some(rocksdb), ..self.clone() })
     }
 

@@ -22,7 +22,7 @@ use super::results::{Results, TierRun, summary};
 use super::runner::Runner;
 use super::tiers::{Env, Tier};
 use crate::machine;
-use crate::workspace::Workspace;
+use crate::workspace::{Profile, Workspace};
 
 /// The timeout of one round of all tiers, which leaves time for the summary before CI's limit.
 const ROUND_TIMEOUT: Duration = Duration::from_secs(85 * 60);
@@ -67,7 +67,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let (built, envs) = std::thread::scope(|scope| {
         let prepare = || tiers.iter().map(|tier| (*tier, tier.prepare(workspace))).collect();
         let envs = scope.spawn(prepare);
-        let built = workspace.with_rocksdb().and_then(|workspace| {
+        let built = workspace.with_rocksdb(Profile::Dev).and_then(|workspace| {
             let binaries =
                 progress.step("build the tests", || build(&workspace, &tiers, deadline))?;
             Ok((workspace, binaries))
