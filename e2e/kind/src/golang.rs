@@ -124,6 +124,12 @@ impl GoModule {
         // One invocation builds all binaries, because they share packages. With several, Go names
         // each binary after its package.
         let build = go("build -trimpath -pgo=off -gcflags=all=-dwarf=false");
+        // The add-ons are idle API clients, and optimising client-go is most of their build time.
+        let build = if self.name == KUBERNETES.name {
+            build
+        } else {
+            build.arg("-gcflags=k8s.io/...=-N -l -dwarf=false")
+        };
         let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
         match self.binaries {
             [(package, name)] => build.path(&out.join(name)).arg(package).run(),
