@@ -4,6 +4,8 @@
 //! behind. Several tests share the cores, so none may rely on the machine being idle.
 //! `CRDB_SOAK_ROUNDS` sets the number of kill rounds.
 
+// Tests start in alphabetical order, and this module has the longest.
+mod anomalies;
 mod availability;
 mod bad_input;
 mod balancer;
@@ -25,6 +27,5 @@ mod schema;
 mod service;
 mod transactions;
 mod upgrade;
-mod workload;
 mod writers;
 mod zones;
