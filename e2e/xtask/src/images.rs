@@ -67,6 +67,12 @@ const BASE_ACCOUNTS: &[(&str, &str)] = &[
 pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
     let progress = workspace.progress();
     progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))?;
+    package(workspace, profile)
+}
+
+/// Builds the images from binaries that are already built.
+pub(crate) fn package(workspace: &Workspace, profile: Profile) -> Result<Images> {
+    let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
     let staged = stage(workspace, profile)?;
     let base = match host.facts().source {

@@ -13,7 +13,7 @@ pub(crate) const CLUSTER: &str = "crdb-test";
 /// Creates the cluster, loads the images and returns the environment of the tests. With `keep`,
 /// an existing cluster is reused.
 pub(super) fn start(workspace: &Workspace, keep: bool) -> Result<Env> {
-    let images = images::build(workspace, Profile::Dev)?;
+    let images = images::package(workspace, Profile::Dev)?;
     let host = Host::find(workspace.cache(), workspace.progress())?;
     if !keep && host.clusters()?.iter().any(|name| name == CLUSTER) {
         host.delete(CLUSTER)?;
