@@ -23,6 +23,9 @@ const ACTIVE: i64 = 10;
 const CALLS: i64 = 120;
 /// The number of keys in the table.
 const KEYS: i64 = 2_000;
+/// The rows per statement of the preload. With the smallest limits each row takes its own round of
+/// consensus, and one statement for all would exceed its timeout.
+const PRELOAD_ROWS: i64 = 100;
 
 /// An operation of the register workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -79,11 +82,12 @@ impl Workload for Register {
     }
 
     fn preload(&self) -> Vec<String> {
-        vec![format!(
-            "INSERT INTO {} (k, v) SELECT g, 0 FROM generate_series(0, {}) AS s(g)",
-            self.table,
-            KEYS - 1
-        )]
+        let batch = |first: i64| {
+            let (table, last) = (&self.table, first + PRELOAD_ROWS - 1);
+            let series = format!("generate_series({first}, {last})");
+            format!("INSERT INTO {table} (k, v) SELECT g, 0 FROM {series} AS s(g)")
+        };
+        (0..KEYS / PRELOAD_ROWS).map(|n| batch(n * PRELOAD_ROWS)).collect()
     }
 
     fn next(&self, rng: &mut StdRng) -> Op {
