@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 
 /// Reads the monotonic clock. No other code in this crate does.
-#[expect(clippy::disallowed_methods, reason = "a program for people at a terminal: process edge")]
+#[expect(clippy::disallowed_methods, reason = "an interactive program uses the real clock")]
 pub fn now() -> Instant {
     Instant::now()
 }

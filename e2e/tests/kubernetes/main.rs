@@ -13,7 +13,7 @@
 //! 1. A test that removes the operator or a machine runs alone, and restores what it removed.
 //! 2. The run aborts if the Kubernetes cluster has a CrdbCluster that these tests did not create.
 
-#![expect(clippy::print_stderr, reason = "what explains a failure is shown with it")]
+#![expect(clippy::print_stderr, reason = "diagnostics are shown if a test fails")]
 
 mod balancer;
 mod balancer_soak;

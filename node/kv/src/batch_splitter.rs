@@ -221,7 +221,7 @@ pub(crate) fn is_complete(batch: &BatchRequest, responses: &[Response]) -> bool 
     let left_over = |(request, response): (&Request, &Response)| {
         let (Some(kind), Some(answer)) = (&request.kind, &response.kind) else { return false };
         let unproven = matches!(answer, Answer::Validate(answer) if !answer.rest.is_empty());
-        unproven || (!has_limit(kind) && resume(answer).is_some())
+        unproven || (!has_limit(kind) && resume_span(answer).is_some())
     };
     responses.len() == batch.requests.len() && !batch.requests.iter().zip(responses).any(left_over)
 }
@@ -230,7 +230,7 @@ pub(crate) fn is_complete(batch: &BatchRequest, responses: &[Response]) -> bool 
 /// complete.
 pub(crate) fn drop_resume_spans(batch: &BatchRequest, responses: &mut [Response]) -> bool {
     for answer in responses.iter_mut().filter_map(|response| response.kind.as_mut()) {
-        drop(take_resume(answer));
+        drop(take_resume_span(answer));
     }
     responses.len() == batch.requests.len()
 }
@@ -333,7 +333,7 @@ impl RequestState {
         if let (Kind::Validate(sent), Answer::Validate(answer)) = (sent, &mut answer) {
             return self.record_validation(sent, key_bounds, std::mem::take(&mut answer.rest));
         }
-        let rest = take_resume(&mut answer);
+        let rest = take_resume_span(&mut answer);
         self.answers.push((at, answer));
         let done = match (&rest, span_of(sent)) {
             (Some(rest), Some((start, end))) => (&rest.start, &rest.end) != (start, end),
@@ -494,11 +494,11 @@ impl RequestState {
             left.start = sent_to.end.clone();
         }
         let ended = left.start >= left.end;
-        let stopped = self.answers.last().is_some_and(|(_, answer)| resume(answer).is_some());
+        let stopped = self.answers.last().is_some_and(|(_, answer)| resume_span(answer).is_some());
         if !stopped && !ended && self.is_full() {
             // The limit ran out exactly at the range boundary, so the range set no resume span.
             if let Some((_, answer)) = self.answers.last_mut() {
-                set_resume(answer, left);
+                set_resume_span(answer, left);
             }
             self.unsent = Unsent::Done;
         } else if stopped || ended {
@@ -567,9 +567,9 @@ impl RequestState {
                 _ => return Err("ranges returned different kinds of responses"),
             }
         }
-        if let Some(left) = resume(&merged) {
+        if let Some(left) = resume_span(&merged) {
             let left = whole(left.clone());
-            set_resume(&mut merged, left);
+            set_resume_span(&mut merged, left);
         }
         Ok(merged)
     }
@@ -580,7 +580,7 @@ pub(crate) fn row_bytes(scan: &ScanResponse) -> u64 {
     scan.rows.iter().map(|row| (row.key.len() + row.value.len()) as u64).sum()
 }
 
-fn resume(answer: &response::Kind) -> Option<&Span> {
+fn resume_span(answer: &response::Kind) -> Option<&Span> {
     match answer {
         Answer::Scan(r) => r.resume.as_ref(),
         Answer::DeleteRange(r) => r.resume.as_ref(),
@@ -591,7 +591,7 @@ fn resume(answer: &response::Kind) -> Option<&Span> {
     }
 }
 
-fn take_resume(answer: &mut response::Kind) -> Option<Span> {
+fn take_resume_span(answer: &mut response::Kind) -> Option<Span> {
     match answer {
         Answer::Scan(r) => r.resume.take(),
         Answer::ResolveIntent(r) => r.resume.take(),
@@ -600,7 +600,7 @@ fn take_resume(answer: &mut response::Kind) -> Option<Span> {
     }
 }
 
-fn set_resume(answer: &mut response::Kind, left: Span) {
+fn set_resume_span(answer: &mut response::Kind, left: Span) {
     match answer {
         Answer::Scan(r) => r.resume = Some(left),
         Answer::DeleteRange(r) => r.resume = Some(left),

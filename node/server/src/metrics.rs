@@ -120,7 +120,7 @@ pub struct Metrics {
 struct LockWaits(Arc<Mutex<ContentionCounts>>);
 
 impl EncodeMetric for LockWaits {
-    #[expect(clippy::cast_precision_loss, reason = "seconds, to be looked at")]
+    #[expect(clippy::cast_precision_loss, reason = "metrics need no more precision")]
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), std::fmt::Error> {
         let counts = *self.0.lock();
         let bounds =

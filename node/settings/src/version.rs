@@ -172,7 +172,7 @@ impl FromStr for Version {
 }
 
 impl Value for Version {
-    #[expect(clippy::cast_possible_truncation, reason = "each part takes its bits")]
+    #[expect(clippy::cast_possible_truncation, reason = "truncation extracts each field")]
     fn from_bits(bits: u64) -> Self {
         Self { major: (bits >> 48) as u16, minor: (bits >> 32) as u16, step: bits as u32 }
     }

@@ -400,7 +400,7 @@ pub(crate) fn connect_failure(error: &ConnectError) -> String {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "the shell measures what its user waits for")]
+#[expect(clippy::disallowed_methods, reason = "the shell times statements")]
 pub(crate) fn now() -> Instant {
     Instant::now()
 }

@@ -286,7 +286,7 @@ fn known_seed(bug: Bug) -> Option<u64> {
 struct Stopwatch(std::time::Instant);
 
 impl Stopwatch {
-    #[expect(clippy::disallowed_methods, reason = "the edge of the process")]
+    #[expect(clippy::disallowed_methods, reason = "the time box is in real time")]
     fn start() -> Self {
         Self(std::time::Instant::now())
     }

@@ -563,7 +563,7 @@ impl World {
 }
 
 /// Prints a line of the trace.
-#[expect(clippy::print_stdout, reason = "the trace is what the user asked for")]
+#[expect(clippy::print_stdout, reason = "printing the trace was requested")]
 fn print_trace(now: u64, line: &str) {
     println!("{:>9}.{:03} ms  {line}", now / MS, now % MS / 1_000);
 }

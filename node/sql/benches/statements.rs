@@ -4,7 +4,7 @@
 //! The cost of the store itself is printed first, so that it can be subtracted. Run with `cargo
 //! bench -p crdb-sql`; a number after `--` sets the iterations per statement.
 
-#![expect(clippy::print_stdout, reason = "the figures are the purpose")]
+#![expect(clippy::print_stdout, reason = "a benchmark prints its results")]
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
 #[expect(dead_code, reason = "the benchmark uses only a part of the test harness")]

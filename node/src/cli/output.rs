@@ -37,7 +37,7 @@ pub(crate) fn notice(text: &str) {
 }
 
 /// The current system time, for display.
-#[expect(clippy::disallowed_methods, reason = "the binary is the edge of the process")]
+#[expect(clippy::disallowed_methods, reason = "callers pass the time on to pure code")]
 pub(crate) fn wall_clock() -> SystemTime {
     SystemTime::now()
 }

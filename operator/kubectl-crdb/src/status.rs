@@ -48,7 +48,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &StatusArgs) -> Result<ExitC
 }
 
 /// Reads the wall clock.
-#[expect(clippy::disallowed_methods, reason = "the plugin is the edge of the process")]
+#[expect(clippy::disallowed_methods, reason = "callers pass the time on to pure code")]
 pub(crate) fn now() -> Timestamp {
     Timestamp::try_from(std::time::SystemTime::now()).unwrap_or(Timestamp::UNIX_EPOCH)
 }

@@ -76,7 +76,7 @@ impl Txn {
     }
 
     /// Returns the requests to send and, for each original request, its value if the buffer has it.
-    #[expect(clippy::type_complexity, reason = "two lists that exist between two lines")]
+    #[expect(clippy::type_complexity, reason = "the value is short-lived")]
     fn plan_read(
         &mut self,
         requests: &[Request],

@@ -64,7 +64,7 @@ struct IdleCommon {
     has_periodic_work: bool,
 }
 
-#[expect(clippy::large_enum_variant, reason = "each pointer to follow is a miss of the cache")]
+#[expect(clippy::large_enum_variant, reason = "boxing would add a cache miss")]
 enum IdleRole {
     Follower(IdleFollower),
     Leader(IdleLeader),

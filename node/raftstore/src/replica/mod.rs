@@ -102,7 +102,8 @@ pub(crate) struct Replica<E: Engine> {
     leader_support: LeaderSupport,
     /// The lease acknowledgements that the leader has collected.
     tracker: LeaseTracker,
-    /// The support bounds that came with the votes of `votes_term`.
+    /// The bound that each voter sent with its vote in `votes_term`. It limits the timestamps
+    /// that an earlier leader may have served.
     votes: BTreeMap<u64, Bound>,
     votes_term: u64,
     leadership: Option<Leadership>,

@@ -68,7 +68,7 @@ pub struct CopyOut {
 
 /// A guard that keeps a COPY listed as a running statement until it is dropped.
 #[derive(Debug)]
-pub struct CopyGuard(#[expect(dead_code, reason = "its drop is what it is for")] StatementGuard);
+pub struct CopyGuard(#[expect(dead_code, reason = "held for its Drop")] StatementGuard);
 
 /// A formatter that writes rows as COPY lines.
 #[derive(Debug)]
