@@ -16,11 +16,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -28,7 +27,7 @@ use tokio::time::Instant;
 const MAX_BUFFERED_BYTES: usize = 1024 * 1024;
 
 /// The latency and faults of one directed link.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 struct Link {
     /// A permanent delay, which healing does not remove.
     distance: Duration,
@@ -128,27 +127,67 @@ impl LinkProxy {
         loop {
             tokio::select! {
                 accepted = listener.accept() => {
-                    // Read the socket table once for all pending connections. A read per connection
-                    // is too slow with many sockets, and callers that time out and reconnect
-                    // lengthen the queue.
-                    let more = std::iter::from_fn(|| listener.accept().now_or_never()?.ok());
-                    let waiting: Vec<_> = accepted.into_iter().chain(more).collect();
-                    let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };
-                    for (stream, peer) in waiting {
-                        let (from, state) = (self.connecting_node(&sockets, peer.port()), self.state.clone());
-                        connections.spawn(forward(stream, self.target, from, self.to, state));
-                    }
+                    let Ok((stream, peer)) = accepted else { continue };
+                    let (pids, from) = (Arc::clone(&self.pids), OnceCell::new());
+                    let route = Route { to: self.to, caller_port: peer.port(), pids, from };
+                    connections.spawn(forward(stream, self.target, route, self.state.clone()));
                 }
                 Some(_) = connections.join_next() => {}
             }
         }
     }
+}
 
-    /// Returns the node whose process owns the socket with this local port, or `None` for a client.
-    fn connecting_node(&self, sockets: &str, port: u16) -> Option<usize> {
-        let socket = socket_of(sockets, port)?;
-        let pids = self.pids.lock().clone();
-        pids.iter().position(|pid| pid.is_some_and(|pid| owns_socket(pid, &socket)))
+/// The two ends of one connection.
+struct Route {
+    to: usize,
+    caller_port: u16,
+    pids: Arc<Mutex<Vec<Option<u32>>>>,
+    /// The calling node, or `None` for a client, once that has been looked up.
+    from: OnceCell<Option<usize>>,
+}
+
+/// A direction of a connection.
+#[derive(Clone, Copy)]
+enum Direction {
+    Request,
+    Response,
+}
+
+impl Route {
+    /// Waits until the link in this direction is not cut, and returns its latency.
+    async fn pass(
+        &self,
+        direction: Direction,
+        state: &mut watch::Receiver<State>,
+    ) -> Result<Duration> {
+        if state.borrow().iter().flatten().all(|link| *link == Link::default()) {
+            return Ok(Duration::ZERO);
+        }
+        let Some(caller) = *self.from.get_or_try_init(|| self.find_caller()).await? else {
+            return Ok(Duration::ZERO);
+        };
+        let (from, to) = match direction {
+            Direction::Request => (caller, self.to),
+            Direction::Response => (self.to, caller),
+        };
+        let link_in = |state: &State| state.get(from).and_then(|row| row.get(to)).copied();
+        let state = state.wait_for(|state| link_in(state).is_none_or(|link| !link.cut)).await?;
+        Ok(link_in(&state).map_or(Duration::ZERO, |link| link.distance + link.delay))
+    }
+
+    /// Returns the node whose process owns the caller's socket.
+    ///
+    /// The lookup takes longer the more sockets there are. On the runtime's own threads it would
+    /// stall all links, whose callers would then reconnect and slow it down further.
+    async fn find_caller(&self) -> Result<Option<usize>> {
+        let (pids, port) = (self.pids.lock().clone(), self.caller_port);
+        let find = move || {
+            let table = std::fs::read_to_string("/proc/self/net/tcp")?;
+            let Some(socket) = socket_of(&table, port) else { return Ok(None) };
+            Ok(pids.iter().position(|pid| pid.is_some_and(|pid| owns_socket(pid, &socket))))
+        };
+        tokio::task::spawn_blocking(find).await?
     }
 }
 
@@ -177,21 +216,19 @@ fn owns_socket(pid: u32, socket: &str) -> bool {
 async fn forward(
     caller: TcpStream,
     target: u16,
-    from: Option<usize>,
-    to: usize,
-    state: watch::Receiver<State>,
+    route: Route,
+    mut state: watch::Receiver<State>,
 ) -> Result<()> {
-    let mut whole = state.clone();
     // A cut link does not even let a connection be established.
-    wait_until_uncut(&mut whole, from.map(|from| (from, to))).await?;
-    wait_until_uncut(&mut whole, from.map(|from| (to, from))).await?;
+    route.pass(Direction::Request, &mut state).await?;
+    route.pass(Direction::Response, &mut state).await?;
     let node = TcpStream::connect(("127.0.0.1", target)).await.context("the node is down")?;
     caller.set_nodelay(true)?;
     node.set_nodelay(true)?;
     let (caller_in, caller_out) = caller.into_split();
     let (node_in, node_out) = node.into_split();
-    let there = pump(caller_in, node_out, from.map(|from| (from, to)), state.clone());
-    let back = pump(node_in, caller_out, from.map(|from| (to, from)), state);
+    let there = pump(caller_in, node_out, &route, Direction::Request, state.clone());
+    let back = pump(node_in, caller_out, &route, Direction::Response, state);
     // An error in one direction, such as a reset, also ends the other.
     tokio::try_join!(there, back)?;
     Ok(())
@@ -200,7 +237,8 @@ async fn forward(
 async fn pump(
     mut input: tokio::net::tcp::OwnedReadHalf,
     mut output: tokio::net::tcp::OwnedWriteHalf,
-    link: Option<(usize, usize)>,
+    route: &Route,
+    direction: Direction,
     mut state: watch::Receiver<State>,
 ) -> Result<()> {
     let mut buffer = vec![0; 64 * 1024];
@@ -211,11 +249,9 @@ async fn pump(
         let due = held.front().map(|(due, _)| *due);
         tokio::select! {
             outcome = input.read(&mut buffer), if !ended && bytes < MAX_BUFFERED_BYTES => {
-                wait_until_uncut(&mut state, link).await?;
+                let delay = route.pass(direction, &mut state).await?;
                 let read = buffer.get(..outcome?).unwrap_or_default();
                 ended = read.is_empty();
-                let Link { distance, delay, .. } = link_of(&state.borrow(), link);
-                let delay = distance + delay;
                 if delay.is_zero() && held.is_empty() && !ended {
                     output.write_all(read).await?;
                     continue;
@@ -227,7 +263,7 @@ async fn pump(
                 held.push_back((due, read.to_vec()));
             }
             () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                wait_until_uncut(&mut state, link).await?;
+                route.pass(direction, &mut state).await?;
                 let Some((_, there)) = held.pop_front() else { continue };
                 if there.is_empty() {
                     output.shutdown().await?;
@@ -238,22 +274,6 @@ async fn pump(
             }
         }
     }
-}
-
-fn link_of(state: &State, link: Option<(usize, usize)>) -> Link {
-    let found = link.and_then(|(from, to)| state.get(from)?.get(to));
-    found.copied().unwrap_or_default()
-}
-
-/// Waits until a link is not cut.
-async fn wait_until_uncut(
-    state: &mut watch::Receiver<State>,
-    link: Option<(usize, usize)>,
-) -> Result<()> {
-    if link.is_some() {
-        state.wait_for(|state| !link_of(state, link).cut).await?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]
