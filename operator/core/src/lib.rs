@@ -43,6 +43,7 @@ pub mod planner;
 mod pod_template;
 pub mod preconditions;
 pub mod quantity;
+mod reason;
 pub mod status;
 pub mod teardown;
 pub mod validate;

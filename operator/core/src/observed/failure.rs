@@ -1,5 +1,7 @@
 //! The failures that keep the pod of a node or a proxy from running.
 
+use crate::reason::Reason;
+
 /// A pod failure that will not resolve by waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PodFailure {
@@ -26,13 +28,13 @@ pub enum PodFailureKind {
 
 impl PodFailureKind {
     /// Returns the reason with which conditions report this failure.
-    pub(crate) fn reason(self) -> &'static str {
+    pub(crate) fn reason(self) -> Reason {
         match self {
-            PodFailureKind::Unschedulable => "PodUnschedulable",
-            PodFailureKind::ImagePull => "ImagePullFailed",
-            PodFailureKind::ContainerConfig => "ContainerConfigError",
-            PodFailureKind::CrashLoop => "CrashLooping",
-            PodFailureKind::OutOfMemory => "OutOfMemory",
+            PodFailureKind::Unschedulable => Reason::PodUnschedulable,
+            PodFailureKind::ImagePull => Reason::ImagePullFailed,
+            PodFailureKind::ContainerConfig => Reason::ContainerConfigError,
+            PodFailureKind::CrashLoop => Reason::CrashLooping,
+            PodFailureKind::OutOfMemory => Reason::OutOfMemory,
         }
     }
 }

@@ -18,6 +18,7 @@ pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
 pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
 use crate::observed::{Observed, VolumeMark};
+use crate::reason::Reason;
 
 /// The decisions of one reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -123,12 +124,12 @@ pub enum HaltReason {
     BootstrapVolumeLost,
 }
 
-impl HaltReason {
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            HaltReason::SpecInvalid => "SpecInvalid",
-            HaltReason::StaleVolume => "StaleVolume",
-            HaltReason::BootstrapVolumeLost => "BootstrapVolumeLost",
+impl From<HaltReason> for Reason {
+    fn from(reason: HaltReason) -> Reason {
+        match reason {
+            HaltReason::SpecInvalid => Reason::SpecInvalid,
+            HaltReason::StaleVolume => Reason::StaleVolume,
+            HaltReason::BootstrapVolumeLost => Reason::BootstrapVolumeLost,
         }
     }
 }

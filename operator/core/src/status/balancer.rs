@@ -4,6 +4,7 @@ use crdb_api::conditions::{self, State};
 use crdb_api::v1alpha1::{LoadBalancerStatus, ServiceType, ZoneEndpoint};
 
 use super::inputs::{ConditionUpdate, StatusInputs, count};
+use crate::reason::Reason;
 
 impl StatusInputs<'_> {
     pub(super) fn balancer_status(&self) -> LoadBalancerStatus {
@@ -35,19 +36,23 @@ impl StatusInputs<'_> {
         if cloud && self.observed.external_address.is_none() {
             return update(
                 State::False,
-                "Pending",
+                Reason::Pending,
                 "the cloud provider has not assigned an address yet".into(),
             );
         }
         if ready_nodes == 0 {
-            return update(State::False, "NoReadyEndpoints", "no node is ready for SQL".into());
+            return update(
+                State::False,
+                Reason::NoReadyEndpoints,
+                "no node is ready for SQL".into(),
+            );
         }
         let meanwhile = format!("clients are served by type {serving}");
         let mut staying = view.proxies.iter().filter(|it| it.type_ == wanted && !it.draining);
         if let Some((pod, failure)) = staying.find_map(|it| Some((&it.name, it.failure.as_ref()?)))
         {
             let text = format!("{meanwhile}; proxy {pod} does not run: {}", failure.message);
-            return update(State::False, "ProxyFailing", text);
+            return update(State::False, Reason::ProxyFailing, text);
         }
         let replicas = spec.proxy().map_or(0, |proxy| proxy.replicas);
         let zones = self.balancer_status().zones;
@@ -58,9 +63,11 @@ impl StatusInputs<'_> {
             )
         });
         match short.collect::<String>() {
-            short if serving != wanted => update(State::False, "Switching", meanwhile + &short),
-            short if short.is_empty() => update(State::True, "Ready", short),
-            short => update(State::True, "ReducedCapacity", meanwhile + &short),
+            short if serving != wanted => {
+                update(State::False, Reason::Switching, meanwhile + &short)
+            }
+            short if short.is_empty() => update(State::True, Reason::Ready, short),
+            short => update(State::True, Reason::ReducedCapacity, meanwhile + &short),
         }
     }
 }

@@ -7,6 +7,7 @@ use crdb_api::v1alpha1::{Liveness, Membership, OperationType};
 use super::inputs::{ConditionUpdate, StatusInputs};
 use crate::observed::{MemberView, NodeResponse, PodFailureKind, PodView};
 use crate::plan::HaltReason;
+use crate::reason::Reason;
 
 impl StatusInputs<'_> {
     pub(super) fn degraded(&self) -> ConditionUpdate {
@@ -14,20 +15,20 @@ impl StatusInputs<'_> {
         if let Some(halt) = &self.plan.halt
             && halt.reason != HaltReason::SpecInvalid
         {
-            return update(halt.reason.as_str(), halt.message.clone());
+            return update(halt.reason.into(), halt.message.clone());
         }
         if !self.outcome.applied.conflicts.is_empty() {
-            return update("NameConflict", self.outcome.applied.conflicts.join("; "));
+            return update(Reason::NameConflict, self.outcome.applied.conflicts.join("; "));
         }
         if let Some(text) = self.all_stores_lost() {
-            return update("NodeLost", text);
+            return update(Reason::NodeLost, text);
         }
         let lost = self.lost_nodes();
         if !lost.is_empty() {
-            return update("NodeLost", lost.join("; "));
+            return update(Reason::NodeLost, lost.join("; "));
         }
         if !self.outcome.applied.rejected.is_empty() {
-            return update("ReconcileError", self.outcome.applied.rejected.join("; "));
+            return update(Reason::ReconcileError, self.outcome.applied.rejected.join("; "));
         }
         for planned in &self.plan.slots {
             let pod = self.pod(&planned.slot);
@@ -37,12 +38,12 @@ impl StatusInputs<'_> {
         }
         let down: Vec<String> = self.down_members().map(|node| self.name_of(node)).collect();
         if !down.is_empty() {
-            return update("NodeDown", format!("not alive: {}", down.join(", ")));
+            return update(Reason::NodeDown, format!("not alive: {}", down.join(", ")));
         }
         if let Some(text) = &self.outcome.step_error {
-            return update("ReconcileError", text.clone());
+            return update(Reason::ReconcileError, text.clone());
         }
-        (conditions::DEGRADED, State::False, "AsExpected", String::new())
+        (conditions::DEGRADED, State::False, Reason::AsExpected, String::new())
     }
 
     /// Describes the loss of all stores: the cluster was initialized, yet every node waits for
@@ -96,7 +97,7 @@ impl StatusInputs<'_> {
 
     /// Returns the reason and message for a failing pod. For an unschedulable pod, the message
     /// lists the spec's placement requirements.
-    fn failure(&self, slot: &SlotName, pod: &PodView) -> Option<(&'static str, String)> {
+    fn failure(&self, slot: &SlotName, pod: &PodView) -> Option<(Reason, String)> {
         let failure = pod.failure.as_ref()?;
         let (name, message) = (slot.pod(), &failure.message);
         if failure.kind != PodFailureKind::Unschedulable {
@@ -113,7 +114,7 @@ impl StatusInputs<'_> {
         {
             let claim = slot.volume_claim();
             let text = format!("{name}: {claim} gets no volume of {class}: {message}");
-            return Some(("VolumePending", text));
+            return Some((Reason::VolumePending, text));
         }
         let mut requirements = Vec::new();
         if let Some(pool) = self.desired.pool(&slot.pool) {
@@ -130,6 +131,9 @@ impl StatusInputs<'_> {
             [] => String::new(),
             requirements => format!(" (it must run {})", requirements.join(", ")),
         };
-        Some(("PodUnschedulable", format!("{name} cannot be scheduled{requirements}: {message}")))
+        Some((
+            Reason::PodUnschedulable,
+            format!("{name} cannot be scheduled{requirements}: {message}"),
+        ))
     }
 }

@@ -9,17 +9,18 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::inputs::{ConditionUpdate, StatusInputs, ready_pods};
 use crate::observed::has_elapsed;
+use crate::reason::Reason;
 
 impl StatusInputs<'_> {
     pub(super) fn eviction_allowed(&self, rows: &[NodeRow], now: &Time) -> ConditionUpdate {
         if self.plan.halt.is_some() {
-            return (EVICTION_ALLOWED, State::Unknown, "Unknown", String::new());
+            return (EVICTION_ALLOWED, State::Unknown, Reason::Unknown, String::new());
         }
         if !self.plan.has_budget() {
-            return (EVICTION_ALLOWED, State::True, "NoBudget", String::new());
+            return (EVICTION_ALLOWED, State::True, Reason::NoBudget, String::new());
         }
         if usize::try_from(ready_pods(self.observed)).is_ok_and(|n| n >= self.plan.members) {
-            return (EVICTION_ALLOWED, State::True, "BudgetAvailable", String::new());
+            return (EVICTION_ALLOWED, State::True, Reason::BudgetAvailable, String::new());
         }
         let blocked_after = self.limits.eviction_blocked_after;
         let before = conditions::find(&self.before.conditions, EVICTION_ALLOWED);
@@ -31,7 +32,7 @@ impl StatusInputs<'_> {
         let awaited: Vec<String> =
             members.filter(|row| !row.ready).map(describe_eviction_blocker).collect();
         let text = format!("evictions (kubectl drain) wait until {}", awaited.join(" and "));
-        let reason = if blocked { "EvictionBlocked" } else { "BudgetSpent" };
+        let reason = if blocked { Reason::EvictionBlocked } else { Reason::BudgetSpent };
         (EVICTION_ALLOWED, State::False, reason, text)
     }
 }

@@ -8,10 +8,11 @@ use crate::Limits;
 use crate::observed::{MemberView, Observed, PodView};
 use crate::outcome::Outcome;
 use crate::plan::{Plan, Step};
+use crate::reason::Reason;
 use crate::validate::Desired;
 
 /// The new value of a condition: its type, state, reason and message.
-pub(super) type ConditionUpdate = (&'static str, State, &'static str, String);
+pub(super) type ConditionUpdate = (&'static str, State, Reason, String);
 
 /// The inputs from which a status is computed.
 pub struct StatusInputs<'a> {

@@ -9,6 +9,7 @@ mod degraded;
 mod eviction;
 mod inputs;
 mod operation;
+mod progress;
 mod replication;
 mod rows;
 mod zone_configs;
@@ -32,8 +33,9 @@ pub(crate) use self::zone_configs::zone_config_rows;
 use crate::Limits;
 use crate::observed::{ClusterView, Observed};
 use crate::outcome::Outcome;
-use crate::plan::{HaltReason, Plan, Step};
+use crate::plan::{HaltReason, Plan};
 use crate::planner::is_initialized;
+use crate::reason::Reason;
 
 /// Returns the status for an invalid spec. Availability is still reported; other fields keep their
 /// values.
@@ -51,22 +53,29 @@ pub fn invalid(
     let initialized = is_initialized(&status, observed);
     let message = violations.join("; ");
     let mut updates = vec![
-        (conditions::READY, State::False, "SpecInvalid", message.clone()),
+        (conditions::READY, State::False, Reason::SpecInvalid, message.clone()),
         available(initialized, observed, limits),
-        (conditions::PROGRESSING, State::False, "SpecInvalid", message),
+        (conditions::PROGRESSING, State::False, Reason::SpecInvalid, message),
     ];
     if initialized && !conditions::is_true(&status.conditions, conditions::INITIALIZED) {
         let text = "a node or a volume belongs to a cluster".to_owned();
-        updates.push((conditions::INITIALIZED, State::True, "Bootstrapped", text));
+        updates.push((conditions::INITIALIZED, State::True, Reason::Bootstrapped, text));
     }
     for (type_, state, reason, message) in updates {
-        let new = condition(type_, state, reason, message, generation, now);
+        let new = condition(type_, state, reason.as_str(), message, generation, now);
         set_condition(&mut status.conditions, new);
     }
     for type_ in conditions::ALL {
         if conditions::find(&status.conditions, type_).is_none() {
             let text = "not evaluated: the spec is invalid";
-            let new = condition(type_, State::Unknown, "SpecInvalid", text, generation, now);
+            let new = condition(
+                type_,
+                State::Unknown,
+                Reason::SpecInvalid.as_str(),
+                text,
+                generation,
+                now,
+            );
             status.conditions.push(new);
         }
     }
@@ -77,7 +86,14 @@ pub fn invalid(
 pub fn failed(cluster: &CrdbCluster, why: String, now: &Time) -> CrdbClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
-    let new = condition(conditions::DEGRADED, State::True, "ReconcileError", why, generation, now);
+    let new = condition(
+        conditions::DEGRADED,
+        State::True,
+        Reason::ReconcileError.as_str(),
+        why,
+        generation,
+        now,
+    );
     set_condition(&mut status.conditions, new);
     status
 }
@@ -112,7 +128,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         rows::keep_decommissions(&mut status.node_rows, &before.node_rows);
     }
     for (type_, state, reason, message) in inputs.conditions(&status, now) {
-        let new = condition(type_, state, reason, message, desired.generation, now);
+        let new = condition(type_, state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);
     }
     rows::truncate_rows(&mut status.node_rows, NODE_ROWS_MAX);
@@ -299,124 +315,35 @@ impl StatusInputs<'_> {
         let all = State::from(ready == wanted && wanted > 0);
         let (state, reason, text) = match &self.plan.halt {
             Some(halt) if halt.reason == HaltReason::SpecInvalid => {
-                (State::False, halt.reason.as_str(), halt.message.clone())
+                (State::False, halt.reason.into(), halt.message.clone())
             }
-            _ if self.desired.spec.reconcile == Reconcile::Paused => {
-                (all, "Paused", format!("{text}; spec.reconcile is Paused, nothing is changed"))
-            }
-            _ if self.plan.initialized && all == State::True => (all, "AllNodesReady", text),
+            _ if self.desired.spec.reconcile == Reconcile::Paused => (
+                all,
+                Reason::Paused,
+                format!("{text}; spec.reconcile is Paused, nothing is changed"),
+            ),
+            _ if self.plan.initialized && all == State::True => (all, Reason::AllNodesReady, text),
             _ if degraded.1 == State::True => {
                 (State::False, degraded.2, format!("{text}: {}", degraded.3))
             }
-            _ if !self.plan.initialized => (State::False, "Initializing", text),
-            _ => (all, "NotAllNodesReady", text),
+            _ if !self.plan.initialized => (State::False, Reason::Initializing, text),
+            _ => (all, Reason::NotAllNodesReady, text),
         };
         (conditions::READY, state, reason, text)
-    }
-
-    fn progressing(&self, ready: u32, wanted: u32) -> ConditionUpdate {
-        let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
-        // The condition has room for one reason, so those that block all progress come first.
-        if let Some(halt) = &self.plan.halt {
-            return update(State::False, halt.reason.as_str(), halt.message.clone());
-        }
-        if !self.outcome.applied.conflicts.is_empty() {
-            return update(State::False, "NameConflict", self.outcome.applied.conflicts.join("; "));
-        }
-        if self.desired.spec.reconcile == Reconcile::Paused {
-            return update(State::False, "Idle", "spec.reconcile is Paused".to_owned());
-        }
-        if let Step::ReplacePod { slot, .. } = self.step() {
-            return update(State::True, "Repairing", format!("replacing the pod of {slot}"));
-        }
-        if !self.plan.initialized {
-            let waiting = self.plan.waiting.clone();
-            let text = waiting.unwrap_or_else(|| "initializing the first node".to_owned());
-            return update(State::True, "Initializing", text);
-        }
-        if let Some(text) = self.all_stores_lost() {
-            return update(State::False, "NodeLost", text);
-        }
-        if let Some(decommission) = self.plan.decommissions.iter().find(|it| it.is_in_progress()) {
-            let text = format!("{}: {}", decommission.name(), decommission.message);
-            return update(State::True, "Decommissioning", text);
-        }
-        let joined = self.plan.slots.iter().filter(|p| self.member(&p.slot).is_some()).count();
-        if joined < self.plan.slots.len() {
-            let text = format!("{joined} of {} nodes have joined", self.plan.slots.len());
-            return update(State::True, "ScalingUp", text);
-        }
-        if let Some(text) = &self.plan.restarting {
-            return update(State::True, "Restarting", text.clone());
-        }
-        let outdated: Vec<String> = self.outdated_pods();
-        if !outdated.is_empty() {
-            return update(
-                State::False,
-                "Idle",
-                format!(
-                    "{} run with an outdated pod template until their pods are replaced: change \
-                     spec.upgrade.restartRequest for a rolling restart",
-                    outdated.join(", ")
-                ),
-            );
-        }
-        if !self.plan.drained.is_empty() {
-            let nodes: Vec<String> = self.plan.drained.iter().map(|id| format!("n{id}")).collect();
-            let text = format!("drained for maintenance: {}", nodes.join(", "));
-            return update(State::False, "Idle", text);
-        }
-        if ready < wanted {
-            let text = format!("{ready} of {wanted} nodes are ready");
-            return match self.lost_nodes().is_empty() {
-                true => update(State::True, "Restarting", text),
-                false => update(State::False, "Idle", format!("{text}: see Degraded")),
-            };
-        }
-        if !self.plan.decommissions.is_empty() {
-            let text = "a decommission is not progressing: see the condition Decommissioning";
-            return update(State::False, "Idle", text.to_owned());
-        }
-        update(State::False, "Idle", "everything is as declared".to_owned())
-    }
-
-    /// Computes the Decommissioning condition. A blocked decommission takes precedence over a
-    /// running one.
-    fn decommissioning(&self) -> ConditionUpdate {
-        let type_ = conditions::DECOMMISSIONING;
-        let decommissions = &self.plan.decommissions;
-        let Some(first) = decommissions.iter().map(|it| it.state).min() else {
-            return match self.plan.ignored.as_slice() {
-                [] => (type_, State::False, "None", "no decommission is pending".to_owned()),
-                ignored => {
-                    let text = format!(
-                        "entries of spec.decommission have no effect: {}",
-                        ignored.join("; ")
-                    );
-                    (type_, State::False, "StaleIntent", text)
-                }
-            };
-        };
-        let parts = decommissions.iter().map(|it| format!("{}: {}", it.name(), it.message));
-        let ignored = self.plan.ignored.iter().map(|text| format!("ignored: {text}"));
-        let text = parts.chain(ignored).collect::<Vec<_>>().join("; ");
-        (type_, State::True, first.as_str(), text)
-    }
-
-    fn outdated_pods(&self) -> Vec<String> {
-        let slots = self.plan.slots.iter().filter(|planned| {
-            self.pod(&planned.slot).is_some_and(|pod| pod.revision != planned.revision)
-        });
-        slots.map(|planned| planned.slot.to_string()).collect()
     }
 
     fn initialized(&self) -> ConditionUpdate {
         if self.plan.initialized {
             let id = self.plan.cluster_id.as_deref().unwrap_or("unknown");
-            return (conditions::INITIALIZED, State::True, "Bootstrapped", format!("cluster {id}"));
+            return (
+                conditions::INITIALIZED,
+                State::True,
+                Reason::Bootstrapped,
+                format!("cluster {id}"),
+            );
         }
         let text = self.plan.waiting.clone().unwrap_or_default();
-        (conditions::INITIALIZED, State::False, "WaitingForFirstNode", text)
+        (conditions::INITIALIZED, State::False, Reason::WaitingForFirstNode, text)
     }
 
     fn storage_ready(&self) -> ConditionUpdate {
@@ -440,21 +367,21 @@ impl StatusInputs<'_> {
                 "claims are being deleted and will be gone when their pods stop: {}",
                 leaving.join(", ")
             );
-            (State::False, "Terminating", text)
+            (State::False, Reason::Terminating, text)
         } else if !pending.is_empty() {
-            (State::False, "Pending", format!("not bound yet: {}", pending.join(", ")))
+            (State::False, Reason::Pending, format!("not bound yet: {}", pending.join(", ")))
         } else if !ephemeral.is_empty() {
             let text = format!("data is lost with the pod: {}", ephemeral.join(", "));
-            (State::True, "Ephemeral", text)
+            (State::True, Reason::Ephemeral, text)
         } else {
-            (State::True, "Bound", String::new())
+            (State::True, Reason::Bound, String::new())
         };
         (conditions::STORAGE_READY, state, reason, text)
     }
 
     fn certificates(&self) -> ConditionUpdate {
         let text = "tls.mode is Disabled: traffic is not encrypted, clients are not authenticated";
-        (conditions::CERTIFICATES_VALID, State::False, "Disabled", text.to_owned())
+        (conditions::CERTIFICATES_VALID, State::False, Reason::Disabled, text.to_owned())
     }
 }
 
@@ -463,15 +390,15 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
     let ready = ready_pods(observed);
     let update = |state, reason, text: String| (conditions::AVAILABLE, state, reason, text);
     if !initialized {
-        return update(State::False, "NoSQLEndpoint", "not initialized yet".to_owned());
+        return update(State::False, Reason::NoSQLEndpoint, "not initialized yet".to_owned());
     }
     if ready == 0 {
-        return update(State::False, "NoSQLEndpoint", "no node is ready for SQL".to_owned());
+        return update(State::False, Reason::NoSQLEndpoint, "no node is ready for SQL".to_owned());
     }
     match observed.view() {
         None => update(
             State::Unknown,
-            "Unknown",
+            Reason::Unknown,
             "no node responds to the operator; the database may still be serving".to_owned(),
         ),
         Some(view) if view.ranges.is_some_and(|ranges| ranges.unavailable > 0) => {
@@ -480,20 +407,20 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
             // seconds.
             if !view.is_outage() && observed.unavailable_for < limits.lease_failover {
                 let text = format!("{ready} nodes serve SQL; some ranges are acquiring new leases");
-                return update(State::True, "QuorumHealthy", text);
+                return update(State::True, Reason::QuorumHealthy, text);
             }
             let text = format!("{} of {} ranges have no quorum", ranges.unavailable, ranges.total);
-            update(State::False, "RangesUnavailable", text)
+            update(State::False, Reason::RangesUnavailable, text)
         }
         Some(ClusterView { ranges: Some(_), .. }) => update(
             State::True,
-            "QuorumHealthy",
+            Reason::QuorumHealthy,
             format!("{ready} nodes serve SQL, every range has a quorum"),
         ),
         // A ready node holds a valid liveness record, which takes a quorum.
         Some(ClusterView { ranges: None, .. }) => update(
             State::True,
-            "QuorumHealthy",
+            Reason::QuorumHealthy,
             format!("{ready} nodes serve SQL; the counts of ranges are not known"),
         ),
     }

@@ -4,45 +4,46 @@ use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
 
 use super::inputs::ConditionUpdate;
+use crate::reason::Reason;
 
 const NO_COUNTS: &str = "no node reported counts of ranges";
 
 pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
     let Some(ranges) = &status.ranges else {
-        return (FULLY_REPLICATED, State::Unknown, "Unknown", NO_COUNTS.to_owned());
+        return (FULLY_REPLICATED, State::Unknown, Reason::Unknown, NO_COUNTS.to_owned());
     };
     if ranges.under_replicated + ranges.unavailable == 0 {
         let text = format!("{} ranges have all their replicas", ranges.total);
-        return (FULLY_REPLICATED, State::True, "AllReplicated", text);
+        return (FULLY_REPLICATED, State::True, Reason::AllReplicated, text);
     }
     let mut text = format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total);
     let lacking =
         |row: &ZoneStatus| (row.under_replicated > 0).then(|| row.under_replicated.to_string());
     text.extend(list_findings(status, lacking).map(|zones| format!(" ({zones})")));
-    (FULLY_REPLICATED, State::False, "UnderReplicated", text)
+    (FULLY_REPLICATED, State::False, Reason::UnderReplicated, text)
 }
 
 pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
     let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
     if let Some(text) = list_findings(status, unsatisfiable_reason) {
-        return update(State::False, "Unsatisfiable", text);
+        return update(State::False, Reason::Unsatisfiable, text);
     }
     let Some(ranges) = &status.ranges else {
-        return update(State::Unknown, "Unknown", NO_COUNTS.to_owned());
+        return update(State::Unknown, Reason::Unknown, NO_COUNTS.to_owned());
     };
     if let Some(text) = list_findings(status, violations) {
-        return update(State::False, "Violating", text);
+        return update(State::False, Reason::Violating, text);
     }
     if ranges.constraint_violations > 0 {
         let text = "some replicas violate the constraints of their zone configurations";
-        return update(State::False, "Violating", text.to_owned());
+        return update(State::False, Reason::Violating, text.to_owned());
     }
     if let Some(text) = list_findings(status, unknown_reason) {
-        return update(State::Unknown, "Unknown", text);
+        return update(State::Unknown, Reason::Unknown, text);
     }
     let remarks =
         list_findings(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
-    update(State::True, "Satisfied", remarks.unwrap_or_default())
+    update(State::True, Reason::Satisfied, remarks.unwrap_or_default())
 }
 
 fn unsatisfiable_reason(row: &ZoneStatus) -> Option<String> {

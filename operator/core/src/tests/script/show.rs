@@ -38,7 +38,7 @@ pub(super) fn show(plan: &Plan) -> String {
         ));
     }
     if let Some(halt) = &plan.halt {
-        lines.push(format!("halt {}: {}", halt.reason.as_str(), halt.message));
+        lines.push(format!("halt {:?}: {}", halt.reason, halt.message));
     }
     lines.extend(plan.drained.iter().map(|node| format!("drained: n{node}")));
     lines.extend(plan.restarting.iter().map(|text| format!("restarting: {text}")));

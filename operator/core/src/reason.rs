@@ -1,0 +1,96 @@
+//! The reasons of conditions. Users match on them, so none is ever renamed or removed.
+
+use crdb_api::v1alpha1::DecommissionState;
+
+macro_rules! reasons {
+    ($($name:ident),+ $(,)?) => {
+        /// The reason of a condition. `docs/troubleshooting.md` explains each.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Reason {
+            $($name),+
+        }
+
+        impl Reason {
+            /// Returns the reason as it appears in the API.
+            pub(crate) fn as_str(self) -> &'static str {
+                match self {
+                    $(Reason::$name => stringify!($name)),+
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    AllNodesReady,
+    AllReplicated,
+    AsExpected,
+    AwaitingFinalize,
+    Blocked,
+    BootstrapVolumeLost,
+    Bootstrapped,
+    Bound,
+    BudgetAvailable,
+    BudgetSpent,
+    ContainerConfigError,
+    CrashLooping,
+    Decommissioning,
+    Disabled,
+    DrainingLeases,
+    Ephemeral,
+    EvictionBlocked,
+    Idle,
+    ImagePullFailed,
+    Initializing,
+    MovingReplicas,
+    NameConflict,
+    NoBudget,
+    NoReadyEndpoints,
+    NoSQLEndpoint,
+    NodeDown,
+    NodeLost,
+    None,
+    NotAllNodesReady,
+    OutOfMemory,
+    Paused,
+    Pending,
+    PodUnschedulable,
+    Preflight,
+    ProxyFailing,
+    QuorumHealthy,
+    RangesUnavailable,
+    Ready,
+    ReconcileError,
+    ReducedCapacity,
+    RemovingSlot,
+    Repairing,
+    Restarting,
+    Satisfied,
+    ScalingUp,
+    SpecInvalid,
+    StaleIntent,
+    StaleVolume,
+    Stalled,
+    Switching,
+    Terminating,
+    UnderReplicated,
+    Unknown,
+    Unsatisfiable,
+    Violating,
+    VolumePending,
+    WaitingForFirstNode,
+}
+
+impl From<DecommissionState> for Reason {
+    fn from(state: DecommissionState) -> Reason {
+        match state {
+            DecommissionState::Blocked => Reason::Blocked,
+            DecommissionState::Stalled => Reason::Stalled,
+            DecommissionState::AwaitingFinalize => Reason::AwaitingFinalize,
+            DecommissionState::DrainingLeases => Reason::DrainingLeases,
+            DecommissionState::MovingReplicas => Reason::MovingReplicas,
+            DecommissionState::RemovingSlot => Reason::RemovingSlot,
+            DecommissionState::Preflight => Reason::Preflight,
+        }
+    }
+}

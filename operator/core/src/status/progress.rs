@@ -1,0 +1,110 @@
+//! The Progressing and Decommissioning conditions, which say what the operator is doing.
+
+use crdb_api::conditions::{self, State};
+use crdb_api::v1alpha1::Reconcile;
+
+use super::inputs::{ConditionUpdate, StatusInputs};
+use crate::plan::Step;
+use crate::reason::Reason;
+
+impl StatusInputs<'_> {
+    pub(super) fn progressing(&self, ready: u32, wanted: u32) -> ConditionUpdate {
+        let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
+        // The condition has room for one reason, so those that block all progress come first.
+        if let Some(halt) = &self.plan.halt {
+            return update(State::False, halt.reason.into(), halt.message.clone());
+        }
+        if !self.outcome.applied.conflicts.is_empty() {
+            return update(
+                State::False,
+                Reason::NameConflict,
+                self.outcome.applied.conflicts.join("; "),
+            );
+        }
+        if self.desired.spec.reconcile == Reconcile::Paused {
+            return update(State::False, Reason::Idle, "spec.reconcile is Paused".to_owned());
+        }
+        if let Step::ReplacePod { slot, .. } = self.step() {
+            return update(State::True, Reason::Repairing, format!("replacing the pod of {slot}"));
+        }
+        if !self.plan.initialized {
+            let waiting = self.plan.waiting.clone();
+            let text = waiting.unwrap_or_else(|| "initializing the first node".to_owned());
+            return update(State::True, Reason::Initializing, text);
+        }
+        if let Some(text) = self.all_stores_lost() {
+            return update(State::False, Reason::NodeLost, text);
+        }
+        if let Some(decommission) = self.plan.decommissions.iter().find(|it| it.is_in_progress()) {
+            let text = format!("{}: {}", decommission.name(), decommission.message);
+            return update(State::True, Reason::Decommissioning, text);
+        }
+        let joined = self.plan.slots.iter().filter(|p| self.member(&p.slot).is_some()).count();
+        if joined < self.plan.slots.len() {
+            let text = format!("{joined} of {} nodes have joined", self.plan.slots.len());
+            return update(State::True, Reason::ScalingUp, text);
+        }
+        if let Some(text) = &self.plan.restarting {
+            return update(State::True, Reason::Restarting, text.clone());
+        }
+        let outdated: Vec<String> = self.outdated_pods();
+        if !outdated.is_empty() {
+            return update(
+                State::False,
+                Reason::Idle,
+                format!(
+                    "{} run with an outdated pod template until their pods are replaced: change \
+                     spec.upgrade.restartRequest for a rolling restart",
+                    outdated.join(", ")
+                ),
+            );
+        }
+        if !self.plan.drained.is_empty() {
+            let nodes: Vec<String> = self.plan.drained.iter().map(|id| format!("n{id}")).collect();
+            let text = format!("drained for maintenance: {}", nodes.join(", "));
+            return update(State::False, Reason::Idle, text);
+        }
+        if ready < wanted {
+            let text = format!("{ready} of {wanted} nodes are ready");
+            return match self.lost_nodes().is_empty() {
+                true => update(State::True, Reason::Restarting, text),
+                false => update(State::False, Reason::Idle, format!("{text}: see Degraded")),
+            };
+        }
+        if !self.plan.decommissions.is_empty() {
+            let text = "a decommission is not progressing: see the condition Decommissioning";
+            return update(State::False, Reason::Idle, text.to_owned());
+        }
+        update(State::False, Reason::Idle, "everything is as declared".to_owned())
+    }
+
+    /// Computes the Decommissioning condition. A blocked decommission takes precedence over a
+    /// running one.
+    pub(super) fn decommissioning(&self) -> ConditionUpdate {
+        let type_ = conditions::DECOMMISSIONING;
+        let decommissions = &self.plan.decommissions;
+        let Some(first) = decommissions.iter().map(|it| it.state).min() else {
+            return match self.plan.ignored.as_slice() {
+                [] => (type_, State::False, Reason::None, "no decommission is pending".to_owned()),
+                ignored => {
+                    let text = format!(
+                        "entries of spec.decommission have no effect: {}",
+                        ignored.join("; ")
+                    );
+                    (type_, State::False, Reason::StaleIntent, text)
+                }
+            };
+        };
+        let parts = decommissions.iter().map(|it| format!("{}: {}", it.name(), it.message));
+        let ignored = self.plan.ignored.iter().map(|text| format!("ignored: {text}"));
+        let text = parts.chain(ignored).collect::<Vec<_>>().join("; ");
+        (type_, State::True, first.into(), text)
+    }
+
+    fn outdated_pods(&self) -> Vec<String> {
+        let slots = self.plan.slots.iter().filter(|planned| {
+            self.pod(&planned.slot).is_some_and(|pod| pod.revision != planned.revision)
+        });
+        slots.map(|planned| planned.slot.to_string()).collect()
+    }
+}
