@@ -31,6 +31,11 @@ pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Standard label: the larger application.
 pub const LABEL_PART_OF: &str = "app.kubernetes.io/part-of";
 
+/// Standard label: the zone of a machine.
+pub const LABEL_TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
+/// Standard label: the region of a machine.
+pub const LABEL_TOPOLOGY_REGION: &str = "topology.kubernetes.io/region";
+
 /// Value of [`LABEL_NAME`] on objects of a cluster.
 pub const APP_NAME: &str = "crdb";
 /// Value of [`LABEL_COMPONENT`] on a database node's objects.

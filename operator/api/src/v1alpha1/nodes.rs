@@ -8,6 +8,11 @@ use kube::KubeSchema;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 
+/// Standard label: the zone of a machine.
+pub const LABEL_TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
+/// Standard label: the region of a machine.
+pub const LABEL_TOPOLOGY_REGION: &str = "topology.kubernetes.io/region";
+
 /// The pattern of a non-negative Kubernetes quantity.
 const QUANTITY_PATTERN: &str =
     r"^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$";
@@ -254,6 +259,13 @@ pub struct Pool {
 }
 
 impl Pool {
+    /// Returns the label and value that the pool's machines must have: its zone, or else its
+    /// region.
+    pub fn machine_label(&self) -> Option<(&'static str, &str)> {
+        let zone = self.zone.as_deref().map(|zone| (LABEL_TOPOLOGY_ZONE, zone));
+        zone.or(self.region.as_deref().map(|region| (LABEL_TOPOLOGY_REGION, region)))
+    }
+
     /// The value of `--locality`; empty when the pool names neither region nor zone.
     pub fn locality(&self) -> String {
         let tiers = [("region", &self.region), ("zone", &self.zone)];

@@ -9,6 +9,7 @@
 //!    node.
 //! 3. Scaling changes no existing pod template.
 
+mod affinity;
 mod balancer;
 mod network;
 mod object;

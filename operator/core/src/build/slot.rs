@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 
 use crdb_api::keys;
 use crdb_api::names::{self, HTTP_PORT, RPC_PORT, SQL_PORT, SlotName};
-use crdb_api::v1alpha1::{HostAntiAffinity, Pool};
+use crdb_api::v1alpha1::Pool;
 use k8s_openapi::DeepMerge as _;
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
     StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    Affinity, Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction,
-    LocalObjectReference, NodeAffinity, NodeSelector, NodeSelectorRequirement, NodeSelectorTerm,
-    PersistentVolumeClaim, PersistentVolumeClaimSpec, PodAffinityTerm, PodAntiAffinity,
-    PodSecurityContext, PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile,
-    SecurityContext, Volume, VolumeMount, VolumeResourceRequirements, WeightedPodAffinityTerm,
+    Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction,
+    LocalObjectReference, PersistentVolumeClaim, PersistentVolumeClaimSpec, PodSecurityContext,
+    PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile, SecurityContext, Volume,
+    VolumeMount, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
+use super::affinity::add_placement;
 use crate::node_pod::{CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 use crate::quantity;
 use crate::validate::Desired;
@@ -171,7 +171,6 @@ fn pod_template(
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            affinity: Some(affinity(desired, pool)),
             automount_service_account_token: Some(false),
             containers: vec![container(desired, pool, slot)],
             enable_service_links: Some(false),
@@ -192,6 +191,7 @@ fn pod_template(
     };
     template.merge_from(desired.pod_overlay.clone());
     if let Some(spec) = &mut template.spec {
+        add_placement(spec.affinity.get_or_insert_default(), desired, pool);
         // Users cannot set a security context: their containers are as restricted as the node's.
         let added = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
         for container in added.filter(|container| container.name != CONTAINER) {
@@ -335,46 +335,4 @@ fn cache_size(resources: Option<&ResourceRequirements>) -> String {
         Some(bytes) => format!("{}MiB", (bytes / 4 / (1024 * 1024)).max(1)),
         None => CACHE_DEFAULT.to_owned(),
     }
-}
-
-fn affinity(desired: &Desired, pool: &Pool) -> Affinity {
-    let place = match (&pool.zone, &pool.region) {
-        (Some(zone), _) => Some(("topology.kubernetes.io/zone", zone)),
-        (None, Some(region)) => Some(("topology.kubernetes.io/region", region)),
-        (None, None) => None,
-    };
-    let node_affinity = place.map(|(key, value)| NodeAffinity {
-        required_during_scheduling_ignored_during_execution: Some(NodeSelector {
-            node_selector_terms: vec![NodeSelectorTerm {
-                match_expressions: Some(vec![NodeSelectorRequirement {
-                    key: key.to_owned(),
-                    operator: "In".to_owned(),
-                    values: Some(vec![value.clone()]),
-                }]),
-                match_fields: None,
-            }],
-        }),
-        ..NodeAffinity::default()
-    });
-    let apart = PodAffinityTerm {
-        label_selector: Some(LabelSelector {
-            match_labels: Some(keys::node_selector(&desired.name)),
-            ..LabelSelector::default()
-        }),
-        topology_key: "kubernetes.io/hostname".to_owned(),
-        ..PodAffinityTerm::default()
-    };
-    let pod_anti_affinity = match desired.spec.host_anti_affinity() {
-        HostAntiAffinity::Required => PodAntiAffinity {
-            required_during_scheduling_ignored_during_execution: Some(vec![apart]),
-            ..PodAntiAffinity::default()
-        },
-        HostAntiAffinity::Preferred => PodAntiAffinity {
-            preferred_during_scheduling_ignored_during_execution: Some(vec![
-                WeightedPodAffinityTerm { weight: 100, pod_affinity_term: apart },
-            ]),
-            ..PodAntiAffinity::default()
-        },
-    };
-    Affinity { node_affinity, pod_affinity: None, pod_anti_affinity: Some(pod_anti_affinity) }
 }

@@ -13,7 +13,8 @@
 //!
 //! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
 //! of one that fails at the API server); `status`, or its parts `conditions`, `rows`, `numbers` and
-//! `running`; `object` and `objects`; `record` (the status written before a step).
+//! `running`; `objects`, `object`, or a `part` of it at a JSON pointer; `record` (the status written
+//! before a step).
 
 mod balancer;
 mod show;
@@ -127,6 +128,10 @@ impl goldenscript::Runner for Scenario {
             ("running", []) => return Ok(serde_yaml::to_string(&self.status.version)?),
             ("conditions", []) => return Ok(self.conditions()),
             ("object", [kind, name]) => return self.object(kind, name),
+            ("part", [kind, name, pointer]) => {
+                let object: Value = serde_yaml::from_str(&self.object(kind, name)?)?;
+                return Ok(serde_yaml::to_string(&object.pointer(pointer))?);
+            }
             ("objects", []) => return self.objects(),
             (name, words) => return Err(format!("unknown: {name} {words:?}").into()),
         }
