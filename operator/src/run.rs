@@ -8,8 +8,8 @@ use anyhow::Context as _;
 use crdb_operator_core::Limits;
 use crdb_operator_core::build::OperatorIdentity;
 use futures::future::join_all;
-use kube::Client;
 use kube::runtime::events::Reporter;
+use kube::{Client, Config};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +24,7 @@ use crate::telemetry::Metrics;
 /// Runs until a signal arrives or one of the parts fails.
 pub(crate) async fn run(options: RunOptions, limits: &Limits) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
-    let client = Client::try_default().await.context("no access to the Kubernetes API")?;
+    let client = connect().await.context("no access to the Kubernetes API")?;
     let metrics = Metrics::new();
     let ready = Arc::new(AtomicBool::new(false));
     let state = HttpState { ready: ready.clone(), metrics: metrics.clone() };
@@ -46,6 +46,14 @@ pub(crate) async fn run(options: RunOptions, limits: &Limits) -> anyhow::Result<
     };
     let (served, led, signalled) = tokio::join!(served, lead, signals);
     served.and(led).and(signalled)
+}
+
+async fn connect() -> anyhow::Result<Client> {
+    let mut config = Config::infer().await?;
+    // The client would retry a refused request for minutes, long after the plan behind it has
+    // become stale. A reconcile is requeued instead, and plans again.
+    config.default_retry = false;
+    Ok(Client::try_from(config)?)
 }
 
 async fn wait_for_signal(stop: &CancellationToken) -> anyhow::Result<()> {

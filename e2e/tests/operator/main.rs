@@ -15,6 +15,7 @@ mod database;
 mod decommission;
 mod deletion;
 mod drift;
+mod eviction;
 mod fixture;
 mod idle;
 mod interrupted;

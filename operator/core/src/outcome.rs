@@ -14,6 +14,8 @@ pub struct Outcome {
     pub applied: Applied,
     /// The error of the step, once it has failed often enough to be reported.
     pub step_error: Option<String>,
+    /// The API server's message, if a disruption budget refused the step's eviction.
+    pub refused_eviction: Option<String>,
     /// The result of changing the zone configurations.
     pub zone_configs: ZoneConfigOutcome,
 }

@@ -62,6 +62,9 @@ pub(super) enum StepError {
     /// No node is reachable.
     #[error("no database node responds")]
     NoGateway,
+    /// A disruption budget refused an eviction. That is reported as a wait, not as a failure.
+    #[error("{0}")]
+    EvictionRefused(String),
     /// A precondition of the planned deletion does not hold.
     #[error("nothing is deleted: {0}")]
     PreconditionFailed(String),

@@ -45,7 +45,12 @@ impl StatusInputs<'_> {
             return update(State::True, Reason::ScalingUp, text);
         }
         if let Some(text) = &self.plan.restarting {
-            return update(State::True, Reason::Restarting, text.clone());
+            let refused = self.outcome.refused_eviction.as_ref();
+            let text = refused.map_or_else(
+                || text.clone(),
+                |why| format!("{text}, but a disruption budget refuses the eviction: {why}"),
+            );
+            return update(State::True, Reason::Restarting, text);
         }
         let outdated: Vec<String> = self.outdated_pods();
         if !outdated.is_empty() {

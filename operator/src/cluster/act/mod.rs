@@ -51,10 +51,14 @@ pub(super) async fn act(
         true => update_nodes(ctx, object, observed, plan).await?,
         false => None,
     };
+    let (error, refused_eviction) = match error {
+        Some(StepError::EvictionRefused(message)) => (None, Some(message)),
+        error => (error, None),
+    };
     let zone_configs = zone_configs::write(ctx, desired, observed, &plan.zone_configs).await;
     let persistent = ctx.clusters.with(object.key, |state| state.is_failing_persistently());
     let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
-    Ok((Outcome { applied, step_error, zone_configs }, error))
+    Ok((Outcome { applied, step_error, refused_eviction, zone_configs }, error))
 }
 
 /// Applies the objects, unless the same ones were applied recently and none has changed since.

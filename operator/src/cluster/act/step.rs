@@ -17,8 +17,9 @@ use crdb_operator_core::plan::Step;
 use crdb_operator_core::preconditions;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
-use kube::api::{Api, DeleteParams, EvictParams, Preconditions};
+use kube::api::{Api, PostParams, Preconditions};
 use kube::{Client, ResourceExt as _};
+use serde_json::{Value, json};
 
 use super::apply::{delete, delete_if};
 use crate::admin::{NodeAddress, NodeAdmin};
@@ -101,17 +102,23 @@ impl StepExecutor<'_> {
         all
     }
 
-    /// Evicts a pod if the disruption budget allows it. Otherwise the next reconcile tries again.
+    /// Evicts a pod if it still has the given UID and the disruption budget allows it.
     async fn evict(&self, name: &str, uid: &str) -> Result<(), StepError> {
-        let seen = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
-        let delete = DeleteParams { preconditions: Some(seen), ..DeleteParams::default() };
-        let params = EvictParams { delete_options: Some(delete), ..EvictParams::default() };
+        // `Api::evict` misspells `deleteOptions`, so the API server would ignore the precondition.
+        let eviction = json!({
+            "apiVersion": "policy/v1",
+            "kind": "Eviction",
+            "metadata": {"name": name},
+            "deleteOptions": {"preconditions": {"uid": uid}},
+        });
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), self.namespace);
-        match pods.evict(name, &params).await {
+        let params = PostParams::default();
+        match pods.create_subresource::<_, Value>("eviction", name, &params, &eviction).await {
             Ok(_) => Ok(()),
-            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409 | 429) => {
-                tracing::debug!(name, %status, "the eviction was refused; retrying later");
-                Ok(())
+            // The pod is gone or was replaced.
+            Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
+            Err(kube::Error::Api(status)) if status.code == 429 => {
+                Err(StepError::EvictionRefused(status.message))
             }
             Err(error) => Err(error.into()),
         }
