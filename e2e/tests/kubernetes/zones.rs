@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::CrdbClusterStatus;
-use crdb_api::{keys, names};
+use crdb_api::{conditions, keys, names};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service, ServiceAccount};
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 
 use crate::fixture::{
     InNamespace as _, apply, environment, eventually, get, kubectl, list, make_namespace, settled,
-    step, with_diagnostics,
+    step, until, with_diagnostics,
 };
 use crate::installation::{self, image};
 use crate::schedule::Access;
@@ -57,6 +57,10 @@ fn run(access: Access, test: impl FnOnce() -> Result<()>) -> Result<()> {
         }
         step("the three-zone database is available", || settled(NAMESPACE, NAME))?;
         step("every range has three replicas", replicated)?;
+        // The disruption budget changes once more when it opens.
+        until(NAMESPACE, NAME, "allows evictions", |status| {
+            conditions::is_true(&status.conditions, conditions::EVICTION_ALLOWED)
+        })?;
         test()
     })
 }

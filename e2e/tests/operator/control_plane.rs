@@ -88,7 +88,9 @@ impl SharedControlPlane {
 
 async fn client(kubeconfig: &Path) -> Result<Client> {
     let config = Kubeconfig::read_from(kubeconfig)?;
-    let config = Config::from_custom_kubeconfig(config, &KubeConfigOptions::default()).await?;
+    let mut config = Config::from_custom_kubeconfig(config, &KubeConfigOptions::default()).await?;
+    // Tests need to see refused evictions.
+    config.default_retry = false;
     Ok(Client::try_from(config)?)
 }
 

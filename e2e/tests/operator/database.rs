@@ -49,6 +49,8 @@ pub(crate) struct State {
     last_node_id: u32,
     /// Pods whose machine is unreachable.
     cut_off: BTreeSet<String>,
+    /// The number of ranges that are reported as under-replicated.
+    pub(crate) under_replicated: u64,
     /// The membership and decommission state.
     pub(crate) memberships: Memberships,
     servers: JoinSet<Result<(), tonic::transport::Error>>,
@@ -311,7 +313,11 @@ impl Admin for Node {
         response.initialized = true;
         response.nodes = nodes;
         response.active_version = "v0.1".to_owned();
-        response.ranges = Some(RangeCounts { total: 6, ..RangeCounts::default() });
+        response.ranges = Some(RangeCounts {
+            total: 6,
+            under_replicated: state.under_replicated,
+            ..RangeCounts::default()
+        });
         Ok(Response::new(response))
     }
 

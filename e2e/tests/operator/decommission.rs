@@ -61,6 +61,7 @@ async fn one_command_decommissions_any_node() -> Result<()> {
     fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-a-3-0", "prod-a-4-0"]).await?;
     let status = fixture.settled("prod").await?;
     assert_eq!(status.nodes.as_ref().map(|nodes| (nodes.desired, nodes.ready)), Some((3, 3)));
+    fixture.wait_for_controllers().await?;
     assert_eq!(budget(&fixture).await?, Some(IntOrString::Int(2)));
     assert!(
         fixture.names::<PersistentVolumeClaim>().await?.contains(&"data-prod-a-2-0".to_owned())

@@ -301,7 +301,8 @@ impl Fixture {
                 let status = budget.status.unwrap_or_default();
                 let current = status.observed_generation == budget.metadata.generation;
                 let healthy = json!(status.current_healthy) == json!(sets.len());
-                ensure!(current && healthy, "{status:?}");
+                let open = status.disruptions_allowed == Some(1);
+                ensure!(current && healthy && open, "{status:?}");
             }
             Ok(())
         })

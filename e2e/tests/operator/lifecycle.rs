@@ -38,6 +38,7 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
     assert_eq!(calls.len(), 1, "{calls:?}");
     assert_eq!(calls[0].pod, "prod-a-1-0");
 
+    fixture.wait_for_controllers().await?;
     let budget = fixture.api::<PodDisruptionBudget>().get("prod-crdb").await?;
     let available = budget.spec.and_then(|spec| spec.min_available);
     assert_eq!(available, Some(IntOrString::Int(2)));

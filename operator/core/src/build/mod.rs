@@ -44,7 +44,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
         apply.push(Object::NetworkPolicy(Box::new(network::network_policy(desired, operator))));
     }
     if plan.has_budget() {
-        apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan.members))));
+        apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan))));
     }
     apply.extend(balancer::objects(desired, plan, operator));
     let mut keep: Vec<(Kind, String)> = apply.iter().map(Object::id).collect();
@@ -85,11 +85,14 @@ fn service_account(desired: &Desired) -> ServiceAccount {
     }
 }
 
-/// Builds the disruption budget, which allows one eviction at a time. A decommissioning node is not
-/// Ready but still votes, so `members` includes it.
-fn budget(desired: &Desired, members: usize) -> PodDisruptionBudget {
+/// Builds the disruption budget, which allows one eviction or none. A decommissioning node is not
+/// Ready but still votes, so it counts as a member.
+fn budget(desired: &Desired, plan: &Plan) -> PodDisruptionBudget {
     let name = crdb_api::names::cluster_object(&desired.name);
-    let available = i32::try_from(members - 1).unwrap_or(i32::MAX);
+    let spare = usize::from(plan.closed_budget.is_none());
+    let available = i32::try_from(plan.members - spare).unwrap_or(i32::MAX);
+    let evicts_unready = plan.closed_budget.as_ref().is_some_and(|closed| closed.evicts_unready);
+    let policy = if evicts_unready { "AlwaysAllow" } else { "IfHealthyBudget" };
     PodDisruptionBudget {
         metadata: cluster_metadata(desired, name),
         spec: Some(PodDisruptionBudgetSpec {
@@ -98,7 +101,7 @@ fn budget(desired: &Desired, members: usize) -> PodDisruptionBudget {
                 match_labels: Some(keys::node_selector(&desired.name)),
                 ..LabelSelector::default()
             }),
-            unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
+            unhealthy_pod_eviction_policy: Some(policy.to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),
         status: None,

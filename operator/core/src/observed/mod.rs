@@ -61,6 +61,8 @@ pub struct Observed {
     pub unavailable_for: Duration,
     /// The address that the cloud provider assigned to the SQL Service.
     pub external_address: Option<String>,
+    /// The number of evictions that the nodes' disruption budget currently allows.
+    pub disruptions_allowed: Option<i32>,
     /// The state of the load balancer.
     pub balancer: BalancerView,
     /// The zone configurations, or `None` if they could not be read.

@@ -63,6 +63,8 @@ pub struct Plan {
     pub drained: Vec<u32>,
     /// The progress message of a rolling restart.
     pub restarting: Option<String>,
+    /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.
+    pub closed_budget: Option<ClosedBudget>,
     /// The planned load balancer.
     pub balancer: BalancerPlan,
     /// The changes to zone configurations.
@@ -102,6 +104,15 @@ pub struct PlannedSlot {
     pub slot: SlotName,
     /// The pod template revision that the spec calls for.
     pub revision: String,
+}
+
+/// A disruption budget that allows no eviction of a ready pod.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClosedBudget {
+    /// The event that opens the budget, for the status.
+    pub until: String,
+    /// Whether the one pod that is not Ready may be evicted all the same.
+    pub evicts_unready: bool,
 }
 
 /// The reason why a reconcile must change nothing.

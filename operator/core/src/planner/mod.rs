@@ -15,6 +15,7 @@
 //! decommission  advance or cancel a decommission
 //! maintenance   drain or undrain a node
 //! restart       restart the next pod of a rolling restart
+//! eviction      close the disruption budget while the cluster cannot spare a node
 //! balancer      choose the target of the SQL Service, and configure the proxies
 //! zone_configs  write and discard zone configurations
 //! ```
@@ -31,6 +32,7 @@
 mod balancer;
 mod claims;
 mod decommission;
+mod eviction;
 mod identity;
 mod loss;
 mod maintenance;
@@ -82,6 +84,7 @@ pub fn plan(
     decommission::plan_decommissions(desired, status, observed, &mut plan);
     maintenance::plan_maintenance(desired, status, observed, &mut plan);
     restart::plan_restart(desired, observed, &mut plan);
+    plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
     plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
     plan.requeue_after = requeue_after(desired, observed, &plan, limits);
@@ -131,7 +134,10 @@ fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &L
     let soon = plan.step != Step::None || (!plan.initialized && all_running(plan, observed));
     let active = plan.restarting.is_some()
         || plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
-    let waiting = !plan.initialized || !all_ready(plan, observed) || !observed.is_healthy();
+    let waiting = !plan.initialized
+        || !all_ready(plan, observed)
+        || !observed.is_healthy()
+        || plan.closed_budget.is_some();
     let blocked = !plan.decommissions.is_empty() || !desired.spec.maintenance.is_empty();
     let delays = [
         (soon, limits.requeue_soon),

@@ -19,19 +19,32 @@ impl StatusInputs<'_> {
         if !self.plan.has_budget() {
             return (EVICTION_ALLOWED, State::True, Reason::NoBudget, String::new());
         }
-        if usize::try_from(ready_pods(self.observed)).is_ok_and(|n| n >= self.plan.members) {
+        let all_ready =
+            usize::try_from(ready_pods(self.observed)).is_ok_and(|n| n >= self.plan.members);
+        let until = if !all_ready {
+            let members =
+                rows.iter().filter(|row| row.membership != Some(Membership::Decommissioned));
+            let awaited: Vec<String> =
+                members.filter(|row| !row.ready).map(describe_eviction_blocker).collect();
+            awaited.join(" and ")
+        } else if self.plan.read_only {
+            // A paused operator leaves the budget as it was.
+            if self.observed.disruptions_allowed != Some(0) {
+                return (EVICTION_ALLOWED, State::True, Reason::BudgetAvailable, String::new());
+            }
+            "spec.reconcile is Enabled".to_owned()
+        } else if let Some(closed) = &self.plan.closed_budget {
+            closed.until.clone()
+        } else {
             return (EVICTION_ALLOWED, State::True, Reason::BudgetAvailable, String::new());
-        }
+        };
         let blocked_after = self.limits.eviction_blocked_after;
         let before = conditions::find(&self.before.conditions, EVICTION_ALLOWED);
         let blocked = before.is_some_and(|before| {
             before.status == State::False.as_str()
                 && has_elapsed(&before.last_transition_time, now, blocked_after)
         });
-        let members = rows.iter().filter(|row| row.membership != Some(Membership::Decommissioned));
-        let awaited: Vec<String> =
-            members.filter(|row| !row.ready).map(describe_eviction_blocker).collect();
-        let text = format!("evictions (kubectl drain) wait until {}", awaited.join(" and "));
+        let text = format!("evictions (kubectl drain) wait until {until}");
         let reason = if blocked { Reason::EvictionBlocked } else { Reason::BudgetSpent };
         (EVICTION_ALLOWED, State::False, reason, text)
     }

@@ -62,6 +62,8 @@ pub(super) async fn read_objects(
     record_owned(owned, cluster, Kind::StatefulSet, &sets);
 
     observed.external_address = external_address(&services, cluster);
+    let budget = budgets.iter().find(|it| it.name_any() == names::cluster_object(cluster.name));
+    observed.disruptions_allowed = budget.and_then(|it| it.status.as_ref()?.disruptions_allowed);
     let pods = list::<Pod>(client, cluster).await?;
     let now = now();
     observed.balancer = balancer::view(cluster.name, &services, &pods);

@@ -49,7 +49,7 @@ impl Scenario {
     fn balancer_reconcile(&mut self) -> Result<String, Box<dyn Error>> {
         self.reconcile()?;
         let (plan, keep) = (self.compute_plan()?.1, self.build_objects()?.keep);
-        let conditions = self.conditions();
+        let conditions = self.conditions("");
         let condition = conditions.lines().find(|line| line.starts_with("LoadBalancerReady"));
         let mut text = format!("{}\n", condition.unwrap_or_default());
         let (owned, view) = (&mut self.observed.owned, &mut self.observed.balancer);

@@ -126,7 +126,8 @@ impl goldenscript::Runner for Scenario {
             ("rows", []) => return Ok(serde_yaml::to_string(&self.status.node_rows)?),
             ("numbers", []) => return Ok(serde_yaml::to_string(&self.status.pools)?),
             ("running", []) => return Ok(serde_yaml::to_string(&self.status.version)?),
-            ("conditions", []) => return Ok(self.conditions()),
+            ("conditions", []) => return Ok(self.conditions("")),
+            ("condition", [type_]) => return Ok(self.conditions(type_)),
             ("object", [kind, name]) => return self.object(kind, name),
             ("part", [kind, name, pointer]) => {
                 let object: Value = serde_yaml::from_str(&self.object(kind, name)?)?;
@@ -514,9 +515,10 @@ impl Scenario {
         text
     }
 
-    fn conditions(&self) -> String {
+    /// Prints the conditions whose type begins with `prefix`.
+    fn conditions(&self, prefix: &str) -> String {
         let mut text = String::new();
-        for c in &self.status.conditions {
+        for c in self.status.conditions.iter().filter(|it| it.type_.starts_with(prefix)) {
             let since = c.last_transition_time.0.as_second();
             writeln!(text, "{}={} {} @{since} {}", c.type_, c.status, c.reason, c.message)
                 .expect("writing to a String cannot fail");
