@@ -176,6 +176,19 @@ impl Database {
         self.stop(pod);
     }
 
+    /// Empties the volume of a running pod and stops its process.
+    pub(crate) fn wipe(&self, pod: &str) {
+        let key = self.state().running.get(pod).map(|running| running.store.clone());
+        let key = key.expect("the pod is running");
+        let mut state = self.state();
+        let mut store = state.stores.remove(&key).expect("a running pod has a store");
+        store.silent_since = now();
+        state.stores.insert(format!("wiped-{key}"), store);
+        drop(state);
+        self.stop(pod);
+        self.changed.notify_one();
+    }
+
     /// Backdates the last heartbeat of every stopped node by `by`.
     pub(crate) fn backdate_heartbeats(&self, by: Duration) {
         let by = u64::try_from(by.as_nanos()).unwrap_or(0);

@@ -139,3 +139,23 @@ async fn the_node_of_a_deleted_volume_is_decommissioned() -> Result<()> {
     assert!(claims.get(claim).await?.annotations().contains_key(keys::ANNOTATION_STORE_UUID));
     Ok(())
 }
+
+/// A volume comes back empty under the same claim, as a local disk does after a machine upgrade.
+#[tokio::test]
+async fn the_node_of_an_emptied_volume_is_decommissioned() -> Result<()> {
+    let mut fixture = Fixture::new("empty-volume").await?;
+    fixture.run(&[])?;
+    let mut declared = spec(&[("a", 3)]);
+    declared["nodeLoss"] = json!({"graceSeconds": GRACE.as_secs()});
+    fixture.create("prod", declared).await?;
+    fixture.settled("prod").await?;
+    fixture.database.wipe("prod-a-2-0");
+    fixture.wait_for_reason("prod", conditions::DEGRADED, "NodeLost").await?;
+    fixture.database.backdate_heartbeats(GRACE);
+    fixture.wait("prod", "without the lost node", |status| is_decommissioned(status, 2)).await?;
+    let status = fixture.settled("prod").await?;
+    assert_eq!(row(&status, 4).map(|row| row.name.as_str()), Some("prod-a-2"));
+    let claim = fixture.api::<PersistentVolumeClaim>().get("data-prod-a-2-0").await?;
+    assert_eq!(claim.annotations()[keys::ANNOTATION_NODE_ID], "4");
+    Ok(())
+}

@@ -154,6 +154,14 @@ impl Observed {
         slots.filter(|slot| !responded(slot)).collect()
     }
 
+    /// Whether another node runs in `slot`, where `node` last ran.
+    pub(crate) fn is_displaced(&self, node: &MemberView, slot: &SlotName) -> bool {
+        match self.responses.get(slot) {
+            Some(NodeResponse::Member { store_uuid, .. }) => *store_uuid != node.store_uuid,
+            _ => self.view().is_some_and(|view| view.has_successor(node)),
+        }
+    }
+
     /// Returns the database's record of the node in a slot.
     pub fn member(&self, slot: &SlotName) -> Option<&MemberView> {
         let view = self.view()?;
@@ -162,7 +170,14 @@ impl Observed {
         }
         let volume = self.volumes.get(slot).and_then(|volume| volume.mark.store_uuid.as_ref());
         if let Some(store) = volume {
-            return view.by_store(store);
+            let marked = view.by_store(store)?;
+            // If the volume came back empty, its mark is stale until the new node responds.
+            let successors = view.nodes.iter().filter(|node| {
+                node.address == marked.address
+                    && node.node_id > marked.node_id
+                    && node.membership != Membership::Decommissioned
+            });
+            return successors.max_by_key(|node| node.node_id).or(Some(marked));
         }
         // A node with a new store has its predecessor's address and a higher id.
         let here = view.nodes.iter().filter(|node| {

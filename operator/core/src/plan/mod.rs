@@ -129,7 +129,7 @@ pub struct Halt {
 pub enum HaltReason {
     /// The spec cannot be carried out.
     SpecInvalid,
-    /// The volumes, nodes and status disagree about the cluster id or a store.
+    /// The volumes, nodes and status disagree about the cluster id.
     StaleVolume,
     /// The store chosen for the bootstrap is gone.
     BootstrapVolumeLost,

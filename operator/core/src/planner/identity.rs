@@ -6,8 +6,7 @@ use crdb_api::conditions;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::CrdbClusterStatus;
 
-use crate::observed::{NodeResponse, Observed, VolumeView};
-use crate::plan::PlannedSlot;
+use crate::observed::{Observed, VolumeView};
 
 /// Whether the cluster was bootstrapped, according to the Initialized condition, which never
 /// reverts, or to any node or volume that belongs to a cluster.
@@ -51,23 +50,4 @@ pub(super) fn cluster_id(
         ));
     }
     Ok(distinct.into_iter().next().cloned())
-}
-
-/// Describes the first node whose store differs from the one in its volume's mark.
-pub(super) fn replaced_store(slots: &[PlannedSlot], observed: &Observed) -> Option<String> {
-    slots.iter().find_map(|planned| {
-        let marked = observed.volumes.get(&planned.slot)?.mark.store_uuid.as_ref()?;
-        let found = match observed.responses.get(&planned.slot)? {
-            NodeResponse::Unreachable(_) => return None,
-            NodeResponse::Uninitialized { store_uuid }
-            | NodeResponse::Member { store_uuid, .. } => store_uuid,
-        };
-        (marked != found).then(|| {
-            format!(
-                "the volume of {} held store {marked}, the node reports store {found}: the data on \
-                 it was replaced; nothing is changed",
-                planned.slot
-            )
-        })
-    })
 }

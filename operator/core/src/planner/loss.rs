@@ -1,8 +1,8 @@
 //! Distinguishes lost nodes from nodes that are merely down.
 //!
 //! The database reports how long a node has been down, and Kubernetes shows why it may not return:
-//! - **Lost volume:** another node has taken the slot, or the claim is gone or has lost its volume.
-//!   The data is gone.
+//! - **Lost volume:** another node has taken the slot, or the claim is gone, has lost its volume or
+//!   has come back empty, as local disks do when their machine is upgraded. The data is gone.
 //! - **Lost machine:** the pod's kubelet is unresponsive, or the pod is unschedulable. The data may
 //!   be intact.
 //!
@@ -21,7 +21,7 @@ use std::time::Duration;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{AutoReplace, CrdbClusterStatus, Liveness, Membership};
 
-use crate::observed::{ClusterView, MemberView, Observed, PodFailureKind};
+use crate::observed::{ClusterView, MemberView, NodeResponse, Observed, PodFailureKind};
 use crate::plan::{Loss, SCHEDULER};
 use crate::validate::Desired;
 
@@ -36,7 +36,7 @@ pub(super) fn losses(
     let loss = |node: &MemberView| {
         let slot = SlotName::from_address(&desired.name, &node.address)?;
         let exists = observed.slots.contains_key(&slot) || observed.volumes.contains_key(&slot);
-        let holds_slot = exists && !view.has_successor(node);
+        let holds_slot = exists && !observed.is_displaced(node, &slot);
         let node_id = node.node_id;
         let (removed_by_policy, message) = if is_decommissioning_as_lost(status, node)
             && desired.spec.node_loss.auto_replace != AutoReplace::Never
@@ -72,7 +72,7 @@ fn loss_reason(
         return None;
     }
     if !holds_slot {
-        let text = match observed.view().is_some_and(|view| view.has_successor(node)) {
+        let text = match observed.is_displaced(node, slot) {
             true => "its store is gone, and a new node has taken its slot".to_owned(),
             false => format!("its store is gone with the claim {}", slot.volume_claim()),
         };
@@ -80,6 +80,11 @@ fn loss_reason(
     }
     if observed.volumes.get(slot).is_some_and(|volume| volume.lost) {
         return Some((true, format!("the claim {} has lost its volume", slot.volume_claim())));
+    }
+    if let Some(NodeResponse::Uninitialized { store_uuid }) = observed.responses.get(slot)
+        && *store_uuid != node.store_uuid
+    {
+        return Some((true, format!("the volume of {} came back empty", slot.volume_claim())));
     }
     let pod = observed.slots.get(slot)?.pod.as_ref()?;
     if pod.kubelet_unresponsive {

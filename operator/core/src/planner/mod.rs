@@ -117,9 +117,6 @@ fn plan_membership(
     plan.ignored = roster.ignored;
     plan.wanted = roster.wanted;
     plan.last_slots = roster.last_slots;
-    if let Some(message) = identity::replaced_store(&plan.slots, observed) {
-        return Err(Halt { reason: HaltReason::StaleVolume, message });
-    }
     plan.members = observed.view().map_or(0, ClusterView::members).max(plan.slots.len());
     if !plan.initialized {
         plan_bootstrap(desired, status, observed, fresh_id, plan)
@@ -291,6 +288,10 @@ fn pending_marks(
         if let Some(NodeResponse::Member { node_id, store_uuid, view }) =
             observed.responses.get(slot)
         {
+            // The volume came back empty and holds a new node.
+            if mark.store_uuid.as_ref().is_some_and(|marked| marked != store_uuid) {
+                mark.membership = None;
+            }
             mark.cluster_id = Some(view.cluster_id.clone());
             mark.node_id = Some(*node_id);
             mark.store_uuid = Some(store_uuid.clone());

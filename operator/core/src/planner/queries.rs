@@ -5,7 +5,7 @@
 
 use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
 
-use super::identity::{cluster_id, is_initialized, replaced_store};
+use super::identity::{cluster_id, is_initialized};
 use super::loss::losses;
 use super::roster::{Roster, roster};
 use crate::observed::Observed;
@@ -35,11 +35,8 @@ impl DecommissionQueries {
     ) -> Option<DecommissionQueries> {
         let id = cluster_id(status, observed).ok().filter(|_| is_initialized(status, observed))?;
         let losses = losses(desired, status, observed);
-        let Roster { slots, decommissions, .. } =
+        let Roster { decommissions, .. } =
             roster(desired, status, observed, id.as_deref(), &losses).ok()?;
-        if replaced_store(&slots, observed).is_some() {
-            return None;
-        }
         let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
         let with = |membership: Membership| {
             let nodes = nodes.iter().filter(move |node| node.membership == membership);

@@ -171,7 +171,8 @@ fn slot_of(
 ) -> Option<(SlotName, bool)> {
     if let Some(member) = node_of(observed, node_id) {
         let slot = SlotName::from_address(&desired.name, &member.address)?;
-        return Some((slot, !observed.view()?.has_successor(member)));
+        let holds_slot = !observed.is_displaced(member, &slot);
+        return Some((slot, holds_slot));
     }
     let marked = observed.volumes.iter().find(|(_, v)| v.mark.node_id == Some(node_id));
     if let Some((slot, _)) = marked {
