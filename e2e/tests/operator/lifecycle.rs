@@ -265,3 +265,25 @@ async fn a_rejected_write_is_reported_and_retried() -> Result<()> {
     assert_eq!(status.node_rows[0].name, "prod-a-1");
     Ok(())
 }
+
+/// In a running cluster, a taken name blocks only the slot that needs it.
+#[tokio::test]
+async fn a_taken_name_blocks_only_its_slot() -> Result<()> {
+    let mut fixture = Fixture::new("taken-slot").await?;
+    fixture.run(&[])?;
+    fixture.create("prod", spec(&[("a", 1), ("b", 1)])).await?;
+    fixture.settled("prod").await?;
+    let claim = serde_json::from_value(json!({
+        "metadata": {"name": "data-prod-a-2-0"},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    }))?;
+    let claims = fixture.api::<PersistentVolumeClaim>();
+    claims.create(&PostParams::default(), &claim).await?;
+    fixture.change("prod", json!({"spec": spec(&[("a", 2), ("b", 2)])})).await?;
+    fixture.wait_for_reason("prod", conditions::DEGRADED, "NameConflict").await?;
+    fixture.wait_for_exactly::<Pod>(&["prod-a-1-0", "prod-b-1-0", "prod-b-2-0"]).await?;
+    claims.delete("data-prod-a-2-0", &DeleteParams::default()).await?;
+    let status = fixture.settled("prod").await?;
+    assert_eq!(status.node_rows.len(), 4);
+    Ok(())
+}

@@ -26,6 +26,9 @@ pub struct Applied {
     /// Descriptions of foreign objects that have a needed name. If there are any, nothing was
     /// applied.
     pub conflicts: Vec<String>,
+    /// Descriptions of foreign objects that keep single slots of a running cluster from being
+    /// created. Everything else was applied.
+    pub slot_conflicts: Vec<String>,
     /// The API server's errors for the objects that it rejected.
     pub rejected: Vec<String>,
     /// The names of the StatefulSets that were applied.

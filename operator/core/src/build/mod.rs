@@ -64,7 +64,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
             claims.push(planned.slot.clone());
         }
     }
-    Objects { apply, keep, claims }
+    Objects { apply, keep, claims, skips_taken_slots: plan.initialized }
 }
 
 /// Returns the termination grace period of a node's pod, which always covers the longest drain that

@@ -62,6 +62,9 @@ pub struct Objects {
     pub keep: Vec<(Kind, String)>,
     /// The slots that will create volume claims, whose names must not be taken.
     pub claims: Vec<SlotName>,
+    /// Whether a slot whose name is taken is skipped. Otherwise nothing is applied, so that a new
+    /// cluster with a bad name leaves nothing behind.
+    pub skips_taken_slots: bool,
 }
 
 /// Returns the metadata for an object that belongs to the cluster as a whole.

@@ -5,6 +5,7 @@
 
 mod balancer;
 mod failure;
+mod foreign;
 mod zone_configs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,6 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::failure::{PodFailure, PodFailureKind};
+pub use self::foreign::ForeignSlot;
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
 
 /// Whether at least `duration` has passed between two Kubernetes timestamps.
@@ -53,6 +55,8 @@ pub struct Observed {
     pub slots: BTreeMap<SlotName, SlotView>,
     /// Volume claims that carry this cluster's labels.
     pub volumes: BTreeMap<SlotName, VolumeView>,
+    /// Slots that hold another cluster's data, with their claims. No other field has them.
+    pub foreign: BTreeMap<SlotName, (ForeignSlot, Option<VolumeView>)>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.
     pub terminating_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
@@ -74,6 +78,29 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// Moves the slots that hold another cluster's data to [`Observed::foreign`], so that the rest
+    /// of the cluster is managed as if those volumes were lost.
+    pub fn set_aside_foreign_slots(&mut self, cluster_id: Option<&str>) {
+        let Some(ours) = cluster_id else { return };
+        let marked = self.volumes.iter().filter(|(_, volume)| volume.may_hold_member());
+        let marked = marked.filter_map(|(slot, it)| Some((slot, it.mark.cluster_id.as_ref()?)));
+        // A node's response overrides the mark of its volume.
+        let reported = self.responses.iter();
+        let reported = reported.filter_map(|(slot, it)| Some((slot, &it.view()?.cluster_id)));
+        let ids = marked.chain(reported).map(|(slot, id)| (slot.clone(), id.clone())).collect();
+        for (slot, cluster_id) in foreign::outvoted(ours, ids) {
+            self.responses.remove(&slot);
+            let stateful_set = self.slots.remove(&slot).map(|view| view.uid);
+            let volume = self.volumes.remove(&slot);
+            self.foreign.insert(slot, (ForeignSlot { cluster_id, stateful_set }, volume));
+        }
+    }
+
+    /// Returns the claim of a slot, even if it is foreign.
+    pub fn volume(&self, slot: &SlotName) -> Option<&VolumeView> {
+        self.volumes.get(slot).or_else(|| self.foreign.get(slot)?.1.as_ref())
+    }
+
     /// Fills in decommissioned memberships from volume marks, for nodes whose liveness records the
     /// responder has not read yet. Otherwise, after a restart of all nodes, the slots of
     /// long-decommissioned nodes would be recreated.

@@ -170,6 +170,8 @@ pub enum Step {
     Finalize { slot: SlotName, node_id: u32 },
     /// Deletes the StatefulSet of a node that is decommissioned or never joined.
     RemoveSlot { slot: SlotName, uid: String, node_id: Option<u32> },
+    /// Deletes the StatefulSet of a node that belongs to another cluster.
+    RemoveForeignSlot { slot: SlotName, uid: String },
     /// Deletes the volume claim of a decommissioned node.
     DeleteVolume { slot: SlotName, uid: String, node_id: u32, store_uuid: String },
     /// Deletes a never-bound claim and the pod that waits for it.

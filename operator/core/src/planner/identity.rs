@@ -6,7 +6,8 @@ use crdb_api::conditions;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::CrdbClusterStatus;
 
-use crate::observed::{Observed, VolumeView};
+use crate::observed::{Observed, VolumeMark, VolumeView};
+use crate::plan::{Plan, Step};
 
 /// Whether the cluster was bootstrapped, according to the Initialized condition, which never
 /// reverts, or to any node or volume that belongs to a cluster.
@@ -44,10 +45,25 @@ pub(super) fn cluster_id(
         let sources: Vec<String> =
             claims.iter().map(|(id, source)| format!("{source} says {id}")).collect();
         return Err(format!(
-            "conflicting cluster ids: {}; nothing is changed. Remove the volumes that do not \
-             belong to this cluster, or delete this object and declare it under another name",
+            "conflicting cluster ids: {}; nothing is changed. To keep one cluster, remove the \
+             StatefulSets and volume claims of the others. To keep all data, delete this object and \
+             declare it under another name",
             sources.join(", ")
         ));
     }
     Ok(distinct.into_iter().next().cloned())
+}
+
+/// Stops the nodes of another cluster, which would serve its data to this cluster's clients. Their
+/// volumes are marked first, so that no later reconcile starts them again.
+pub(super) fn plan_foreign_slots(observed: &Observed, plan: &mut Plan) {
+    for (slot, (foreign, volume)) in &observed.foreign {
+        let cluster_id = Some(foreign.cluster_id.clone());
+        if volume.as_ref().is_some_and(|volume| volume.mark.cluster_id != cluster_id) {
+            let mark = VolumeMark { cluster_id, labelled: true, ..VolumeMark::default() };
+            plan.marks.push((slot.clone(), mark));
+        } else if let (Some(uid), Step::None) = (&foreign.stateful_set, &plan.step) {
+            plan.step = Step::RemoveForeignSlot { slot: slot.clone(), uid: uid.clone() };
+        }
+    }
 }

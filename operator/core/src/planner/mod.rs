@@ -27,7 +27,8 @@
 //! 3. Slot numbers increase and are never reused. A number is consumed only when the slot's
 //!    StatefulSet is written, so after a rejected write the same number is planned again.
 //! 4. A running pod is stopped only if the database says that its node is decommissioned, if it
-//!    never joined and is unwanted, or if a restart was requested.
+//!    never joined and is unwanted, if it belongs to another cluster, or if a restart was
+//!    requested.
 
 mod balancer;
 mod claims;
@@ -76,6 +77,7 @@ pub fn plan(
         };
     }
     plan.marks = pending_marks(desired, &plan, observed);
+    identity::plan_foreign_slots(observed, &mut plan);
     plan.unready_pods = loss::unready_pods(observed);
     claims::plan_claims(desired, status, observed, &mut plan);
     if plan.step == Step::None {

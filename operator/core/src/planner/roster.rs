@@ -363,7 +363,12 @@ fn last_slot(
     observed: &Observed,
 ) -> u32 {
     let recorded = status.pools.iter().filter(|row| row.name == pool).map(|row| row.last_slot);
-    let slots = observed.slots.keys().chain(observed.volumes.keys()).cloned();
+    let slots = observed
+        .slots
+        .keys()
+        .chain(observed.volumes.keys())
+        .chain(observed.foreign.keys())
+        .cloned();
     let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
     let nodes =
         nodes.iter().filter_map(|node| SlotName::from_address(&desired.name, &node.address));

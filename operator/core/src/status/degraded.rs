@@ -17,8 +17,9 @@ impl StatusInputs<'_> {
         {
             return update(halt.reason.into(), halt.message.clone());
         }
-        if !self.outcome.applied.conflicts.is_empty() {
-            return update(Reason::NameConflict, self.outcome.applied.conflicts.join("; "));
+        let applied = &self.outcome.applied;
+        if !applied.conflicts.is_empty() {
+            return update(Reason::NameConflict, applied.conflicts.join("; "));
         }
         if let Some(text) = self.all_stores_lost() {
             return update(Reason::NodeLost, text);
@@ -27,8 +28,11 @@ impl StatusInputs<'_> {
         if !lost.is_empty() {
             return update(Reason::NodeLost, lost.join("; "));
         }
-        if !self.outcome.applied.rejected.is_empty() {
-            return update(Reason::ReconcileError, self.outcome.applied.rejected.join("; "));
+        if !applied.slot_conflicts.is_empty() {
+            return update(Reason::NameConflict, applied.slot_conflicts.join("; "));
+        }
+        if !applied.rejected.is_empty() {
+            return update(Reason::ReconcileError, applied.rejected.join("; "));
         }
         for planned in &self.plan.slots {
             let pod = self.pod(&planned.slot);
@@ -42,6 +46,15 @@ impl StatusInputs<'_> {
         }
         if let Some(text) = &self.outcome.step_error {
             return update(Reason::ReconcileError, text.clone());
+        }
+        if let Some((slot, (foreign, _))) = self.observed.foreign.first_key_value() {
+            let (claim, id) = (slot.volume_claim(), &foreign.cluster_id);
+            let text = format!(
+                "{claim} holds data of cluster {id}, so no node runs on it. If you do not need \
+                 that data, label the claim crdb.dev/release=true and delete it; to keep it, \
+                 remove its label crdb.dev/cluster"
+            );
+            return update(Reason::StaleVolume, text);
         }
         (conditions::DEGRADED, State::False, Reason::AsExpected, String::new())
     }

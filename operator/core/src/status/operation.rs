@@ -58,6 +58,10 @@ pub fn record(status: &CrdbClusterStatus, plan: &Plan, now: &Time) -> Option<Crd
             (new.type_, new.node_id) = (OperationType::RemoveSlot, *node_id);
             slot
         }
+        Step::RemoveForeignSlot { slot, .. } => {
+            new.type_ = OperationType::RemoveSlot;
+            slot
+        }
         Step::DeleteVolume { slot, node_id, store_uuid, .. } => {
             (new.type_, new.node_id) = (OperationType::DeleteVolume, Some(*node_id));
             new.store_uuid = Some(store_uuid.clone());
@@ -171,7 +175,7 @@ impl StatusInputs<'_> {
                 !matches!(self.step(), Step::Recommission { slot, .. } if same_slot(slot))
             }
             OperationType::RemoveSlot => {
-                !matches!(self.step(), Step::RemoveSlot { slot, .. } if same_slot(slot))
+                !matches!(self.step(), Step::RemoveSlot { slot, .. } | Step::RemoveForeignSlot { slot, .. } if same_slot(slot))
             }
             OperationType::DeleteVolume => {
                 !matches!(self.step(), Step::DeleteVolume { slot, .. } if same_slot(slot))

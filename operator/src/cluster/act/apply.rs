@@ -9,7 +9,7 @@
 //! 4. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by
 //!    their own steps, and Secrets never.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 
 use crdb_api::keys;
@@ -37,8 +37,15 @@ const PRUNED: [Kind; 5] = [
     Kind::NetworkPolicy,
 ];
 
-/// Applies `objects`, or nothing if one of their names is taken by an object that `owner`, the
-/// cluster's UID, does not control.
+/// A needed name that a foreign object has.
+struct Conflict {
+    /// The name of the StatefulSet that cannot be created, if nothing else is affected.
+    stateful_set: Option<String>,
+    description: String,
+}
+
+/// Applies `objects`, unless their names are taken by objects that `owner`, the cluster's UID, does
+/// not control.
 pub(crate) async fn apply(
     client: &Client,
     namespace: &str,
@@ -46,14 +53,24 @@ pub(crate) async fn apply(
     objects: &Objects,
     owner: &str,
 ) -> Result<Applied, kube::Error> {
-    let mut applied = Applied {
-        conflicts: find_conflicts(client, namespace, observed, objects, owner).await?,
-        ..Applied::default()
-    };
+    let (mut applied, mut skipped) = (Applied::default(), BTreeSet::new());
+    for conflict in find_conflicts(client, namespace, observed, objects, owner).await? {
+        let Conflict { stateful_set, description } = conflict;
+        if let Some(name) = stateful_set.filter(|_| objects.skips_taken_slots) {
+            let text = format!("{description}: {name} is not created. Remove that object");
+            applied.slot_conflicts.push(format!("{text}, or add the node to another pool"));
+            skipped.insert((Kind::StatefulSet, name));
+        } else {
+            applied.conflicts.push(format!(
+                "{description}: nothing is changed. Choose another cluster or pool name, or \
+                 remove that object"
+            ));
+        }
+    }
     if !applied.conflicts.is_empty() {
         return Ok(applied);
     }
-    for object in &objects.apply {
+    for object in objects.apply.iter().filter(|object| !skipped.contains(&object.id())) {
         let written = match object {
             Object::ServiceAccount(object) => write(client, namespace, object.as_ref()).await,
             Object::Service(object) => write_or_replace(client, namespace, object.as_ref()).await,
@@ -144,7 +161,7 @@ async fn find_conflicts(
     observed: &Observed,
     objects: &Objects,
     owner: &str,
-) -> Result<Vec<String>, kube::Error> {
+) -> Result<Vec<Conflict>, kube::Error> {
     let mut conflicts = Vec::new();
     for object in &objects.apply {
         let (kind, name) = object.id();
@@ -164,7 +181,9 @@ async fn find_conflicts(
         };
         // An object of this cluster that lost its labels is no conflict; the apply restores them.
         if let Some(metadata) = found.filter(|metadata| !is_controlled_by(metadata, owner)) {
-            conflicts.push(describe(kind, &name, &metadata));
+            let description = describe(kind, &name, &metadata);
+            let stateful_set = (kind == Kind::StatefulSet).then_some(name);
+            conflicts.push(Conflict { stateful_set, description });
         }
     }
     for slot in &objects.claims {
@@ -173,7 +192,8 @@ async fn find_conflicts(
             continue;
         }
         if let Some(metadata) = meta::<PersistentVolumeClaim>(client, namespace, &name).await? {
-            conflicts.push(describe(Kind::PersistentVolumeClaim, &name, &metadata));
+            let description = describe(Kind::PersistentVolumeClaim, &name, &metadata);
+            conflicts.push(Conflict { stateful_set: Some(slot.stateful_set()), description });
         }
     }
     Ok(conflicts)
@@ -202,10 +222,7 @@ fn describe(kind: Kind, name: &str, metadata: &ObjectMeta) -> String {
         (None, Some(cluster)) => format!("it was created for cluster {cluster}"),
         (None, None) => "it was not created by this operator".to_owned(),
     };
-    format!(
-        "{kind} {name} exists and {whose}: nothing is changed. Choose another cluster or pool \
-         name, or remove that object"
-    )
+    format!("{kind} {name} exists and {whose}")
 }
 
 /// Deletes owned objects that the plan does not contain.

@@ -80,7 +80,10 @@ async fn apply_if_changed(
     }
     let owner = &desired.owner.uid;
     let applied = apply::apply(&ctx.client, &key.namespace, observed, &objects, owner).await?;
-    if applied.conflicts.is_empty() && applied.rejected.is_empty() {
+    if [&applied.conflicts, &applied.slot_conflicts, &applied.rejected]
+        .iter()
+        .all(|it| it.is_empty())
+    {
         let last =
             LastApply { at: Instant::now(), watch_events, objects, applied: applied.clone() };
         ctx.clusters.with(key, |state| state.last_apply = Some(Arc::new(last)));
@@ -98,7 +101,7 @@ async fn update_nodes(
 ) -> Result<Option<StepError>, Error> {
     let (client, admin, namespace) = (&ctx.client, &ctx.admin, &object.key.namespace);
     for (slot, mark) in &plan.marks {
-        if let Some(volume) = observed.volumes.get(slot) {
+        if let Some(volume) = observed.volume(slot) {
             apply::mark_volume(client, namespace, slot, &volume.uid, mark).await?;
         }
     }

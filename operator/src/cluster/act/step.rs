@@ -6,7 +6,7 @@
 //! Invariants:
 //! 1. A StatefulSet is deleted only if the database confirms at that moment that the slot's node is
 //!    decommissioned and has no replicas, or never joined, and that no other node has joined in the
-//!    slot.
+//!    slot. The exception is a slot whose volume is marked as another cluster's.
 //! 2. A volume claim is deleted only if, in addition, a fresh read shows it marked as that node's,
 //!    no pod uses it, and it does not change before the deletion.
 
@@ -81,6 +81,10 @@ impl StepExecutor<'_> {
                 }
                 self.check_vacant(slot, *node_id).await?;
                 tracing::info!(%slot, uid, "deleting the StatefulSet of a non-member");
+                Ok(delete::<StatefulSet>(client, namespace, &slot.stateful_set(), uid).await?)
+            }
+            Step::RemoveForeignSlot { slot, uid } => {
+                tracing::warn!(%slot, uid, "deleting the StatefulSet of another cluster's node");
                 Ok(delete::<StatefulSet>(client, namespace, &slot.stateful_set(), uid).await?)
             }
             Step::DeleteVolume { slot, uid, node_id, store_uuid } => {

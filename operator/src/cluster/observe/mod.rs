@@ -36,6 +36,7 @@ pub(super) async fn observe(
     let mut observed = kubernetes::read_objects(&ctx.client, &cluster, &ctx.limits).await?;
 
     observed.responses = database::statuses(ctx, key, &observed.slots).await;
+    observed.set_aside_foreign_slots(object.status().cluster_id.as_deref());
     observed.infer_decommissioned_from_marks();
     let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
     observed.unavailable_for =

@@ -106,6 +106,10 @@ impl goldenscript::Runner for Scenario {
             ("zone", [target]) => self.zone(target, &keys)?,
             ("zone-error", [target, message]) => self.zone_error(target, message)?,
             ("wait", [seconds]) => self.seconds += seconds.parse::<i64>()?,
+            ("set-aside", []) => {
+                self.share_view();
+                self.observed.set_aside_foreign_slots(self.status.cluster_id.as_deref());
+            }
             ("marked", []) => self.mark()?,
             ("written", []) => {
                 let request = self.desired()?.spec.upgrade.restart_request;
@@ -425,7 +429,8 @@ impl Scenario {
     /// Writes the planned volume marks, as a reconcile does before its step.
     fn mark(&mut self) -> Result<(), Box<dyn Error>> {
         for (slot, mark) in self.compute_plan()?.1.marks {
-            self.observed.volumes.get_mut(&slot).ok_or("no such volume")?.mark = mark;
+            let foreign = self.observed.foreign.get_mut(&slot).and_then(|(_, it)| it.as_mut());
+            foreign.or(self.observed.volumes.get_mut(&slot)).ok_or("no such volume")?.mark = mark;
         }
         Ok(())
     }

@@ -72,6 +72,7 @@ fn show_step(step: &Step) -> String {
             let node = node_id.map_or("no node".to_owned(), |id| format!("n{id}"));
             format!("remove slot {slot} ({uid}) of {node}")
         }
+        Step::RemoveForeignSlot { slot, uid } => format!("remove foreign slot {slot} ({uid})"),
         Step::DeleteVolume { slot, uid, node_id, store_uuid } => {
             format!("delete {} ({uid}) of n{node_id}, store {store_uuid}", slot.volume_claim())
         }

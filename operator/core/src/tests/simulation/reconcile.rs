@@ -262,6 +262,7 @@ impl Simulation {
                     world.claims.remove(slot);
                 }
             }
+            Step::RemoveForeignSlot { .. } => return Err("there is only one cluster".to_owned()),
             Step::ReplaceClaim { .. } => return Err("every claim here has a volume".to_owned()),
         }
         Ok(())
