@@ -17,6 +17,11 @@ replicas: 1
 # Namespaces to watch, each with its own Role. Empty: all namespaces, with a ClusterRole.
 watchNamespaces: []
 
+rbac:
+  # Lets the operator read Nodes, to verify that each pod runs in its zone. Unset: yes, unless the
+  # release has no other cluster-wide object (watchNamespaces is set and deletionProtection is off).
+  readNodes:
+
 log:
   # The log filter, such as info, or crdb_operator=debug,kube=warn.
   filter: info

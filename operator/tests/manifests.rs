@@ -80,7 +80,8 @@ fn values_are_checked() {
 
 #[test]
 fn watched_namespaces_need_no_rights_elsewhere() {
-    let rendered = template("crdb-operator", &["--set", "watchNamespaces={db,other}"]);
+    let values = "watchNamespaces={db,other},deletionProtection.enabled=false";
+    let rendered = template("crdb-operator", &["--set", values]);
     let rendered = rendered.expect("renders");
     assert!(!rendered.contains("kind: ClusterRole"), "{rendered}");
     for namespace in ["db", "other"] {

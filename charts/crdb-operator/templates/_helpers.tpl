@@ -29,6 +29,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 app.kubernetes.io/part-of: crdb
 {{- end }}
 
+{{- /* The name of cluster-wide objects. Installations that divide the namespaces may share a release name. */}}
+{{- define "crdb-operator.clusterName" -}}
+{{ include "crdb-operator.fullname" . }}{{ if .Values.watchNamespaces }}-{{ .Release.Namespace }}{{ end }}
+{{- end }}
+
 {{- define "crdb-operator.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}

@@ -84,3 +84,37 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- $readNodes := .Values.rbac.readNodes }}
+{{- if kindIs "invalid" $readNodes }}
+{{- $readNodes = or (not .Values.watchNamespaces) .Values.deletionProtection.enabled }}
+{{- end }}
+{{- if $readNodes }}
+{{- $nodes := printf "%s-nodes" (include "crdb-operator.clusterName" .) }}
+---
+# The operator compares the zone of each pod's machine with the declared one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $nodes }}
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+rules:
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $nodes }}
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $nodes }}
+subjects:
+  - kind: ServiceAccount
+    name: {{ $name }}
+    namespace: {{ .Release.Namespace }}
+{{- end }}

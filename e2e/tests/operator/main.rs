@@ -23,6 +23,7 @@ mod kubelet;
 mod lifecycle;
 mod loss;
 mod membership;
+mod placement;
 mod points;
 mod process;
 mod reapply;

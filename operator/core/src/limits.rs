@@ -49,6 +49,8 @@ crdb_settings::limits! {
         pub reapply_interval: Duration = Duration::from_secs(300), min MIN;
         /// The lifetime of cached preflight results for nodes that are not being decommissioned.
         pub preflight_cache_ttl: Duration = Duration::from_secs(20), min MIN;
+        /// The lifetime of the cached labels of a machine.
+        pub machine_cache_ttl: Duration = Duration::from_secs(60), min MIN;
         /// The minimum interval between status writes that change only volatile counters.
         pub status_refresh: Duration = Duration::from_secs(300), min MIN;
         /// The value of `status_refresh` while an operation is running.

@@ -79,6 +79,7 @@ reasons! {
     Violating,
     VolumePending,
     WaitingForFirstNode,
+    ZoneMismatch,
 }
 
 impl From<DecommissionState> for Reason {

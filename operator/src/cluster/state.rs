@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crdb_api::v1alpha1::{Liveness, Membership};
 use crdb_operator_core::build::Objects;
-use crdb_operator_core::observed::{ClusterView, Preflight};
+use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight};
 use crdb_operator_core::outcome::Applied;
 use kube::ResourceExt;
 use tokio::time::Instant;
@@ -82,6 +82,8 @@ pub(super) struct ClusterState {
     /// The time since which some ranges have been reported as unavailable.
     unavailable_since: Option<Instant>,
     pub(super) preflights: Option<CachedPreflights>,
+    /// The labels of machines, each with the time at which they were read.
+    pub(super) machines: BTreeMap<String, (Instant, MachineLabels)>,
     pub(super) last_apply: Option<Arc<LastApply>>,
     pub(super) last_reconcile: Option<LastReconcile>,
 }

@@ -32,8 +32,8 @@ use serde::{Deserialize, Serialize};
 pub use service::{ExternalTrafficPolicy, NetworkPolicySpec, ServiceType, SqlService};
 pub use status::{
     CrdbClusterStatus, DecommissionState, DecommissionStatus, EndpointsStatus, Liveness,
-    Membership, NodeCounts, NodeRow, Operation, OperationType, PoolStatus, RangeStatus,
-    RemovalStatus, RemovalVerdict, VersionStatus,
+    Membership, NodeCounts, NodeRow, Operation, OperationType, PlacementState, PlacementStatus,
+    PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, VersionStatus,
 };
 
 /// The length limit of a cluster name, which keeps derived object names within 63 characters.

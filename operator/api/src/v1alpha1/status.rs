@@ -223,6 +223,10 @@ pub struct NodeRow {
     /// Machine that the pod runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k8s_node: Option<String>,
+    /// The result of comparing the machine's zone with the pool's. Absent if the pool has no zone or
+    /// region, or the pod has no machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub placement: Option<PlacementStatus>,
     /// Version that the node runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
@@ -257,6 +261,28 @@ pub struct NodeRow {
     /// The progress of the node's decommission. Absent if there is none or it is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decommission: Option<DecommissionStatus>,
+}
+
+/// The result of comparing the zone of a node's machine with the declared one.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct PlacementStatus {
+    /// Whether the machine is in the declared zone.
+    pub state: PlacementState,
+    /// The details, unless the state is Verified.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+}
+
+/// Whether a node's machine is in the declared zone.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PlacementState {
+    /// The machine has the declared zone, or the region of a pool without a zone.
+    Verified,
+    /// The machine is elsewhere, so the node's data is not where its locality says.
+    Mismatch,
+    /// The operator cannot read the machine's labels.
+    Unverified,
 }
 
 /// The result of the decommission preflight check for a node.

@@ -61,6 +61,8 @@ pub struct Observed {
     pub terminating_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
     pub responses: BTreeMap<SlotName, NodeResponse>,
+    /// The labels of the machines that run pods of pinned pools, or why they could not be read.
+    pub machines: BTreeMap<String, MachineLabels>,
     /// The time for which some ranges have been reported as unavailable.
     pub unavailable_for: Duration,
     /// The address that the cloud provider assigned to the SQL Service.
@@ -213,6 +215,9 @@ impl Observed {
         here.max_by_key(|node| node.node_id)
     }
 }
+
+/// The zone and region labels of a machine, or the error of reading them.
+pub type MachineLabels = Result<BTreeMap<String, String>, String>;
 
 /// The result of the decommission preflight check for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]

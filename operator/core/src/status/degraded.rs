@@ -2,15 +2,16 @@
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, OperationType};
+use crdb_api::v1alpha1::{Liveness, Membership, NodeRow, OperationType};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
+use super::placement;
 use crate::observed::{MemberView, NodeResponse, PodFailureKind, PodView};
 use crate::plan::HaltReason;
 use crate::reason::Reason;
 
 impl StatusInputs<'_> {
-    pub(super) fn degraded(&self) -> ConditionUpdate {
+    pub(super) fn degraded(&self, rows: &[NodeRow]) -> ConditionUpdate {
         let update = |reason, text: String| (conditions::DEGRADED, State::True, reason, text);
         if let Some(halt) = &self.plan.halt
             && halt.reason != HaltReason::SpecInvalid
@@ -44,6 +45,9 @@ impl StatusInputs<'_> {
         if !down.is_empty() {
             return update(Reason::NodeDown, format!("not alive: {}", down.join(", ")));
         }
+        if let Some(text) = placement::mismatches(rows) {
+            return update(Reason::ZoneMismatch, text);
+        }
         if let Some(text) = &self.outcome.step_error {
             return update(Reason::ReconcileError, text.clone());
         }
@@ -56,7 +60,12 @@ impl StatusInputs<'_> {
             );
             return update(Reason::StaleVolume, text);
         }
-        (conditions::DEGRADED, State::False, Reason::AsExpected, String::new())
+        (
+            conditions::DEGRADED,
+            State::False,
+            Reason::AsExpected,
+            placement::unverified(rows).unwrap_or_default(),
+        )
     }
 
     /// Describes the loss of all stores: the cluster was initialized, yet every node waits for

@@ -9,6 +9,7 @@ mod degraded;
 mod eviction;
 mod inputs;
 mod operation;
+mod placement;
 mod progress;
 mod replication;
 mod rows;
@@ -291,7 +292,7 @@ impl StatusInputs<'_> {
     fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<ConditionUpdate> {
         let ready = status.nodes.as_ref().map_or(0, |nodes| nodes.ready);
         let wanted = status.nodes.as_ref().map_or(0, |nodes| nodes.desired);
-        let degraded = self.degraded();
+        let degraded = self.degraded(&status.node_rows);
         vec![
             self.ready(ready, wanted, &degraded),
             available(self.plan.initialized, self.observed, self.limits),
@@ -322,6 +323,9 @@ impl StatusInputs<'_> {
                 Reason::Paused,
                 format!("{text}; spec.reconcile is Paused, nothing is changed"),
             ),
+            _ if degraded.2 == Reason::ZoneMismatch => {
+                (State::False, degraded.2, degraded.3.clone())
+            }
             _ if self.plan.initialized && all == State::True => (all, Reason::AllNodesReady, text),
             _ if degraded.1 == State::True => {
                 (State::False, degraded.2, format!("{text}: {}", degraded.3))

@@ -4,6 +4,7 @@ use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
 
 use super::inputs::ConditionUpdate;
+use super::placement;
 use crate::reason::Reason;
 
 const NO_COUNTS: &str = "no node reported counts of ranges";
@@ -25,6 +26,9 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
 
 pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> ConditionUpdate {
     let update = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
+    if let Some(text) = placement::mismatches(&status.node_rows) {
+        return update(State::False, Reason::ZoneMismatch, text);
+    }
     if let Some(text) = list_findings(status, unsatisfiable_reason) {
         return update(State::False, Reason::Unsatisfiable, text);
     }

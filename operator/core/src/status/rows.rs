@@ -111,6 +111,7 @@ impl StatusInputs<'_> {
         }
         let pod = self.pod(slot);
         row.k8s_node = pod.and_then(|pod| pod.machine.clone());
+        row.placement = self.placement(slot);
         row.ready = pod.is_some_and(|pod| pod.ready);
         if let Some(node) = self.member(slot) {
             self.fill_from_member(&mut row, node);

@@ -3,8 +3,11 @@
 
 use std::process::ExitCode;
 
+use crdb_api::CrdbCluster;
+use crdb_api::v1alpha1::PlacementState;
 use crdb_proto::admin::{
-    ConformanceRequest, ConformanceResponse, ResidencyEvent, ResidencyVerdict, ZoneConformance,
+    ConformanceRequest, ConformanceResponse, Residency, ResidencyEvent, ResidencyVerdict,
+    ZoneConformance,
 };
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -29,20 +32,58 @@ pub(super) async fn run(
         return Err(Failure::new(format!("{target} has no zone configuration of its own"))
             .hint("omit --target to see the zone that it inherits from"));
     }
+    let doubts = PlacementDoubts::of(&handle.cluster);
     print(&match selection.listing.output {
-        Output::Json => output::json(&document(&report))?,
-        Output::Yaml => output::yaml(&document(&report))?,
+        Output::Json => output::json(&document(&report, &doubts))?,
+        Output::Yaml => output::yaml(&document(&report, &doubts))?,
         Output::Name => report.zones.iter().map(|zone| format!("{}\n", zone.name)).collect(),
-        Output::Table | Output::Wide => text(&report),
+        Output::Table | Output::Wide => text(&report, &doubts),
     })?;
-    Ok(if report.zones.iter().all(conforms) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let all_conform = report.zones.iter().all(|zone| conforms(zone, &doubts));
+    Ok(if all_conform { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// The operator's findings about machines. The database's verdicts rest on declared localities.
+#[derive(Default)]
+struct PlacementDoubts {
+    /// Descriptions of the nodes whose machine is outside their declared zone.
+    misplaced: Vec<String>,
+    /// The reasons why other machines could not be checked.
+    unverified: Vec<String>,
+}
+
+impl PlacementDoubts {
+    fn of(cluster: &CrdbCluster) -> PlacementDoubts {
+        let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
+        let mut doubts = PlacementDoubts::default();
+        for placement in rows.filter_map(|row| row.placement.clone()) {
+            match placement.state {
+                PlacementState::Verified => {}
+                PlacementState::Mismatch => doubts.misplaced.push(placement.message),
+                PlacementState::Unverified => doubts.unverified.push(placement.message),
+            }
+        }
+        doubts
+    }
+
+    /// Returns a zone's residency, without a verdict that a misplaced node may falsify.
+    fn residency(&self, zone: &ZoneConformance) -> Option<Residency> {
+        let mut residency = zone.residency.clone()?;
+        let inside = [ResidencyVerdict::AlwaysInside, ResidencyVerdict::Inside];
+        if !self.misplaced.is_empty() && inside.contains(&residency.verdict()) {
+            residency.set_verdict(ResidencyVerdict::default());
+            residency.summary = "a copy may be outside, because a node is misplaced".to_owned();
+            residency.inside_since_nanos = 0;
+        }
+        Some(residency)
+    }
 }
 
 /// Whether a zone is known to conform now. A removed zone is still checked until its rows are
 /// garbage-collected.
-fn conforms(zone: &ZoneConformance) -> bool {
+fn conforms(zone: &ZoneConformance, doubts: &PlacementDoubts) -> bool {
     use ResidencyVerdict::{AlwaysInside, Inside, Unconstrained};
-    let verdict = zone.residency.as_ref().map(|residency| residency.verdict());
+    let verdict = doubts.residency(zone).map(|residency| residency.verdict());
     let inside = matches!(verdict, Some(Unconstrained | AlwaysInside | Inside));
     let removed = zone.target.is_none() && zone.ranges.is_none();
     removed || (inside && zone.violations.is_empty())
@@ -54,20 +95,22 @@ fn time(nanos: u64) -> Option<String> {
     Some(Timestamp::from_second(second).ok()?.to_string())
 }
 
-fn text(report: &ConformanceResponse) -> String {
+fn text(report: &ConformanceResponse, doubts: &PlacementDoubts) -> String {
     let mut text = String::new();
     for zone in &report.zones {
-        let rows: Vec<Vec<String>> = detail_fields(zone)
+        let rows: Vec<Vec<String>> = detail_fields(zone, doubts)
             .into_iter()
             .map(|(label, fact)| vec![format!("  {label}:"), fact])
             .collect();
         text.push_str(&format!("{}\n{}\n", zone.name, style::table(None, &rows)));
     }
+    text.extend(doubts.misplaced.iter().map(|it| format!("Misplaced: {it}\n")));
+    text.extend(doubts.unverified.iter().map(|it| format!("Zone not verified: {it}\n")));
     let checked = time(report.checked_at_nanos).unwrap_or_default();
     format!("{text}Checked at {checked}. {}\n", report.method)
 }
 
-fn detail_fields(zone: &ZoneConformance) -> Vec<(&'static str, String)> {
+fn detail_fields(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Vec<(&'static str, String)> {
     let total = zone.ranges.unwrap_or_default().total;
     let mut facts = vec![("Ranges", format!("{total}, {} to go", zone.ranges_to_go))];
     facts.extend(time(zone.applied_at_nanos).map(|at| ("Applied", at)));
@@ -81,7 +124,7 @@ fn detail_fields(zone: &ZoneConformance) -> Vec<(&'static str, String)> {
             format!("{} in {} ranges{}", what.trim(), it.ranges, format_range_ids(&it.range_ids)),
         )
     }));
-    if let Some(residency) = &zone.residency {
+    if let Some(residency) = doubts.residency(zone) {
         facts.push(("Residency", residency.summary.clone()));
         facts.extend(time(residency.recorded_since_nanos).map(|at| ("Recorded since", at)));
         facts.extend(time(residency.inside_since_nanos).map(|at| ("Inside since", at)));
@@ -105,19 +148,25 @@ fn format_range_ids(range_ids: &[u64]) -> String {
     if names.is_empty() { String::new() } else { format!(" ({})", names.join(", ")) }
 }
 
-fn document(report: &ConformanceResponse) -> Value {
-    let zones: Value = report.zones.iter().map(zone_document).collect();
-    json!({"checkedTime": time(report.checked_at_nanos), "method": report.method, "zones": zones})
+fn document(report: &ConformanceResponse, doubts: &PlacementDoubts) -> Value {
+    let zones: Value = report.zones.iter().map(|zone| zone_document(zone, doubts)).collect();
+    json!({
+        "checkedTime": time(report.checked_at_nanos),
+        "method": report.method,
+        "zones": zones,
+        "misplacedNodes": doubts.misplaced,
+        "unverifiedMachines": doubts.unverified,
+    })
 }
 
-fn zone_document(zone: &ZoneConformance) -> Value {
+fn zone_document(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Value {
     let violations = zone.violations.iter().map(|it| {
         json!({
             "kind": it.kind, "constraint": it.constraint,
             "ranges": it.ranges, "rangeIDs": it.range_ids,
         })
     });
-    let residency = zone.residency.clone().unwrap_or_default();
+    let residency = doubts.residency(zone).unwrap_or_default();
     let history = residency.history.iter().map(|it| {
         json!({
             "kind": it.kind, "from": time(it.from_nanos), "until": time(it.until_nanos),
@@ -126,7 +175,7 @@ fn zone_document(zone: &ZoneConformance) -> Value {
     });
     json!({
         "target": zone.name,
-        "conforms": conforms(zone),
+        "conforms": conforms(zone, doubts),
         "ranges": zone.ranges.unwrap_or_default().total,
         "rangesToGo": zone.ranges_to_go,
         "appliedTime": time(zone.applied_at_nanos),
@@ -144,10 +193,12 @@ fn zone_document(zone: &ZoneConformance) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use crdb_proto::admin::{Residency, ZoneTarget};
+    use crdb_proto::admin::ZoneTarget;
     use expect_test::expect;
 
     use super::*;
+    use crate::cluster::tests::from_yaml;
+    use crate::status::tests::HEALTHY;
 
     #[test]
     fn an_open_gap_is_named_and_is_no_success() {
@@ -164,7 +215,7 @@ mod tests {
             residency: Some(Residency { summary, history: vec![gap], ..Residency::default() }),
             ..ZoneConformance::default()
         };
-        assert!(!conforms(&zone));
+        assert!(!conforms(&zone, &PlacementDoubts::default()));
         let (checked_at_nanos, method) = (90_000_000_000, "Each store was asked.".to_owned());
         let report = ConformanceResponse { zones: vec![zone], checked_at_nanos, method };
         expect![[r#"
@@ -175,6 +226,21 @@ mod tests {
 
             Checked at 1970-01-01T00:01:30Z. Each store was asked.
         "#]]
-        .assert_eq(&text(&report));
+        .assert_eq(&text(&report, &PlacementDoubts::default()));
+    }
+
+    #[test]
+    fn a_misplaced_node_voids_the_verdict_that_all_copies_are_inside() {
+        let mut residency = Residency::default();
+        residency.set_verdict(ResidencyVerdict::AlwaysInside);
+        let (target, residency) = (Some(ZoneTarget::default()), Some(residency));
+        let zone = ZoneConformance { target, residency, ..ZoneConformance::default() };
+        assert!(conforms(&zone, &PlacementDoubts::default()));
+        let row = "nodeID: 2, placement: {state: Mismatch, message: prod-b-1 is elsewhere}, ";
+        let doubts = PlacementDoubts::of(&from_yaml(&HEALTHY.replace("nodeID: 2, ", row)));
+        assert!(!conforms(&zone, &doubts));
+        let report = ConformanceResponse { zones: vec![zone], ..ConformanceResponse::default() };
+        let text = text(&report, &doubts);
+        assert!(text.contains("a copy may be outside") && text.contains("prod-b-1 is elsewhere"));
     }
 }

@@ -14,6 +14,7 @@ mod balancer;
 mod database;
 mod failure;
 mod kubernetes;
+mod machines;
 
 use crdb_operator_core::observed::Observed;
 use crdb_operator_core::planner::DecommissionQueries;
@@ -43,6 +44,7 @@ pub(super) async fn observe(
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
     let Some(desired) = desired else { return Ok(observed) };
 
+    observed.machines = machines::read(ctx, key, desired, &observed).await?;
     let queries = DecommissionQueries::select(desired, &object.status(), &observed);
     let (settings, (preflights, progress), zone_configs) = tokio::join!(
         database::settings(ctx, key, &observed),

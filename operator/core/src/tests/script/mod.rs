@@ -26,6 +26,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
+use crdb_api::keys::LABEL_TOPOLOGY_ZONE;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
     CrdbCluster, CrdbClusterStatus, Liveness, Membership, RemovalStatus, RemovalVerdict,
@@ -89,6 +90,11 @@ impl goldenscript::Runner for Scenario {
             ("pod", [slot, state]) => self.pod(slot, state, &keys)?,
             ("response", [slot, response]) => self.response(slot, response, &keys)?,
             ("volume", [slot]) => self.volume(slot, &keys)?,
+            ("machine", [zone]) => {
+                let labels = [(LABEL_TOPOLOGY_ZONE.to_owned(), (*zone).to_owned())].into();
+                let labels = keys.get("error").cloned().map_or(Ok(labels), Err);
+                self.observed.machines.insert("w1".to_owned(), labels);
+            }
             ("external", [address]) => self.observed.external_address = Some((*address).to_owned()),
             ("ranges", []) => {
                 self.ranges = Some(ranges(&keys)?);
