@@ -93,6 +93,13 @@ pub fn node_selector(cluster: &str) -> BTreeMap<String, String> {
     labels
 }
 
+/// Labels that select the pods of a cluster's proxies, of any type.
+pub fn proxy_selector(cluster: &str) -> BTreeMap<String, String> {
+    let mut labels = cluster_selector(cluster);
+    labels.insert(LABEL_COMPONENT.to_owned(), COMPONENT_PROXY.to_owned());
+    labels
+}
+
 /// Labels that select the pods which accept client connections for a load balancer type.
 pub fn serving_selector(cluster: &str, type_: LoadBalancerType) -> BTreeMap<String, String> {
     let mut labels = node_selector(cluster);

@@ -39,6 +39,11 @@ pub fn cluster_object(cluster: &str) -> String {
     format!("{cluster}-crdb")
 }
 
+/// The name of the NetworkPolicy of a cluster's proxies.
+pub fn proxy_policy(cluster: &str) -> String {
+    format!("{cluster}-proxies")
+}
+
 /// The name of a slot, which is a single-replica StatefulSet that runs one node. Slot numbers
 /// increase within a pool and are never reused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -58,6 +58,10 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
             .push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
     }
     check_balancer(&spec.load_balancer, &mut violations);
+    if !spec.network_policy.enabled && spec.network_policy.allowed_sources.is_some() {
+        let text = "spec.networkPolicy.allowedSources: has no effect unless enabled is true";
+        violations.push(text.to_owned());
+    }
     check_flags(spec, &mut violations);
     check_pools(spec, &mut violations);
     if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds

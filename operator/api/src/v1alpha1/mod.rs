@@ -212,7 +212,7 @@ pub struct CrdbClusterSpec {
     /// Whether deleting this object is refused, by the admission policy of the operator's chart.
     #[serde(default = "yes")]
     pub deletion_protection: bool,
-    /// The NetworkPolicy that restricts traffic between pods.
+    /// The NetworkPolicies that restrict traffic to the nodes and proxies.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
 }

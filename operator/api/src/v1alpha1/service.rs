@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -108,18 +109,34 @@ pub enum ExternalTrafficPolicy {
     Local,
 }
 
-/// The NetworkPolicy that restricts traffic between pods.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+/// The NetworkPolicies that restrict traffic to the nodes and proxies.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct NetworkPolicySpec {
-    /// Creates a NetworkPolicy that opens the RPC port only to the cluster's nodes and the
-    /// operator.
+    /// Creates NetworkPolicies that open the RPC port only to the cluster's nodes and the operator,
+    /// and the SQL and HTTP ports to allowedSources.
     #[serde(default = "super::yes")]
     pub enabled: bool,
+    /// The clients that may reach the SQL and HTTP ports, written like the `from` list of a
+    /// NetworkPolicy. An empty list allows none. If omitted, every source is allowed, even in a
+    /// namespace that denies traffic by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 64))]
+    pub allowed_sources: Option<Vec<NetworkPolicyPeer>>,
 }
+
+// A peer consists of strings, but its type does not say so.
+impl Eq for NetworkPolicySpec {}
 
 impl Default for NetworkPolicySpec {
     fn default() -> NetworkPolicySpec {
-        NetworkPolicySpec { enabled: true }
+        NetworkPolicySpec { enabled: true, allowed_sources: None }
+    }
+}
+
+impl NetworkPolicySpec {
+    /// Whether any source may reach the SQL port, as far as these settings are concerned.
+    pub fn is_open_to_all(&self) -> bool {
+        !self.enabled || self.allowed_sources.is_none()
     }
 }

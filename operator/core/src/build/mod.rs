@@ -13,6 +13,7 @@ mod affinity;
 mod balancer;
 mod network;
 mod object;
+mod policy;
 mod slot;
 
 use crdb_api::keys;
@@ -41,7 +42,13 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
         Object::Service(Box::new(network::http_service(desired))),
     ];
     if desired.spec.network_policy.enabled {
-        apply.push(Object::NetworkPolicy(Box::new(network::network_policy(desired, operator))));
+        let egress = plan.restricted_egress;
+        let nodes = policy::node_policy(desired, operator, egress.nodes);
+        apply.push(Object::NetworkPolicy(Box::new(nodes)));
+        if plan.balancer.endpoints.is_some() {
+            let proxies = policy::proxy_policy(desired, egress.proxies);
+            apply.push(Object::NetworkPolicy(Box::new(proxies)));
+        }
     }
     if plan.has_budget() {
         apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan))));

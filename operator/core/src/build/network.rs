@@ -1,16 +1,9 @@
-//! Builds the Services and the NetworkPolicy of a cluster.
-
-use std::collections::BTreeMap;
+//! Builds the Services of a cluster.
 
 use crdb_api::keys;
 use crdb_api::names::{self, HTTP_PORT, RPC_PORT, SQL_PORT};
 use crdb_api::v1alpha1::{ExternalTrafficPolicy, ServiceType};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
-use k8s_openapi::api::networking::v1::{
-    NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
-    NetworkPolicySpec,
-};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::object::{OperatorIdentity, cluster_metadata};
@@ -103,52 +96,5 @@ pub(super) fn http_service(desired: &Desired) -> Service {
             ..ServiceSpec::default()
         }),
         status: None,
-    }
-}
-
-/// Builds the policy that opens SQL and HTTP to all, and RPC only to the nodes and the operator.
-pub(super) fn network_policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkPolicy {
-    let open = |number: u16| NetworkPolicyPort {
-        port: Some(IntOrString::Int(i32::from(number))),
-        protocol: Some("TCP".to_owned()),
-        end_port: None,
-    };
-    let labels = |labels: BTreeMap<String, String>| LabelSelector {
-        match_labels: Some(labels),
-        ..LabelSelector::default()
-    };
-    // The RPC port also serves the admin API.
-    let members = NetworkPolicyPeer {
-        pod_selector: Some(labels(keys::node_selector(&desired.name))),
-        ..NetworkPolicyPeer::default()
-    };
-    let operator = NetworkPolicyPeer {
-        namespace_selector: Some(labels(BTreeMap::from([(
-            "kubernetes.io/metadata.name".to_owned(),
-            operator.namespace.clone(),
-        )]))),
-        pod_selector: Some(labels(BTreeMap::from([(
-            keys::LABEL_NAME.to_owned(),
-            keys::MANAGER.to_owned(),
-        )]))),
-        ..NetworkPolicyPeer::default()
-    };
-    NetworkPolicy {
-        metadata: cluster_metadata(desired, names::cluster_object(&desired.name)),
-        spec: Some(NetworkPolicySpec {
-            pod_selector: Some(labels(keys::node_selector(&desired.name))),
-            policy_types: Some(vec!["Ingress".to_owned()]),
-            ingress: Some(vec![
-                NetworkPolicyIngressRule {
-                    from: None,
-                    ports: Some(vec![open(SQL_PORT), open(HTTP_PORT)]),
-                },
-                NetworkPolicyIngressRule {
-                    from: Some(vec![members, operator]),
-                    ports: Some(vec![open(RPC_PORT)]),
-                },
-            ]),
-            egress: None,
-        }),
     }
 }

@@ -69,6 +69,8 @@ pub struct Observed {
     pub external_address: Option<String>,
     /// The number of evictions that the nodes' disruption budget currently allows.
     pub disruptions_allowed: Option<i32>,
+    /// The pods whose egress somebody else's NetworkPolicy restricts.
+    pub restricted_egress: RestrictedEgress,
     /// The state of the load balancer.
     pub balancer: BalancerView,
     /// The zone configurations, or `None` if they could not be read.
@@ -214,6 +216,15 @@ impl Observed {
         });
         here.max_by_key(|node| node.node_id)
     }
+}
+
+/// The kinds of pod that need egress rules, because a NetworkPolicy denies what no rule allows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RestrictedEgress {
+    /// Whether that holds for the nodes.
+    pub nodes: bool,
+    /// Whether that holds for the proxies.
+    pub proxies: bool,
 }
 
 /// The zone and region labels of a machine, or the error of reading them.

@@ -17,7 +17,7 @@ pub use self::balancer::{BalancerPlan, Zone};
 pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
 pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
-use crate::observed::{Observed, VolumeMark};
+use crate::observed::{Observed, RestrictedEgress, VolumeMark};
 use crate::reason::Reason;
 
 /// The decisions of one reconcile.
@@ -65,6 +65,8 @@ pub struct Plan {
     pub restarting: Option<String>,
     /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.
     pub closed_budget: Option<ClosedBudget>,
+    /// The pods whose NetworkPolicy needs egress rules.
+    pub restricted_egress: RestrictedEgress,
     /// The planned load balancer.
     pub balancer: BalancerPlan,
     /// The changes to zone configurations.

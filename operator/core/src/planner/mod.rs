@@ -88,6 +88,7 @@ pub fn plan(
     restart::plan_restart(desired, observed, &mut plan);
     plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
+    plan.restricted_egress = observed.restricted_egress;
     plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
     plan.requeue_after = requeue_after(desired, observed, &plan, limits);
     match desired.spec.reconcile {

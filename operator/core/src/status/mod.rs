@@ -385,7 +385,11 @@ impl StatusInputs<'_> {
 
     fn certificates(&self) -> ConditionUpdate {
         let text = "tls.mode is Disabled: traffic is not encrypted, clients are not authenticated";
-        (conditions::CERTIFICATES_VALID, State::False, Reason::Disabled, text.to_owned())
+        let open = match self.desired.spec.network_policy.is_open_to_all() {
+            true => "; any pod can connect as root until you set networkPolicy.allowedSources",
+            false => "",
+        };
+        (conditions::CERTIFICATES_VALID, State::False, Reason::Disabled, format!("{text}{open}"))
     }
 }
 

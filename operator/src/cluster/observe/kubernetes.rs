@@ -19,8 +19,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt as _};
 
-use super::balancer;
 use super::failure::failure_of;
+use super::{balancer, egress};
 use crate::cluster::context::now;
 
 /// The identity of the cluster whose objects are read.
@@ -46,12 +46,12 @@ pub(super) async fn read_objects(
     );
     let services = list::<Service>(client, cluster).await?;
     record_owned(owned, cluster, Kind::Service, &services);
-    record_owned(
-        owned,
-        cluster,
-        Kind::NetworkPolicy,
-        &list::<NetworkPolicy>(client, cluster).await?,
-    );
+    // All policies of the namespace are listed, because those of others may restrict our pods.
+    let policies: Api<NetworkPolicy> = Api::namespaced(client.clone(), cluster.namespace);
+    let (ours, others): (Vec<_>, Vec<_>) =
+        (policies.list(&ListParams::default()).await?.into_iter())
+            .partition(|policy| is_owned(&policy.metadata, cluster));
+    record_owned(owned, cluster, Kind::NetworkPolicy, &ours);
     let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
     record_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
     record_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
@@ -61,6 +61,7 @@ pub(super) async fn read_objects(
     let sets = sets.list(&ListParams::default()).await?.items;
     record_owned(owned, cluster, Kind::StatefulSet, &sets);
 
+    observed.restricted_egress = egress::restricted(cluster.name, &others);
     observed.external_address = external_address(&services, cluster);
     let budget = budgets.iter().find(|it| it.name_any() == names::cluster_object(cluster.name));
     observed.disruptions_allowed = budget.and_then(|it| it.status.as_ref()?.disruptions_allowed);

@@ -12,6 +12,7 @@
 
 mod balancer;
 mod database;
+mod egress;
 mod failure;
 mod kubernetes;
 mod machines;

@@ -40,7 +40,8 @@ use crate::build::{self, Object, OperatorIdentity};
 use crate::events::events;
 use crate::observed::{
     ClaimTemplate, ClusterView, DecommissionProgress, Kind, MemberView, NodeResponse, Observed,
-    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, SlotView, VolumeMark, VolumeView,
+    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, RestrictedEgress, SlotView,
+    VolumeMark, VolumeView,
 };
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -94,6 +95,9 @@ impl goldenscript::Runner for Scenario {
                 let labels = [(LABEL_TOPOLOGY_ZONE.to_owned(), (*zone).to_owned())].into();
                 let labels = keys.get("error").cloned().map_or(Ok(labels), Err);
                 self.observed.machines.insert("w1".to_owned(), labels);
+            }
+            ("restrict-egress", []) => {
+                self.observed.restricted_egress = RestrictedEgress { nodes: true, proxies: true };
             }
             ("external", [address]) => self.observed.external_address = Some((*address).to_owned()),
             ("ranges", []) => {
