@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use crdb_api::v1alpha1::CrdbCluster;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams};
 use serde_json::json;
 
@@ -51,5 +53,21 @@ async fn orphaned_nodes_keep_their_volumes() -> Result<()> {
     let fixture = cluster_with_delete_policy("orphaned").await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::orphan()).await?;
     assert_eq!(surviving_claims(&fixture).await?, 2);
+    Ok(())
+}
+
+/// Objects without owner references, as a restore leaves them too, are adopted with their pods.
+#[tokio::test]
+async fn orphaned_objects_are_adopted() -> Result<()> {
+    let fixture = cluster_with_delete_policy("orphans-adopted").await?;
+    let id = fixture.settled("prod").await?.cluster_id;
+    let pods = fixture.versions_of::<Pod>().await?;
+    fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::orphan()).await?;
+    fixture.wait_for_exactly::<CrdbCluster>(&[]).await?;
+    let uid = fixture.create("prod", spec(&[("a", 2)])).await?.uid();
+    assert_eq!(fixture.settled("prod").await?.cluster_id, id);
+    assert_eq!(fixture.versions_of::<Pod>().await?, pods);
+    let set = fixture.api::<StatefulSet>().get("prod-a-1").await?;
+    assert_eq!(set.owner_references().first().map(|owner| owner.uid.clone()), uid);
     Ok(())
 }

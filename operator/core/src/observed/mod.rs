@@ -49,7 +49,7 @@ impl fmt::Display for Kind {
 /// Everything that one reconcile observed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
-    /// The UIDs of the objects that this cluster controls, by kind and name.
+    /// The UIDs of the objects that this cluster controls or adopts, by kind and name.
     pub owned: BTreeMap<(Kind, String), String>,
     /// Slots that have a StatefulSet of this cluster.
     pub slots: BTreeMap<SlotName, SlotView>,

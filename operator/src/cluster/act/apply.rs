@@ -1,9 +1,9 @@
 //! Writes a cluster's objects with server-side apply.
 //!
 //! Invariants:
-//! 1. An existing object that this cluster does not control is never written. Each name is looked
-//!    up before its first use, and if two first uses race, the API server rejects a second
-//!    controller.
+//! 1. An existing object is written only if this cluster controls it, or if it has the cluster's
+//!    labels and no controller. Each name is looked up before its first use, and if two first uses
+//!    race, the API server rejects a second controller.
 //! 2. Only complete objects are applied, never fetched and edited ones.
 //! 3. An object that the API server rejects is reported and does not block the others.
 //! 4. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by

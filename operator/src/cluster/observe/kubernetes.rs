@@ -50,7 +50,7 @@ pub(super) async fn read_objects(
     let policies: Api<NetworkPolicy> = Api::namespaced(client.clone(), cluster.namespace);
     let (ours, others): (Vec<_>, Vec<_>) =
         (policies.list(&ListParams::default()).await?.into_iter())
-            .partition(|policy| is_owned(&policy.metadata, cluster));
+            .partition(|policy| is_managed(&policy.metadata, cluster));
     record_owned(owned, cluster, Kind::NetworkPolicy, &ours);
     let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
     record_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
@@ -73,7 +73,7 @@ pub(super) async fn read_objects(
         .filter_map(|pod| Some((slot_of(&pod.metadata, cluster)?, pod)))
         .filter(|(slot, pod)| pod.name_any() == slot.pod())
         .collect();
-    for set in sets.iter().filter(|set| is_owned(&set.metadata, cluster)) {
+    for set in sets.iter().filter(|set| is_managed(&set.metadata, cluster)) {
         let Some(slot) = SlotName::from_stateful_set(cluster.name, &set.name_any()) else {
             continue;
         };
@@ -128,6 +128,17 @@ pub(crate) async fn claims(
     Ok(labelled.filter(|(slot, claim)| claim.name_any() == slot.volume_claim()).collect())
 }
 
+/// Whether the cluster controls an object or may adopt it. A restore from a backup and an orphaning
+/// deletion both leave objects with our labels and no controller; the next apply adds it.
+fn is_managed(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool {
+    let label = |key: &str| metadata.labels.as_ref()?.get(key).map(String::as_str);
+    let mut owners = metadata.owner_references.iter().flatten();
+    let is_orphan = !owners.any(|owner| owner.controller == Some(true))
+        && label(keys::LABEL_CLUSTER) == Some(cluster.name)
+        && label(keys::LABEL_MANAGED_BY) == Some(keys::MANAGER);
+    is_orphan || is_owned(metadata, cluster)
+}
+
 pub(crate) fn is_owned(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
     owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == cluster.uid)
@@ -139,7 +150,7 @@ fn record_owned<K: Resource>(
     kind: Kind,
     objects: &[K],
 ) {
-    for object in objects.iter().filter(|object| is_owned(object.meta(), cluster)) {
+    for object in objects.iter().filter(|object| is_managed(object.meta(), cluster)) {
         owned.insert((kind, object.name_any()), object.uid().unwrap_or_default());
     }
 }
@@ -163,7 +174,7 @@ fn external_address(services: &[Service], cluster: &ClusterRef<'_>) -> Option<St
     let name = names::sql_service(cluster.name);
     let service = services
         .iter()
-        .find(|service| service.name_any() == name && is_owned(&service.metadata, cluster))?;
+        .find(|service| service.name_any() == name && is_managed(&service.metadata, cluster))?;
     let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
     ingress.hostname.clone().or_else(|| ingress.ip.clone())
 }
