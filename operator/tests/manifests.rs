@@ -115,3 +115,29 @@ fn the_charts_pass_lint() {
         assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
     }
 }
+
+/// Two installations that divide the namespaces share no cluster-wide object, even under one
+/// release name, and each guards only its own namespaces.
+#[test]
+fn two_installations_do_not_collide() {
+    let cluster_wide = |home: &str, watched: &str| {
+        let set = format!("watchNamespaces={{{watched}}}");
+        let rendered = template("crdb-operator", &["--namespace", home, "--set", &set]);
+        let rendered = rendered.expect("renders");
+        let objects = rendered.split("\n---\n").map(|it| serde_yaml::from_str(it).expect("YAML"));
+        let objects =
+            objects.filter(|it: &serde_json::Value| it["metadata"]["namespace"].is_null());
+        objects.filter(|object| !object.is_null()).collect::<Vec<_>>()
+    };
+    let (first, second) = (cluster_wide("one", "a"), cluster_wide("two", "b"));
+    for object in &first {
+        let name = &object["metadata"]["name"];
+        assert!(second.iter().all(|other| other["metadata"]["name"] != *name), "{name}");
+        let is_binding = object["kind"] == "ValidatingAdmissionPolicyBinding";
+        if is_binding && !name.as_str().expect("a name").ends_with("-crd") {
+            let selector = &object["spec"]["matchResources"]["namespaceSelector"];
+            assert_eq!(selector["matchExpressions"][0]["values"][0], "a", "{name}");
+        }
+    }
+    assert!(first.len() > 5, "{first:?}");
+}

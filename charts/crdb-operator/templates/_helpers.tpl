@@ -34,6 +34,18 @@ app.kubernetes.io/part-of: crdb
 {{ include "crdb-operator.fullname" . }}{{ if .Values.watchNamespaces }}-{{ .Release.Namespace }}{{ end }}
 {{- end }}
 
+{{- /* Limits an admission policy's binding to the watched namespaces, so that installations do not block each other. */}}
+{{- define "crdb-operator.watchedNamespaces" -}}
+{{- if .Values.watchNamespaces -}}
+matchResources:
+  namespaceSelector:
+    matchExpressions:
+      - {key: kubernetes.io/metadata.name, operator: In, values: {{ toJson .Values.watchNamespaces }}}
+{{- else -}}
+# All namespaces are watched.
+{{- end }}
+{{- end }}
+
 {{- define "crdb-operator.image" -}}
 {{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}

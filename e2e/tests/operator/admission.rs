@@ -5,7 +5,7 @@ use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbCluster, FREE_FLAGS, is_reserved_flag};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::{Api, DeleteParams, Patch, PatchParams};
+use kube::api::{Api, DeleteParams, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
 use crate::fixture::{Fixture, REQUEUE_WAITING, spec};
@@ -191,7 +191,7 @@ async fn deletion_is_protected() -> Result<()> {
         let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
         outcome.err().context("the namespace can be deleted")
     });
-    assert_refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
+    assert_refused(Err::<(), _>(refusal.await?), "the protected cluster c");
     fixture.change("c", json!({"spec": {"deletionProtection": false}})).await?;
     fixture
         .until("the namespace can be deleted", async || {
@@ -218,5 +218,38 @@ fn every_flag_of_a_node_is_free_or_reserved() -> Result<()> {
     let unknown: Vec<&&str> =
         names.iter().filter(|name| !FREE_FLAGS.contains(name) && !is_reserved_flag(name)).collect();
     assert!(unknown.is_empty(), "neither free nor reserved: {unknown:?}");
+    Ok(())
+}
+
+/// A namespace is refused with the name of a claim that is not released. Once its deletion is
+/// accepted, no claim can leave it in Terminating.
+#[tokio::test]
+async fn a_namespace_is_refused_or_deleted_whole() -> Result<()> {
+    let fixture = Fixture::new("terminating").await?;
+    let claims = fixture.api::<PersistentVolumeClaim>();
+    for (name, annotations) in
+        [("store", json!({"crdb.dev/cluster-id": "id"})), ("empty", json!({}))]
+    {
+        let claim = serde_json::from_value(json!({
+            "metadata": {"name": name, "labels": {"crdb.dev/cluster": "c"}, "annotations": annotations},
+            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}},
+        }))?;
+        claims.create(&PostParams::default(), &claim).await?;
+    }
+    let namespaces = Api::<Namespace>::all(fixture.client.clone());
+    let (params, dry_run) = (DeleteParams::default(), DeleteParams::default().dry_run());
+    let refusal = fixture.until("the namespace is protected", async || {
+        let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
+        outcome.err().context("the namespace can be deleted")
+    });
+    assert_refused(Err::<(), _>(refusal.await?), "volume claim store holds data");
+    assert_refused(claims.delete("empty", &params).await, "may hold data");
+    let release = Patch::Merge(json!({"metadata": {"labels": {"crdb.dev/release": "true"}}}));
+    claims.patch("store", &PatchParams::default(), &release).await?;
+    let delete = async || Ok(namespaces.delete(&fixture.namespace, &params).await?);
+    fixture.until("the namespace is deleted", delete).await?;
+    fixture
+        .until("the claim is deleted", async || Ok(claims.delete("empty", &params).await?))
+        .await?;
     Ok(())
 }

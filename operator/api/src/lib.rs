@@ -28,6 +28,14 @@ pub const GROUP: &str = "crdb.dev";
 /// The version that is served and stored.
 pub const VERSION: &str = "v1alpha1";
 
+impl CrdbCluster {
+    /// Whether `spec.deletionProtection` is set and the release label does not lift it.
+    pub fn is_protected(&self) -> bool {
+        let release = self.metadata.labels.as_ref().and_then(|all| all.get(keys::LABEL_RELEASE));
+        self.spec.deletion_protection && release.is_none_or(|value| value != "true")
+    }
+}
+
 /// Returns every CRD with its file name under `crds/`.
 pub fn all_crds() -> Vec<(String, CustomResourceDefinition)> {
     let mut crd = CrdbCluster::crd();

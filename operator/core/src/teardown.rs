@@ -18,7 +18,6 @@
 
 use std::collections::BTreeMap;
 
-use crdb_api::keys;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbCluster, Reconcile, VolumePolicy};
 
@@ -52,12 +51,10 @@ pub enum TeardownStage {
 /// Returns the reason why no claim of the cluster may be deleted, if there is one.
 fn retention_reason(cluster: &CrdbCluster, remaining: &RemainingObjects) -> Option<&'static str> {
     let spec = &cluster.spec;
-    let release = cluster.metadata.labels.as_ref().and_then(|all| all.get(keys::LABEL_RELEASE));
     let mut finalizers = cluster.metadata.finalizers.iter().flatten();
-    let released = release.is_some_and(|value| value == "true");
     if spec.deletion_policy.when_deleted != VolumePolicy::Delete {
         Some("spec.deletionPolicy.whenDeleted is Retain")
-    } else if spec.deletion_protection && !released {
+    } else if cluster.is_protected() {
         Some("spec.deletionProtection is true")
     } else if spec.reconcile == Reconcile::Paused {
         Some("spec.reconcile is Paused")

@@ -26,6 +26,8 @@ pub struct Desired {
     pub generation: Option<i64>,
     /// The spec, unchanged.
     pub spec: CrdbClusterSpec,
+    /// Whether the deletion protection holds: the spec asks for it and no label lifts it.
+    pub is_protected: bool,
     /// The user's pod template, which is merged over every node's pod.
     pub pod_overlay: PodTemplateSpec,
     /// The owner reference for objects that are garbage collected with the cluster.
@@ -85,6 +87,7 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
         namespace: cluster.metadata.namespace.clone().unwrap_or_default(),
         generation: cluster.metadata.generation,
         spec: spec.clone(),
+        is_protected: cluster.is_protected(),
         pod_overlay,
         owner,
     })

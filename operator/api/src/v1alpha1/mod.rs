@@ -36,6 +36,8 @@ pub use status::{
     PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, VersionStatus,
 };
 
+use crate::keys;
+
 /// The length limit of a cluster name, which keeps derived object names within 63 characters.
 pub const CLUSTER_NAME_MAX: usize = 24;
 /// The length limit of a pool name.
@@ -215,6 +217,14 @@ pub struct CrdbClusterSpec {
     /// The NetworkPolicies that restrict traffic to the nodes and proxies.
     #[serde(default)]
     pub network_policy: NetworkPolicySpec,
+}
+
+impl CrdbCluster {
+    /// Whether `spec.deletionProtection` is set and the release label does not lift it.
+    pub fn is_protected(&self) -> bool {
+        let release = self.metadata.labels.as_ref().and_then(|all| all.get(keys::LABEL_RELEASE));
+        self.spec.deletion_protection && release.is_none_or(|value| value != "true")
+    }
 }
 
 impl CrdbClusterSpec {

@@ -280,14 +280,23 @@ fn pending_marks(
     observed: &Observed,
 ) -> Vec<(SlotName, VolumeMark)> {
     let mut marks = Vec::new();
-    for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned) {
+    let slots = || plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned);
+    // The claims of former nodes follow the protection too, or they would block the namespace.
+    for (slot, volume) in observed.volumes.iter().filter(|(slot, _)| !slots().any(|it| it == *slot))
+    {
+        if !volume.terminating && volume.mark.released == desired.is_protected {
+            let mark = VolumeMark { released: !desired.is_protected, ..volume.mark.clone() };
+            marks.push((slot.clone(), mark));
+        }
+    }
+    for slot in slots() {
         let Some(volume) = observed.volumes.get(slot) else { continue };
         if volume.terminating {
             continue;
         }
         let mut mark = volume.mark.clone();
         mark.labelled = true;
-        mark.released = !desired.spec.deletion_protection;
+        mark.released = !desired.is_protected;
         if let Some(NodeResponse::Member { node_id, store_uuid, view }) =
             observed.responses.get(slot)
         {
