@@ -287,3 +287,23 @@ async fn a_taken_name_blocks_only_its_slot() -> Result<()> {
     assert_eq!(status.node_rows.len(), 4);
     Ok(())
 }
+
+/// A quota that wants requests refuses every pod. The status says so, and setting them is enough.
+#[tokio::test]
+async fn a_refused_pod_is_reported() -> Result<()> {
+    let mut fixture = Fixture::new("refused-pod").await?;
+    let quotas = fixture.api::<ResourceQuota>();
+    let hard = json!({"requests.cpu": "4"});
+    let quota = json!({"metadata": {"name": "q"}, "spec": {"hard": hard}});
+    quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
+    let holds = json!({"status": {"hard": hard, "used": {"requests.cpu": "0"}}});
+    quotas.patch_status("q", &PatchParams::default(), &Patch::Merge(&holds)).await?;
+    fixture.run(&[])?;
+    fixture.create("prod", spec(&[("a", 1)])).await?;
+    let status = fixture.wait_for_reason("prod", conditions::READY, "PodCreationFailed").await?;
+    let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
+    assert!(ready.message.contains("must specify requests.cpu"), "{}", ready.message);
+    let defaults = json!({"resources": {"requests": {"cpu": "1"}}});
+    fixture.change("prod", json!({"spec": {"nodeDefaults": defaults}})).await?;
+    fixture.settled("prod").await.map(drop)
+}

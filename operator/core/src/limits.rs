@@ -62,6 +62,9 @@ crdb_settings::limits! {
         /// The time after which a kubelet that has not corrected or terminated a pod counts as
         /// unresponsive.
         pub kubelet_timeout: Duration = Duration::from_secs(15), min MIN;
+        /// The time after which a pod that has not started is diagnosed from its events. Attaching
+        /// a volume often fails a few times before it succeeds.
+        pub pod_start_grace: Duration = Duration::from_secs(30), min MIN;
         /// The time for which ranges may lack a leaseholder before the cluster counts as
         /// unavailable.
         pub lease_failover: Duration = Duration::from_secs(10), min MIN;

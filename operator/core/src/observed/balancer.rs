@@ -17,6 +17,8 @@ pub struct BalancerView {
     pub addresses: BTreeMap<SlotName, IpAddr>,
     /// The proxy pods of all types that have not terminated.
     pub proxies: Vec<ProxyPod>,
+    /// The API server's reasons for refusing proxy pods, such as a quota.
+    pub creation_errors: Vec<String>,
     /// The cluster settings, or empty if no ready node returned them.
     pub settings: BTreeMap<String, String>,
 }

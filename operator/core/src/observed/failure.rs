@@ -16,6 +16,12 @@ pub struct PodFailure {
 pub enum PodFailureKind {
     /// The scheduler finds no machine for the pod.
     Unschedulable,
+    /// A volume cannot be attached or mounted.
+    VolumeAttach,
+    /// The pod's sandbox or network cannot be set up.
+    Sandbox,
+    /// An init container fails or does not finish.
+    InitContainer,
     /// The image cannot be pulled.
     ImagePull,
     /// The container cannot be created.
@@ -31,6 +37,9 @@ impl PodFailureKind {
     pub(crate) fn reason(self) -> Reason {
         match self {
             PodFailureKind::Unschedulable => Reason::PodUnschedulable,
+            PodFailureKind::VolumeAttach => Reason::VolumeAttachFailed,
+            PodFailureKind::Sandbox => Reason::PodSandboxFailed,
+            PodFailureKind::InitContainer => Reason::InitContainerFailed,
             PodFailureKind::ImagePull => Reason::ImagePullFailed,
             PodFailureKind::ContainerConfig => Reason::ContainerConfigError,
             PodFailureKind::CrashLoop => Reason::CrashLooping,

@@ -284,6 +284,8 @@ pub struct SlotView {
     pub created: i64,
     /// The slot's pod.
     pub pod: Option<PodView>,
+    /// The API server's reason for refusing the pod, such as a quota or a policy.
+    pub creation_error: Option<String>,
 }
 
 /// A slot's pod.
@@ -303,6 +305,8 @@ pub struct PodView {
     pub running: bool,
     /// Whether the node's container ever ran, so that ephemeral storage may hold data.
     pub ran: bool,
+    /// Whether the node's container has not started within `Limits::pod_start_grace`.
+    pub overdue: bool,
     /// Whether the pod is Ready.
     pub ready: bool,
     /// Whether the pod has been Ready for at least `Limits::min_ready`.
@@ -329,6 +333,8 @@ pub struct VolumeView {
     pub created: i64,
     /// Whether the claim's bound volume is gone.
     pub lost: bool,
+    /// The provisioner's last error, if the claim is not bound.
+    pub provisioning_error: Option<String>,
     /// The requested storage class.
     pub class: Option<String>,
     /// Whether the claim is being deleted.

@@ -54,6 +54,10 @@ impl StatusInputs<'_> {
             let text = format!("{meanwhile}; proxy {pod} does not run: {}", failure.message);
             return update(State::False, Reason::ProxyFailing, text);
         }
+        if let Some(error) = view.creation_errors.first() {
+            let text = format!("{meanwhile}; a proxy pod is refused: {error}");
+            return update(State::False, Reason::ProxyFailing, text);
+        }
         let replicas = spec.proxy().map_or(0, |proxy| proxy.replicas);
         let zones = self.balancer_status().zones;
         let short = zones.iter().filter(|zone| zone.ready_proxies < replicas).map(|zone| {

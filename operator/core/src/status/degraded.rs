@@ -36,8 +36,7 @@ impl StatusInputs<'_> {
             return update(Reason::ReconcileError, applied.rejected.join("; "));
         }
         for planned in &self.plan.slots {
-            let pod = self.pod(&planned.slot);
-            if let Some((reason, text)) = pod.and_then(|pod| self.failure(&planned.slot, pod)) {
+            if let Some((reason, text)) = self.slot_failure(&planned.slot) {
                 return update(reason, text);
             }
         }
@@ -115,6 +114,23 @@ impl StatusInputs<'_> {
         let slot = SlotName::from_address(&self.desired.name, &node.address);
         let place = slot.map_or_else(|| node.address.clone(), |slot| slot.to_string());
         format!("n{} ({place})", node.node_id)
+    }
+
+    /// Returns the reason and message for a slot whose pod cannot be created or does not run.
+    fn slot_failure(&self, slot: &SlotName) -> Option<(Reason, String)> {
+        let view = self.observed.slots.get(slot)?;
+        if let Some(error) = &view.creation_error {
+            return Some((
+                Reason::PodCreationFailed,
+                format!("{} is refused: {error}", slot.pod()),
+            ));
+        }
+        let claim = self.observed.volumes.get(slot);
+        if let Some(error) = claim.and_then(|claim| claim.provisioning_error.as_ref()) {
+            let text = format!("{} gets no volume: {error}", slot.volume_claim());
+            return Some((Reason::VolumePending, text));
+        }
+        self.failure(slot, view.pod.as_ref()?)
     }
 
     /// Returns the reason and message for a failing pod. For an unschedulable pod, the message

@@ -6,13 +6,19 @@ use crdb_api::keys;
 use crdb_api::names::{self, SlotName};
 use crdb_api::v1alpha1::LoadBalancerType;
 use crdb_operator_core::observed::{BalancerView, ProxyPod};
+use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use kube::ResourceExt as _;
 
 use super::failure::failure_of;
 
 /// Returns the load balancer's state, without the cluster settings.
-pub(super) fn view(cluster: &str, services: &[Service], pods: &[Pod]) -> BalancerView {
+pub(super) fn view(
+    cluster: &str,
+    services: &[Service],
+    deployments: &[Deployment],
+    pods: &[Pod],
+) -> BalancerView {
     let sql = services.iter().find(|service| service.name_any() == names::sql_service(cluster));
     let selector = sql.and_then(|service| service.spec.as_ref()?.selector.as_ref());
     let addresses = services.iter().filter_map(|service| {
@@ -23,8 +29,15 @@ pub(super) fn view(cluster: &str, services: &[Service], pods: &[Pod]) -> Balance
         serving: selector.and_then(proxy_type).unwrap_or_default(),
         addresses: addresses.collect(),
         proxies: pods.iter().filter_map(proxy).collect(),
+        creation_errors: deployments.iter().filter_map(creation_error).collect(),
         settings: BTreeMap::new(),
     }
+}
+
+fn creation_error(deployment: &Deployment) -> Option<String> {
+    let mut conditions = deployment.status.as_ref()?.conditions.iter().flatten();
+    let failed = conditions.find(|it| it.type_.as_deref() == Some("ReplicaFailure"));
+    failed.filter(|it| it.status.as_deref() == Some("True"))?.message.clone()
 }
 
 fn proxy_type(labels: &BTreeMap<String, String>) -> Option<LoadBalancerType> {

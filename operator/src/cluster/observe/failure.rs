@@ -22,10 +22,35 @@ pub(super) fn failure_of(pod: &Pod) -> Option<PodFailure> {
         let message = condition.message.clone().unwrap_or_default();
         return Some(PodFailure { kind: PodFailureKind::Unschedulable, message });
     }
-    let found = status.container_statuses.iter().flatten().find(|found| found.name == CONTAINER)?;
-    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
-    let declared = containers.into_iter().find(|container| container.name == CONTAINER);
-    container_failure(declared, found)
+    let spec = pod.spec.as_ref()?;
+    let declared = || spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    let diagnose = |found: &ContainerStatus| {
+        container_failure(declared().find(|container| container.name == found.name), found)
+    };
+    for found in status.init_container_statuses.iter().flatten() {
+        if let Some(PodFailure { message, .. }) = diagnose(found) {
+            let message = format!("init container {}: {message}", found.name);
+            return Some(PodFailure { kind: PodFailureKind::InitContainer, message });
+        }
+    }
+    let (own, sidecars): (Vec<_>, Vec<_>) =
+        status.container_statuses.iter().flatten().partition(|found| found.name == CONTAINER);
+    own.into_iter().find_map(diagnose).or_else(|| {
+        sidecars.into_iter().find_map(|found| {
+            let PodFailure { kind, message } = diagnose(found)?;
+            Some(PodFailure { kind, message: format!("container {}: {message}", found.name) })
+        })
+    })
+}
+
+/// Returns the init container that keeps the pod's other containers from starting, if one runs.
+pub(super) fn unfinished_init_container(pod: &Pod) -> Option<PodFailure> {
+    let mut statuses = pod.status.as_ref()?.init_container_statuses.iter().flatten();
+    // An init container that is ready and still runs is a sidecar.
+    let found = statuses
+        .find(|it| !it.ready && it.state.as_ref().is_some_and(|it| it.running.is_some()))?;
+    let message = format!("init container {} has not finished", found.name);
+    Some(PodFailure { kind: PodFailureKind::InitContainer, message })
 }
 
 fn container_failure(declared: Option<&Container>, found: &ContainerStatus) -> Option<PodFailure> {
@@ -111,6 +136,29 @@ mod tests {
         });
         let failure = failure_of(&serde_json::from_value(pod).unwrap())?;
         Some(format!("{:?}: {}", failure.kind, failure.message))
+    }
+
+    #[test]
+    fn init_containers_and_sidecars_are_diagnosed_too() {
+        let pod = |list: &str, state: Value| -> Pod {
+            let status = json!({
+                "name": "extra", "image": "", "imageID": "", "ready": false, "restartCount": 0,
+                "state": state,
+            });
+            let spec =
+                json!({"containers": [], "initContainers": [{"name": "extra", "image": "i"}]});
+            serde_json::from_value(json!({"spec": spec, "status": {list: [status]}})).unwrap()
+        };
+        let no_image = json!({"waiting": {"reason": "ErrImagePull", "message": "no"}});
+        let message = |list| failure_of(&pod(list, no_image.clone())).unwrap().message;
+        assert_eq!(
+            message("initContainerStatuses"),
+            "init container extra: image i: ErrImagePull: no"
+        );
+        assert_eq!(message("containerStatuses"), "container extra: image i: ErrImagePull: no");
+        let running = pod("initContainerStatuses", json!({"running": {}}));
+        assert_eq!(failure_of(&running), None);
+        assert!(unfinished_init_container(&running).is_some());
     }
 
     #[test]

@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt as _};
 
-use super::failure::failure_of;
+use super::failure::{failure_of, unfinished_init_container};
 use super::{balancer, egress};
 use crate::cluster::context::now;
 
@@ -55,7 +55,8 @@ pub(super) async fn read_objects(
     let budgets = list::<PodDisruptionBudget>(client, cluster).await?;
     record_owned(owned, cluster, Kind::PodDisruptionBudget, &budgets);
     record_owned(owned, cluster, Kind::ConfigMap, &list::<ConfigMap>(client, cluster).await?);
-    record_owned(owned, cluster, Kind::Deployment, &list::<Deployment>(client, cluster).await?);
+    let deployments = list::<Deployment>(client, cluster).await?;
+    record_owned(owned, cluster, Kind::Deployment, &deployments);
     // Selected by owner, not by label, so that a slot whose labels were removed is still found.
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), cluster.namespace);
     let sets = sets.list(&ListParams::default()).await?.items;
@@ -67,7 +68,7 @@ pub(super) async fn read_objects(
     observed.disruptions_allowed = budget.and_then(|it| it.status.as_ref()?.disruptions_allowed);
     let pods = list::<Pod>(client, cluster).await?;
     let now = now();
-    observed.balancer = balancer::view(cluster.name, &services, &pods);
+    observed.balancer = balancer::view(cluster.name, &services, &deployments, &pods);
     let mut pods: BTreeMap<SlotName, Pod> = pods
         .into_iter()
         .filter_map(|pod| Some((slot_of(&pod.metadata, cluster)?, pod)))
@@ -84,7 +85,10 @@ pub(super) async fn read_objects(
         let pod = pods.remove(&slot).map(|pod| pod_view(&pod, &now, limits));
         let uid = set.uid().unwrap_or_default();
         let (claim, created) = (claim_template(set), created(&set.metadata));
-        observed.slots.insert(slot, SlotView { uid, revision, restart, claim, created, pod });
+        observed.slots.insert(
+            slot,
+            SlotView { uid, revision, restart, claim, created, pod, creation_error: None },
+        );
     }
     observed.terminating_pods = pods.into_keys().collect();
     for (slot, claim) in claims(client, cluster).await? {
@@ -189,7 +193,11 @@ fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
         .iter()
         .find(|condition| condition.type_ == "Ready" && condition.status == "True");
     let since = ready.and_then(|condition| condition.last_transition_time.as_ref());
+    let created = pod.metadata.creation_timestamp.as_ref();
+    let overdue = status.phase.as_deref() == Some("Pending")
+        && created.is_some_and(|since| has_elapsed(since, now, limits.pod_start_grace));
     PodView {
+        overdue,
         uid: pod.uid().unwrap_or_default(),
         revision: revision_of(&pod.metadata),
         restart: annotation(&pod.metadata, keys::ANNOTATION_RESTART),
@@ -204,7 +212,7 @@ fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
         stable: since.is_some_and(|since| has_elapsed(since, now, limits.min_ready)),
         terminating: pod.metadata.deletion_timestamp.is_some(),
         kubelet_unresponsive: is_kubelet_unresponsive(pod, &conditions, now, limits),
-        failure: failure_of(pod),
+        failure: failure_of(pod).or_else(|| unfinished_init_container(pod).filter(|_| overdue)),
     }
 }
 
@@ -254,6 +262,7 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
             && !annotations.contains_key("pv.kubernetes.io/bind-completed")
             && !annotations.contains_key(keys::ANNOTATION_STORE_UUID),
         created: created(&claim.metadata),
+        provisioning_error: None,
         lost: phase == Some("Lost"),
         class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
         terminating: claim.metadata.deletion_timestamp.is_some(),

@@ -13,6 +13,7 @@
 mod balancer;
 mod database;
 mod egress;
+mod events;
 mod failure;
 mod kubernetes;
 mod machines;
@@ -36,6 +37,7 @@ pub(super) async fn observe(
     let (key, uid) = (object.key, object.cluster().uid().unwrap_or_default());
     let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
     let mut observed = kubernetes::read_objects(&ctx.client, &cluster, &ctx.limits).await?;
+    events::diagnose(&ctx.client, &key.namespace, &mut observed).await?;
 
     observed.responses = database::statuses(ctx, key, &observed.slots).await;
     observed.set_aside_foreign_slots(object.status().cluster_id.as_deref());

@@ -262,6 +262,7 @@ impl Scenario {
             ready: state == "ready",
             stable: state == "ready" && !keys.contains_key("new"),
             terminating: false,
+            overdue: false,
             kubelet_unresponsive: state == "silent",
             failure,
         });
@@ -277,7 +278,15 @@ impl Scenario {
             Some(view) => (view.claim, view.created),
             None => (claim, 1),
         };
-        let view = SlotView { uid, revision, restart, claim, created, pod };
+        let view = SlotView {
+            uid,
+            revision,
+            restart,
+            claim,
+            created,
+            pod,
+            creation_error: keys.get("refused").cloned(),
+        };
         self.observed.slots.insert(slot, view);
         Ok(())
     }
@@ -360,6 +369,7 @@ impl Scenario {
             never_bound,
             created: if keys.contains_key("created") { created } else { 1 },
             lost,
+            provisioning_error: keys.get("error").cloned(),
             class,
             terminating,
             mark,

@@ -276,10 +276,10 @@ impl World {
             let view = SlotView {
                 uid: set.uid.clone(),
                 revision: set.revision.clone(),
-                restart: String::new(),
                 claim: set.claim.clone(),
                 created: set.created,
                 pod,
+                ..SlotView::default()
             };
             observed.slots.insert(slot.clone(), view);
         }
