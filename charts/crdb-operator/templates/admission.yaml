@@ -19,6 +19,7 @@ spec:
   validations:
     - expression: >-
         !oldObject.spec.?deletionProtection.orValue(true) ||
+        !oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'Initialized' && c.status == 'True') ||
         namespaceObject.?status.?phase.orValue('') == 'Terminating' ||
         oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
@@ -102,6 +103,7 @@ spec:
   validations:
     - expression: >-
         !params.spec.?deletionProtection.orValue(true) ||
+        !params.?status.?conditions.orValue([]).exists(c, c.type == 'Initialized' && c.status == 'True') ||
         params.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
         'the namespace holds the protected cluster ' + params.metadata.name +

@@ -108,10 +108,6 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     fixture.create("c", spec(&[("a", 2), ("b", 1)])).await?;
     let pools = |pools: Value| json!({"spec": {"pools": pools}});
     let without = pools(json!([{"name": "a", "nodes": 2}]));
-    assert_refused(fixture.change("c", without.clone()).await, "once its nodes is 0");
-    fixture
-        .change("c", pools(json!([{"name": "a", "nodes": 1}, {"name": "b", "nodes": 0}])))
-        .await?;
     fixture.change("c", without).await?;
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "11Gi"}}}}});
     fixture.change("c", storage).await?;
@@ -120,7 +116,7 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     fixture.change("c", json!({"spec": {"version": "v0.1.0"}})).await?;
     let status = json!({
         "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
-        "status": {"conditions": [{
+        "status": {"clusterID": "id", "conditions": [{
             "type": conditions::INITIALIZED, "status": "True", "reason": "Bootstrapped",
             "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
         }]},
@@ -130,8 +126,12 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     assert_refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "12Gi"}}}}});
     assert_refused(fixture.change("c", storage).await, "storage of an initialized cluster");
-    let image = json!({"spec": {"image": {"repository": "other"}}});
-    assert_refused(fixture.change("c", image).await, "spec.image of an initialized cluster");
+    let image = json!({"spec": {"image": {"digest": format!("sha256:{}", "0".repeat(64))}}});
+    assert_refused(fixture.change("c", image).await, "spec.image.digest of an initialized");
+    let image = json!({"spec": {"image": {"repository": "other", "pullSecrets": ["pull"]}}});
+    fixture.change("c", image).await?;
+    let renamed = pools(json!([{"name": "z", "nodes": 2}]));
+    assert_refused(fixture.change("c", renamed).await, "once its nodes is 0");
     let more = pools(json!([{"name": "a", "nodes": 3}, {"name": "c", "nodes": 1}]));
     fixture.change("c", more).await?;
     Ok(())
@@ -251,5 +251,13 @@ async fn a_namespace_is_refused_or_deleted_whole() -> Result<()> {
     fixture
         .until("the claim is deleted", async || Ok(claims.delete("empty", &params).await?))
         .await?;
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_cluster_that_never_bootstrapped_can_be_deleted() -> Result<()> {
+    let fixture = Fixture::new("never-bootstrapped").await?;
+    fixture.create("c", spec(&[("a", 1)])).await?;
+    fixture.api::<CrdbCluster>().delete("c", &DeleteParams::default()).await?;
     Ok(())
 }

@@ -98,10 +98,24 @@ pub const POOL_NAME_MAX: usize = 20;
         "spec.version of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
     ),
     validation = (
-        "self.spec.image == oldSelf.spec.image || !has(oldSelf.status) || \
-         !has(oldSelf.status.conditions) || \
+        "(has(self.spec.image.digest) == has(oldSelf.spec.image.digest) && \
+         (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest)) || \
+         !has(oldSelf.status) || !has(oldSelf.status.conditions) || \
          !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')",
-        "spec.image of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
+        "spec.image.digest of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
+    ),
+    // The id is recorded just before the bootstrap, and so earlier than the condition.
+    validation = (
+        "!has(oldSelf.status) || !has(oldSelf.status.clusterID) || \
+         oldSelf.spec.pools.all(o, o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))",
+        "a pool can be removed once its nodes is 0: set that first"
+    ),
+    validation = (
+        "!has(oldSelf.status) || !has(oldSelf.status.clusterID) || \
+         oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || \
+         (has(p.region) == has(o.region) && has(p.zone) == has(o.zone) && \
+         (!has(o.region) || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))",
+        "region and zone of a pool are immutable: make a new pool"
     ),
     validation = (
         "(self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage && \
@@ -130,18 +144,8 @@ pub const POOL_NAME_MAX: usize = 20;
         "every pool's zone must be listed in the zones of its region in topology.regions"
     ),
     validation = (
-        "oldSelf.pools.all(o, o.nodes == 0 || self.pools.exists(p, p.name == o.name))",
-        "a pool can be removed once its nodes is 0: set that first"
-    ),
-    validation = (
         "self.pools.exists(p, p.nodes > 0)",
         "a cluster needs at least one node: pools[].nodes of one pool must be above 0"
-    ),
-    validation = (
-        "oldSelf.pools.all(o, self.pools.all(p, p.name != o.name || \
-         (has(p.region) == has(o.region) && has(p.zone) == has(o.zone) && \
-         (!has(o.region) || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))",
-        "region and zone of a pool are immutable: make a new pool"
     )
 )]
 pub struct CrdbClusterSpec {
@@ -211,7 +215,8 @@ pub struct CrdbClusterSpec {
     /// The retention of volumes after a deletion or decommission.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
-    /// Whether deleting this object is refused, by the admission policy of the operator's chart.
+    /// Whether the admission policy of the operator's chart refuses to delete this object once the
+    /// cluster is initialized.
     #[serde(default = "yes")]
     pub deletion_protection: bool,
     /// The NetworkPolicies that restrict traffic to the nodes and proxies.
@@ -268,7 +273,8 @@ pub enum Profile {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Image {
-    /// Repository without tag; the tag is spec.version.
+    /// Repository without tag; the tag is spec.version. Running pods keep their image until they
+    /// are restarted.
     #[serde(default = "Image::default_repository")]
     #[schemars(length(min = 1, max = 255))]
     pub repository: String,

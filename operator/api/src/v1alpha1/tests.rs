@@ -65,6 +65,9 @@ fn initialized(status: &str) -> Value {
         "lastTransitionTime": "2026-01-01T00:00:00Z"
     });
     put(&mut object, "/status", json!({"conditions": [condition]}));
+    if status == "True" {
+        put(&mut object, "/status/clusterID", json!("id"));
+    }
     object
 }
 
@@ -145,8 +148,9 @@ fn a_pool_can_be_removed_when_it_is_empty() {
     let added = json!({"name": "east-c", "region": "r1", "zone": "r1-a", "nodes": 1});
     update(base(), "/spec/pools/-", added).unwrap();
     let renamed = json!({"name": "east-z", "region": "r1", "zone": "r1-b", "nodes": 1});
-    refused(update(base(), "/spec/pools/1", renamed.clone()), "once its nodes is 0");
-    let mut empty = base();
+    update(initialized("False"), "/spec/pools/1", renamed.clone()).unwrap();
+    refused(update(initialized("True"), "/spec/pools/1", renamed.clone()), "once its nodes is 0");
+    let mut empty = initialized("True");
     put(&mut empty, "/spec/pools/1/nodes", json!(0));
     update(empty, "/spec/pools/1", renamed).unwrap();
 }
@@ -161,11 +165,12 @@ fn nodes_can_be_raised_and_lowered_but_one_stays() {
 }
 
 #[test]
-fn the_place_of_a_pool_is_fixed() {
-    update(base(), "/spec/pools/0/nodeSelector", json!({"disk": "ssd"})).unwrap();
-    refused(update(base(), "/spec/pools/0/zone", json!("r1-b")), "immutable");
+fn the_zone_of_a_pool_is_fixed_once_initialized() {
+    update(initialized("False"), "/spec/pools/0/zone", json!("r1-b")).unwrap();
+    update(initialized("True"), "/spec/pools/0/nodeSelector", json!({"disk": "ssd"})).unwrap();
+    refused(update(initialized("True"), "/spec/pools/0/zone", json!("r1-b")), "immutable");
     let placeless = json!({"name": "east-a", "nodes": 2});
-    refused(update(base(), "/spec/pools/0", placeless), "immutable");
+    refused(update(initialized("True"), "/spec/pools/0", placeless), "immutable");
 }
 
 #[test]
@@ -184,12 +189,15 @@ fn storage_is_fixed_once_initialized() {
 }
 
 #[test]
-fn version_and_image_are_fixed_once_initialized() {
+fn version_and_digest_are_fixed_once_initialized() {
     update(initialized("False"), "/spec/version", json!("v0.2.0")).unwrap();
     update(base(), "/spec/version", json!("v0.2.0")).unwrap();
     refused(update(initialized("True"), "/spec/version", json!("v0.2.0")), "spec.version");
-    update(initialized("False"), "/spec/image/repository", json!("other")).unwrap();
-    refused(update(initialized("True"), "/spec/image/repository", json!("other")), "spec.image");
+    update(initialized("True"), "/spec/image/repository", json!("other")).unwrap();
+    update(initialized("True"), "/spec/image/pullSecrets", json!(["pull"])).unwrap();
+    let digest = json!(format!("sha256:{}", "0".repeat(64)));
+    update(initialized("False"), "/spec/image/digest", digest.clone()).unwrap();
+    refused(update(initialized("True"), "/spec/image/digest", digest), "spec.image.digest");
     update(initialized("True"), "/spec/deletionProtection", json!(false)).unwrap();
 }
 

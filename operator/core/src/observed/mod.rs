@@ -278,6 +278,8 @@ pub struct SlotView {
     pub revision: String,
     /// The restart request in the pod template, or empty.
     pub restart: String,
+    /// The node's locality in the pod template, or empty.
+    pub locality: String,
     /// The volume claim template, or `None` for ephemeral storage.
     pub claim: Option<ClaimTemplate>,
     /// The StatefulSet's creation time in Unix seconds.

@@ -207,6 +207,17 @@ fn plan_bootstrap(
         plan.waiting = Some(format!("no answer yet from {}", unresponsive.join(", ")));
         return Ok(());
     }
+    // A node from before a correction would join with its old version or locality.
+    let outdated = plan.slots.iter().find(|planned| {
+        let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
+        pod.is_some_and(|pod| pod.revision != planned.revision)
+            || desired.pool(&planned.slot.pool).is_none()
+            || claims::is_retired(desired, status, observed, &planned.slot)
+    });
+    if let Some(slot) = outdated.map(|it| &it.slot).or(observed.terminating_pods.first()) {
+        plan.waiting = Some(format!("{slot} does not match the corrected spec yet"));
+        return Ok(());
+    }
     let first_pool = desired.spec.pools.iter().find(|pool| pool.nodes > 0);
     let first_pool = first_pool.map(|pool| pool.name.as_str());
     let mut staying = plan.slots.iter().filter(|p| !plan.should_decommission(&p.slot));

@@ -25,6 +25,7 @@ use crdb_api::v1alpha1::{
     CrdbClusterStatus, Liveness, Membership, NodeDecommission, OperationType, VictimRule,
 };
 
+use super::claims::is_retired;
 use super::loss::may_return;
 use crate::build;
 use crate::observed::{MemberView, Observed};
@@ -206,9 +207,19 @@ fn plan_pool(
     let lost = losses.iter().filter(|loss| loss.removed_by_policy && loss.holds_slot);
     let lost: Vec<_> = lost.map(|loss| (loss.slot.clone(), loss.node_id)).collect();
     let mine = existing.iter().filter(|slot| slot.pool == name);
-    let (leaving, mut staying): (Vec<&SlotName>, Vec<&SlotName>) = mine.partition(|slot| {
-        listed().any(|listed| listed.slot == **slot) || lost.iter().any(|(lost, _)| lost == *slot)
-    });
+    let (retired, mine): (Vec<&SlotName>, Vec<&SlotName>) =
+        mine.partition(|slot| is_retired(desired, status, observed, slot));
+    roster.decommissions.extend(scale_down_decommissions(
+        desired,
+        observed,
+        &retired,
+        retired.len(),
+    ));
+    let (leaving, mut staying): (Vec<&SlotName>, Vec<&SlotName>) =
+        mine.into_iter().partition(|slot| {
+            listed().any(|listed| listed.slot == **slot)
+                || lost.iter().any(|(lost, _)| lost == *slot)
+        });
     for found in listed().filter(|listed| leaving.contains(&&listed.slot)) {
         let (node, cause) = (found.entry.node_id, DecommissionCause::Listed(found.entry.clone()));
         roster.decommissions.push(PlannedDecommission::new(found.slot.clone(), Some(node), cause));
@@ -226,7 +237,7 @@ fn plan_pool(
     let surplus = staying.len().saturating_sub(wanted);
     roster.decommissions.extend(scale_down_decommissions(desired, observed, &staying, surplus));
     let mut slots: Vec<SlotName> =
-        leaving.into_iter().chain(staying.iter().copied()).cloned().collect();
+        leaving.into_iter().chain(retired).chain(staying.iter().copied()).cloned().collect();
     if !roster.unresolved_entry {
         for _ in staying.len()..wanted {
             last += 1;

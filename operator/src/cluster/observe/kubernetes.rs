@@ -84,10 +84,20 @@ pub(super) async fn read_objects(
         let restart = restart.unwrap_or_default();
         let pod = pods.remove(&slot).map(|pod| pod_view(&pod, &now, limits));
         let uid = set.uid().unwrap_or_default();
+        let locality = locality(set).unwrap_or_default();
         let (claim, created) = (claim_template(set), created(&set.metadata));
         observed.slots.insert(
             slot,
-            SlotView { uid, revision, restart, claim, created, pod, creation_error: None },
+            SlotView {
+                uid,
+                revision,
+                restart,
+                locality,
+                claim,
+                created,
+                pod,
+                creation_error: None,
+            },
         );
     }
     observed.terminating_pods = pods.into_keys().collect();
@@ -218,6 +228,12 @@ fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
 
 fn created(metadata: &ObjectMeta) -> i64 {
     metadata.creation_timestamp.as_ref().map_or(0, |at| at.0.as_second())
+}
+
+fn locality(set: &StatefulSet) -> Option<String> {
+    let containers = &set.spec.template.spec.as_ref()?.containers;
+    let args = containers.iter().find(|it| it.name == CONTAINER)?.args.as_ref()?;
+    args.iter().find_map(|arg| arg.strip_prefix("--locality=")).map(str::to_owned)
 }
 
 fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {

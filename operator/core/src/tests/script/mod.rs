@@ -29,7 +29,7 @@ use std::time::Duration;
 use crdb_api::keys::LABEL_TOPOLOGY_ZONE;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbCluster, CrdbClusterStatus, Liveness, Membership, RemovalStatus, RemovalVerdict,
+    CrdbCluster, CrdbClusterStatus, Liveness, Membership, Pool, RemovalStatus, RemovalVerdict,
 };
 use goldenscript::Command;
 use serde_json::{Value, json};
@@ -274,19 +274,14 @@ impl Scenario {
             };
             (!storage.ephemeral).then_some(template)
         });
-        let (claim, created) = match before {
-            Some(view) => (view.claim, view.created),
-            None => (claim, 1),
+        let declared = desired.pool(&slot.pool).map(Pool::locality).unwrap_or_default();
+        let (locality, claim, created) = match before {
+            Some(view) => (view.locality, view.claim, view.created),
+            None => (declared, claim, 1),
         };
-        let view = SlotView {
-            uid,
-            revision,
-            restart,
-            claim,
-            created,
-            pod,
-            creation_error: keys.get("refused").cloned(),
-        };
+        let creation_error = keys.get("refused").cloned();
+        let view =
+            SlotView { uid, revision, restart, locality, claim, created, pod, creation_error };
         self.observed.slots.insert(slot, view);
         Ok(())
     }
