@@ -1,3 +1,6 @@
+# The registry, with an optional path, of the operator, node and proxy images, such as
+# registry.example.com/crdb. It is put before every repository whose name has no slash.
+registry: ""
 image:
   # Repository of the operator's image.
   repository: crdb-operator
@@ -8,7 +11,8 @@ image:
 proxyRepositories:
   envoy: crdb-envoy
   haproxy: crdb-haproxy
-# Secrets with credentials of the registry: [{name: ...}].
+# Secrets with credentials of the registry: [{name: ...}]. Each cluster names those of its own
+# namespace, in spec.image.pullSecrets.
 imagePullSecrets: []
 
 # Operator pods. One is the leader; a second shortens the failover when its machine is lost.
@@ -35,6 +39,13 @@ resources:
 # claims of clusters, unless they carry the label crdb.dev/release=true.
 deletionProtection:
   enabled: true
+
+# Leaves the user and group ids of database pods to the platform. Unset: true on OpenShift.
+assignedUserIDs:
+
+# Additional arguments and environment variables of the operator; see `crdb-operator run --help`.
+extraArgs: []
+extraEnv: []
 
 serviceAccount:
   annotations: {}

@@ -40,9 +40,9 @@ pub(crate) struct RunOptions {
     /// Namespace to watch; can be repeated. Default: all namespaces.
     #[arg(long = "watch-namespace", env = "CRDB_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
     pub(crate) watch_namespaces: Vec<String>,
-    /// Listen address for health checks and metrics.
-    #[arg(long, env = "CRDB_OPERATOR_HTTP_ADDR", default_value = "0.0.0.0:8080")]
-    pub(crate) http_addr: SocketAddr,
+    /// Listen address for health checks and metrics. Default: port 8080, on IPv4 and IPv6.
+    #[arg(long, env = "CRDB_OPERATOR_HTTP_ADDR")]
+    pub(crate) http_addr: Option<SocketAddr>,
     /// The operator's own namespace. It holds the leader election Lease, and network policies admit
     /// operator pods from it.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
@@ -69,6 +69,13 @@ pub(crate) struct RunOptions {
     #[arg(long, env = "CRDB_OPERATOR_HAPROXY_IMAGE")]
     #[arg(default_value = concat!("crdb-haproxy:v", env!("CARGO_PKG_VERSION")))]
     pub(crate) haproxy_image: String,
+    /// Registry of the node and proxy images whose name has no slash, such as
+    /// `registry.example.com/crdb`.
+    #[arg(long, env = "CRDB_OPERATOR_IMAGE_REGISTRY", default_value = "")]
+    pub(crate) image_registry: String,
+    /// Leaves the user and group ids of pods to the platform. Default: true on OpenShift.
+    #[arg(long, env = "CRDB_OPERATOR_ASSIGNED_USER_IDS", value_name = "BOOL")]
+    pub(crate) assigned_user_ids: Option<bool>,
     /// Exits at this point of a reconcile, for tests.
     #[arg(long, env = "CRDB_OPERATOR_EXIT_AT", value_enum, hide = true)]
     pub(crate) exit_at: Option<FaultPoint>,

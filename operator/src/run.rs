@@ -138,7 +138,18 @@ async fn identity(
     let unknown = "cannot read the API server's version";
     let version = request.context(unknown)?.context(unknown)?.git_version;
     let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
+    let assigned_user_ids = match options.assigned_user_ids {
+        Some(assigned) => assigned,
+        None => {
+            let groups = tokio::time::timeout(limits.discovery_timeout, client.list_api_groups());
+            let unknown = "cannot read the API server's groups";
+            let groups = groups.await.context(unknown)?.context(unknown)?.groups;
+            groups.iter().any(|group| group.name == "security.openshift.io")
+        }
+    };
     Ok(OperatorIdentity {
+        assigned_user_ids,
+        image_registry: options.image_registry.clone(),
         namespace: options.namespace.clone(),
         kubernetes_minor: minor.with_context(|| format!("{version:?} is not a version"))?,
         envoy_image: options.envoy_image.clone(),

@@ -141,3 +141,14 @@ fn two_installations_do_not_collide() {
     }
     assert!(first.len() > 5, "{first:?}");
 }
+
+#[test]
+fn one_value_names_the_registry_of_all_images() {
+    let rendered = template("crdb-operator", &["--set", "registry=localhost:5000/db"]);
+    let rendered = rendered.expect("renders");
+    let images: Vec<&str> = rendered.lines().filter(|it| it.trim().starts_with("image:")).collect();
+    assert!(images.len() == 2 && images.iter().all(|it| it.contains(" localhost:5000/db/crdb-")));
+    assert!(rendered.contains("value: \"localhost:5000/db\""), "{rendered}");
+    assert!(!rendered.contains("runAsUser"), "OpenShift refuses a fixed user: {rendered}");
+    template("crdb-operator", &["--set", "registry=https://example.com"]).expect_err("a URL");
+}

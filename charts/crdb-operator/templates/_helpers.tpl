@@ -47,7 +47,7 @@ matchResources:
 {{- end }}
 
 {{- define "crdb-operator.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ if and .Values.registry (not (contains "/" .Values.image.repository)) }}{{ trimSuffix "/" .Values.registry }}/{{ end }}{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
 {{- end }}
 
 {{- define "crdb-operator.securityContext" -}}
@@ -61,10 +61,9 @@ seccompProfile:
   type: RuntimeDefault
 {{- end }}
 
+{{- /* The image names a numeric user. Naming it here too would be refused where user ids are assigned. */}}
 {{- define "crdb-operator.podSecurityContext" -}}
 runAsNonRoot: true
-runAsUser: 65532
-runAsGroup: 65532
 seccompProfile:
   type: RuntimeDefault
 {{- end }}

@@ -52,7 +52,18 @@ spec:
             {{- range .Values.watchNamespaces }}
             - --watch-namespace={{ . }}
             {{- end }}
+            {{- if kindIs "bool" .Values.assignedUserIDs }}
+            - --assigned-user-ids={{ .Values.assignedUserIDs }}
+            {{- end }}
+            {{- range .Values.extraArgs }}
+            - {{ toJson . }}
+            {{- end }}
           env:
+            - name: CRDB_OPERATOR_IMAGE_REGISTRY
+              value: {{ .Values.registry | default "" | quote }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
             - name: POD_NAME
               valueFrom:
                 fieldRef:

@@ -20,8 +20,9 @@ pub use departure::{
 };
 use kube::{CustomResource, KubeSchema};
 pub use nodes::{
-    DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, NodeDefaults, PodTemplate, Pool,
-    RESERVED_FLAGS, Storage, is_reserved_flag,
+    DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, LABEL_TOPOLOGY_REGION,
+    LABEL_TOPOLOGY_ZONE, NodeDefaults, PodTemplate, Pool, RESERVED_FLAGS, Storage,
+    is_reserved_flag,
 };
 pub use replication::{
     ConstraintSet, Database, Partition, Replication, ZONE_ROWS_MAX, ZoneConfig, ZoneSettings,
@@ -35,8 +36,6 @@ pub use status::{
     Membership, NodeCounts, NodeRow, Operation, OperationType, PlacementState, PlacementStatus,
     PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, VersionStatus,
 };
-
-use crate::keys;
 
 /// The length limit of a cluster name, which keeps derived object names within 63 characters.
 pub const CLUSTER_NAME_MAX: usize = 24;
@@ -224,14 +223,6 @@ pub struct CrdbClusterSpec {
     pub network_policy: NetworkPolicySpec,
 }
 
-impl CrdbCluster {
-    /// Whether `spec.deletionProtection` is set and the release label does not lift it.
-    pub fn is_protected(&self) -> bool {
-        let release = self.metadata.labels.as_ref().and_then(|all| all.get(keys::LABEL_RELEASE));
-        self.spec.deletion_protection && release.is_none_or(|value| value != "true")
-    }
-}
-
 impl CrdbClusterSpec {
     /// Returns the full image reference of the nodes. A digest overrides the version.
     pub fn image_reference(&self) -> String {
@@ -273,8 +264,8 @@ pub enum Profile {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Image {
-    /// Repository without tag; the tag is spec.version. Running pods keep their image until they
-    /// are restarted.
+    /// Repository without tag; the tag is spec.version. A name without a slash is looked up in the
+    /// registry of the operator's chart. Running pods keep their image until they are restarted.
     #[serde(default = "Image::default_repository")]
     #[schemars(length(min = 1, max = 255))]
     pub repository: String,

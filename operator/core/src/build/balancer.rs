@@ -56,9 +56,9 @@ pub(super) fn objects(desired: &Desired, plan: &Plan, operator: &OperatorIdentit
         true => (&operator.envoy_image, envoy::METRICS_PATH),
         false => (&operator.haproxy_image, haproxy::METRICS_PATH),
     };
-    let image = spec.image.as_ref().unwrap_or(image);
+    let image = &spec.image.clone().unwrap_or_else(|| operator.in_registry(image));
     for zone in &balancer.zones {
-        let proxies = Proxies { desired, spec, type_, zone, image, metrics_path };
+        let proxies = Proxies { desired, operator, spec, type_, zone, image, metrics_path };
         objects.push(Object::PodDisruptionBudget(Box::new(proxies.budget())));
         objects.push(Object::Deployment(Box::new(proxies.deployment())));
     }
@@ -97,6 +97,7 @@ fn slot_service(desired: &Desired, slot: &SlotName) -> Object {
 /// The proxies of one zone.
 struct Proxies<'a> {
     desired: &'a Desired,
+    operator: &'a OperatorIdentity,
     spec: &'a ProxySpec,
     type_: LoadBalancerType,
     zone: &'a Zone,
@@ -176,7 +177,7 @@ impl Proxies<'_> {
             enable_service_links: Some(false),
             image_pull_secrets: (secrets.len() > 0).then(|| secrets.collect()),
             node_selector: place,
-            security_context: Some(pod_security()),
+            security_context: Some(pod_security(self.operator)),
             service_account_name: Some(names::cluster_object(cluster)),
             termination_grace_period_seconds: Some(grace.into()),
             // All machines of a zone may be tainted for the database nodes.

@@ -65,7 +65,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
             continue;
         }
         // The update strategy is OnDelete, so a changed template restarts nothing.
-        let set = slot::stateful_set(desired, pool, &planned.slot, grace);
+        let set = slot::stateful_set(desired, pool, &planned.slot, grace, operator);
         apply.push(Object::StatefulSet(Box::new(set)));
         if !desired.spec.storage_of(pool).ephemeral {
             claims.push(planned.slot.clone());

@@ -22,6 +22,20 @@ pub struct OperatorIdentity {
     pub envoy_image: String,
     /// Default image of HAProxy proxies.
     pub haproxy_image: String,
+    /// The registry, with an optional path, of images whose name has none. May be empty.
+    pub image_registry: String,
+    /// Whether the platform assigns user ids to pods, as OpenShift does, and refuses fixed ones.
+    pub assigned_user_ids: bool,
+}
+
+impl OperatorIdentity {
+    /// Returns the reference with which one of our own images is pulled.
+    pub(super) fn in_registry(&self, image: &str) -> String {
+        match self.image_registry.trim_end_matches('/') {
+            registry if registry.is_empty() || image.contains('/') => image.to_owned(),
+            registry => format!("{registry}/{image}"),
+        }
+    }
 }
 
 /// An object to apply.

@@ -22,6 +22,7 @@ use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
 use super::affinity::add_placement;
+use super::object::OperatorIdentity;
 use crate::node_pod::{CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 use crate::quantity;
 use crate::validate::Desired;
@@ -80,6 +81,7 @@ pub(super) fn stateful_set(
     pool: &Pool,
     slot: &SlotName,
     grace_seconds: i64,
+    operator: &OperatorIdentity,
 ) -> StatefulSet {
     let labels = keys::slot_labels(&desired.name, &pool.name, slot.number);
     let mut selector = keys::node_selector(&desired.name);
@@ -111,7 +113,7 @@ pub(super) fn stateful_set(
                 },
             ),
             selector: LabelSelector { match_labels: Some(selector), ..LabelSelector::default() },
-            template: pod_template(desired, pool, slot, &labels, grace_seconds),
+            template: pod_template(desired, pool, slot, &labels, grace_seconds, operator),
             volume_claim_templates: volume_claims(desired, pool, &labels),
             ..StatefulSetSpec::default()
         },
@@ -151,6 +153,7 @@ fn pod_template(
     slot: &SlotName,
     labels: &BTreeMap<String, String>,
     grace_seconds: i64,
+    operator: &OperatorIdentity,
 ) -> PodTemplateSpec {
     let spec = &desired.spec;
     let mut labels = labels.clone();
@@ -172,11 +175,11 @@ fn pod_template(
         }),
         spec: Some(PodSpec {
             automount_service_account_token: Some(false),
-            containers: vec![container(desired, pool, slot)],
+            containers: vec![container(desired, pool, slot, operator)],
             enable_service_links: Some(false),
             image_pull_secrets: (secrets.len() > 0).then(|| secrets.collect()),
             node_selector: (!pool.node_selector.is_empty()).then(|| pool.node_selector.clone()),
-            security_context: Some(pod_security()),
+            security_context: Some(pod_security(operator)),
             service_account_name: Some(names::cluster_object(&desired.name)),
             termination_grace_period_seconds: Some(grace_seconds),
             volumes: ephemeral.then(|| {
@@ -202,12 +205,13 @@ fn pod_template(
 }
 
 /// Returns the pod security context: an unprivileged user that owns the volumes.
-pub(super) fn pod_security() -> PodSecurityContext {
+pub(super) fn pod_security(operator: &OperatorIdentity) -> PodSecurityContext {
+    let id = (!operator.assigned_user_ids).then_some(USER_ID);
     PodSecurityContext {
         run_as_non_root: Some(true),
-        run_as_user: Some(USER_ID),
-        run_as_group: Some(USER_ID),
-        fs_group: Some(USER_ID),
+        run_as_user: id,
+        run_as_group: id,
+        fs_group: id,
         fs_group_change_policy: Some("OnRootMismatch".to_owned()),
         seccomp_profile: Some(seccomp()),
         ..PodSecurityContext::default()
@@ -230,7 +234,12 @@ fn seccomp() -> SeccompProfile {
     SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }
 }
 
-fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
+fn container(
+    desired: &Desired,
+    pool: &Pool,
+    slot: &SlotName,
+    operator: &OperatorIdentity,
+) -> Container {
     let spec = &desired.spec;
     let resources = pool.resources.as_ref().or(spec.node_defaults.resources.as_ref());
     let port = |name: &str, port: u16| ContainerPort {
@@ -241,7 +250,7 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
     };
     Container {
         name: CONTAINER.to_owned(),
-        image: Some(spec.image_reference()),
+        image: Some(operator.in_registry(&spec.image_reference())),
         image_pull_policy: Some(spec.image.pull_policy.as_str().to_owned()),
         // The image's entry point is the node binary.
         args: Some(arguments(desired, pool, slot, resources)),

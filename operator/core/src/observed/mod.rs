@@ -309,6 +309,9 @@ pub struct PodView {
     pub ran: bool,
     /// Whether the node's container has not started within `Limits::pod_start_grace`.
     pub overdue: bool,
+    /// Whether the StatefulSet's template has changed since the pod was created. Unlike the
+    /// revision, this covers the operator's own settings, such as the registry.
+    pub has_old_template: bool,
     /// Whether the pod is Ready.
     pub ready: bool,
     /// Whether the pod has been Ready for at least `Limits::min_ready`.

@@ -269,7 +269,9 @@ fn plan_repair(
     for planned in &plan.slots {
         let Some(view) = observed.slots.get(&planned.slot) else { continue };
         let Some(pod) = &view.pod else { continue };
-        let outdated = pod.revision != planned.revision && view.revision == planned.revision;
+        let changed =
+            pod.revision != planned.revision || (pod.has_old_template && pod.failure.is_some());
+        let outdated = changed && view.revision == planned.revision;
         let down = !pod.ready && !pod.terminating && (!plan.initialized || pod.failure.is_some());
         if !outdated || !down {
             continue;

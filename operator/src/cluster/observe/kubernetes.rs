@@ -82,7 +82,7 @@ pub(super) async fn read_objects(
         let revision = template.map(revision_of).unwrap_or_default();
         let restart = template.map(|found| annotation(found, keys::ANNOTATION_RESTART));
         let restart = restart.unwrap_or_default();
-        let pod = pods.remove(&slot).map(|pod| pod_view(&pod, &now, limits));
+        let pod = pods.remove(&slot).map(|pod| pod_view(&pod, set, &now, limits));
         let uid = set.uid().unwrap_or_default();
         let locality = locality(set).unwrap_or_default();
         let (claim, created) = (claim_template(set), created(&set.metadata));
@@ -193,7 +193,7 @@ fn external_address(services: &[Service], cluster: &ClusterRef<'_>) -> Option<St
     ingress.hostname.clone().or_else(|| ingress.ip.clone())
 }
 
-fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
+fn pod_view(pod: &Pod, set: &StatefulSet, now: &Time, limits: &Limits) -> PodView {
     let status = pod.status.clone().unwrap_or_default();
     let conditions = status.conditions.unwrap_or_default();
     let containers = status.container_statuses.unwrap_or_default();
@@ -208,6 +208,7 @@ fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
         && created.is_some_and(|since| has_elapsed(since, now, limits.pod_start_grace));
     PodView {
         overdue,
+        has_old_template: has_old_template(pod, set),
         uid: pod.uid().unwrap_or_default(),
         revision: revision_of(&pod.metadata),
         restart: annotation(&pod.metadata, keys::ANNOTATION_RESTART),
@@ -224,6 +225,12 @@ fn pod_view(pod: &Pod, now: &Time, limits: &Limits) -> PodView {
         kubelet_unresponsive: is_kubelet_unresponsive(pod, &conditions, now, limits),
         failure: failure_of(pod).or_else(|| unfinished_init_container(pod).filter(|_| overdue)),
     }
+}
+
+fn has_old_template(pod: &Pod, set: &StatefulSet) -> bool {
+    let status = set.status.as_ref().filter(|it| it.observed_generation == set.metadata.generation);
+    let current = status.and_then(|status| status.update_revision.as_ref());
+    current.zip(pod.labels().get("controller-revision-hash")).is_some_and(|(new, old)| new != old)
 }
 
 fn created(metadata: &ObjectMeta) -> i64 {

@@ -65,6 +65,8 @@ struct Scenario {
     outcome: Outcome,
     limits: Limits,
     seconds: i64,
+    image_registry: String,
+    assigned_user_ids: bool,
 }
 
 impl goldenscript::Runner for Scenario {
@@ -99,6 +101,8 @@ impl goldenscript::Runner for Scenario {
             ("restrict-egress", []) => {
                 self.observed.restricted_egress = RestrictedEgress { nodes: true, proxies: true };
             }
+            ("registry", [name]) => self.image_registry = (*name).to_owned(),
+            ("assigned-user-ids", []) => self.assigned_user_ids = true,
             ("external", [address]) => self.observed.external_address = Some((*address).to_owned()),
             ("ranges", []) => {
                 self.ranges = Some(ranges(&keys)?);
@@ -263,6 +267,7 @@ impl Scenario {
             stable: state == "ready" && !keys.contains_key("new"),
             terminating: false,
             overdue: false,
+            has_old_template: keys.contains_key("old-template"),
             kubelet_unresponsive: state == "silent",
             failure,
         });
@@ -553,6 +558,8 @@ impl Scenario {
             kubernetes_minor: 34,
             envoy_image: "crdb-envoy:v0.1.0".to_owned(),
             haproxy_image: "crdb-haproxy:v0.1.0".to_owned(),
+            image_registry: self.image_registry.clone(),
+            assigned_user_ids: self.assigned_user_ids,
         };
         Ok(build::build(&desired, &plan, &operator))
     }
