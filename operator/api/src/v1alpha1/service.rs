@@ -20,6 +20,11 @@ use serde::{Deserialize, Serialize};
         "loadBalancerSourceRanges belongs to a Service of type LoadBalancer"
     ),
     validation = (
+        "self.type == 'LoadBalancer' || \
+         (!has(self.allocateLoadBalancerNodePorts) && !has(self.loadBalancerClass))",
+        "allocateLoadBalancerNodePorts and loadBalancerClass belong to a Service of type LoadBalancer"
+    ),
+    validation = (
         "self.type != 'ClusterIP' || !has(self.nodePort)",
         "nodePort belongs to a Service of type NodePort or LoadBalancer"
     ),
@@ -44,10 +49,26 @@ pub struct SqlService {
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 32))]
     pub annotations: BTreeMap<String, String>,
-    /// Addresses that may connect through a Service of type LoadBalancer.
+    /// Addresses that may connect through the cloud's load balancer. They do not guard the node
+    /// port behind it: see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(max = 64)))]
     pub load_balancer_source_ranges: Vec<String>,
+    /// Set to false to give a Service of type LoadBalancer no node port, if the cloud's load
+    /// balancer sends traffic directly to pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allocate_load_balancer_node_ports: Option<bool>,
+    /// The implementation of a Service of type LoadBalancer. Kubernetes does not let it change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 317))]
+    pub load_balancer_class: Option<String>,
+    /// SingleStack, PreferDualStack or RequireDualStack. If omitted, Kubernetes uses SingleStack.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(
+        length(max = 16),
+        regex(pattern = "^(SingleStack|PreferDualStack|RequireDualStack)$")
+    )]
+    pub ip_family_policy: Option<String>,
     /// Creates an additional ClusterIP Service for each zone, named CLUSTER-sql-ZONE.
     #[serde(default)]
     pub per_zone: bool,
@@ -70,6 +91,9 @@ impl Default for SqlService {
             node_port: None,
             annotations: BTreeMap::new(),
             load_balancer_source_ranges: Vec::new(),
+            allocate_load_balancer_node_ports: None,
+            load_balancer_class: None,
+            ip_family_policy: None,
             per_zone: false,
             external_traffic_policy: ExternalTrafficPolicy::default(),
         }

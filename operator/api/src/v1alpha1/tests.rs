@@ -210,6 +210,7 @@ fn an_open_load_balancer_is_refused() {
     create(service, closed).unwrap();
     let stray = json!({"type": "NodePort", "loadBalancerSourceRanges": ranges});
     refused(create(service, stray), "belongs to a Service of type LoadBalancer");
+    refused(create(service, json!({"loadBalancerClass": "a/b"})), "belong to a Service of type");
 }
 
 #[test]

@@ -76,6 +76,7 @@ fn zone_service(desired: &Desired, serving: LoadBalancerType, zone: &Zone) -> Op
     selector.extend(zone.served.then(|| (keys::LABEL_ZONE.to_owned(), zone.name.clone())));
     let spec = ServiceSpec {
         selector: Some(selector),
+        ip_family_policy: desired.spec.load_balancer.service.ip_family_policy.clone(),
         ports: Some(vec![port("sql", desired.spec.load_balancer.service.port, SQL_PORT)]),
         ..ServiceSpec::default()
     };

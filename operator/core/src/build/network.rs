@@ -68,6 +68,9 @@ pub(super) fn sql_service(
                 }
                 .to_owned()
             }),
+            allocate_load_balancer_node_ports: wanted.allocate_load_balancer_node_ports,
+            load_balancer_class: wanted.load_balancer_class.clone(),
+            ip_family_policy: wanted.ip_family_policy.clone(),
             load_balancer_source_ranges: (!ranges.is_empty()).then(|| ranges.clone()),
             ..ServiceSpec::default()
         }),
