@@ -15,8 +15,9 @@ proxyRepositories:
 # namespace, in spec.image.pullSecrets.
 imagePullSecrets: []
 
-# Operator pods. One is the leader; a second shortens the failover when its machine is lost.
-replicas: 1
+# Operator pods, spread over zones and machines. One is the leader, and another takes over about ten
+# seconds after its machine is lost.
+replicas: 2
 
 # Namespaces to watch, each with its own Role. Empty: all namespaces, with a ClusterRole.
 watchNamespaces: []
@@ -25,6 +26,9 @@ rbac:
   # Lets the operator read Nodes, to verify that each pod runs in its zone. Unset: yes, unless the
   # release has no other cluster-wide object (watchNamespaces is set and deletionProtection is off).
   readNodes:
+  # Groups that may read the operator's Lease, by which `kubectl crdb` notices within seconds that a
+  # status is stale. For users without that right it takes twelve minutes.
+  leaseReaderGroups: []
 
 log:
   # The log filter, such as info, or crdb_operator=debug,kube=warn.
@@ -39,6 +43,12 @@ resources:
 # claims of clusters, unless they carry the label crdb.dev/release=true.
 deletionProtection:
   enabled: true
+
+# A NetworkPolicy for the operator's pods, needed if their namespace denies traffic by default. It
+# allows metrics in, and connections to the API server and the database nodes out.
+networkPolicy:
+  enabled: false
+  apiServerPorts: [443, 6443]
 
 # Leaves the user and group ids of database pods to the platform. Unset: true on OpenShift.
 assignedUserIDs:

@@ -97,6 +97,7 @@ async fn lead(
         client,
         admin: NodeAdmin::new(options.node_address.clone(), *limits),
         leadership: election.leadership(),
+        lease: format!("{}/{lease}", options.namespace),
         operator,
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),

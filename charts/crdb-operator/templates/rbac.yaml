@@ -84,6 +84,38 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
+{{- with .Values.rbac.leaseReaderGroups }}
+---
+# `kubectl crdb` reads the Lease to tell whether a status is current.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: {{ $name }}-lease-reader
+  namespace: {{ $.Release.Namespace }}
+  labels:
+    {{- include "crdb-operator.labels" $ | nindent 4 }}
+rules:
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [{{ $name }}]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: {{ $name }}-lease-reader
+  namespace: {{ $.Release.Namespace }}
+  labels:
+    {{- include "crdb-operator.labels" $ | nindent 4 }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: {{ $name }}-lease-reader
+subjects:
+  {{- range . }}
+  - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: {{ toJson . }}}
+  {{- end }}
+{{- end }}
 {{- $readNodes := .Values.rbac.readNodes }}
 {{- if kindIs "invalid" $readNodes }}
 {{- $readNodes = or (not .Values.watchNamespaces) .Values.deletionProtection.enabled }}

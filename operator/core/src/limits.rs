@@ -95,12 +95,13 @@ crdb_settings::limits! {
         pub discovery_timeout: Duration = Duration::from_secs(10), min MIN;
         /// The interval at which a starting operator checks for the CRDs.
         pub crd_poll_interval: Duration = Duration::from_secs(2), min MIN;
-        /// The time after which a Lease that was not renewed expires.
-        pub leader_lease: Duration = Duration::from_secs(15), min Duration::from_secs(1);
+        /// The time after which a Lease that was not renewed expires. If the leader's machine also
+        /// ran a node, clients are routed to that node until the next leader marks it unready.
+        pub leader_lease: Duration = Duration::from_secs(10), min Duration::from_secs(1);
         /// The time after which a leader that cannot renew its Lease exits.
-        pub leader_renew_deadline: Duration = Duration::from_secs(10), min MIN;
+        pub leader_renew_deadline: Duration = Duration::from_secs(8), min MIN;
         /// The interval between attempts to acquire or renew the Lease.
-        pub leader_retry_interval: Duration = Duration::from_secs(2), min MIN;
+        pub leader_retry_interval: Duration = Duration::from_secs(1), min MIN;
 
         // The `proxy` and `smoke-test` subcommands.
         /// The interval at which the endpoints file, and the sessions of a draining proxy, are

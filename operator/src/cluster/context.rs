@@ -19,6 +19,8 @@ pub(crate) struct Context {
     pub(crate) client: Client,
     pub(crate) admin: NodeAdmin,
     pub(crate) leadership: Leadership,
+    /// The leader election Lease, as NAMESPACE/NAME.
+    pub(crate) lease: String,
     pub(crate) operator: OperatorIdentity,
     pub(crate) reporter: Reporter,
     pub(crate) metrics: Metrics,

@@ -81,6 +81,7 @@ impl<'a> ClusterObject<'a> {
     /// stored status.
     pub(super) async fn report(&mut self, new: &CrdbClusterStatus) -> Result<(), Error> {
         let (ctx, key) = (self.ctx, self.key);
+        let new = &CrdbClusterStatus { operator_lease: Some(ctx.lease.clone()), ..new.clone() };
         ctx.metrics.observe_conditions(&key.namespace, &key.name, &new.conditions);
         let written_at = ctx
             .clusters

@@ -22,6 +22,10 @@ pub struct CrdbClusterStatus {
     /// minutes, so a much older time means that the cluster is not being reconciled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_time: Option<Time>,
+    /// The leader election Lease of the operator that wrote this status, as NAMESPACE/NAME. The
+    /// status is current only while that Lease is renewed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator_lease: Option<String>,
     /// Id of the cluster, chosen once before the first node is initialized.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
@@ -223,8 +227,8 @@ pub struct NodeRow {
     /// Machine that the pod runs on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub k8s_node: Option<String>,
-    /// The result of comparing the machine's zone with the pool's. Absent if the pool has no zone or
-    /// region, or the pod has no machine.
+    /// The result of comparing the machine's zone with the pool's. Absent if the pool has no zone
+    /// or region, or the pod has no machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<PlacementStatus>,
     /// Version that the node runs.

@@ -107,6 +107,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     let mut status = CrdbClusterStatus {
         observed_generation: desired.generation,
         observed_time: Some(now.clone()),
+        operator_lease: before.operator_lease.clone(),
         cluster_id: before.cluster_id.clone().or_else(|| plan.cluster_id.clone()),
         version: Some(inputs.version()),
         nodes: Some(inputs.counts()),

@@ -1,9 +1,11 @@
 //! The Progressing and Decommissioning conditions, which say what the operator is doing.
 
 use crdb_api::conditions::{self, State};
-use crdb_api::v1alpha1::Reconcile;
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{Liveness, OperationType, Reconcile};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
+use crate::observed::NodeResponse;
 use crate::plan::Step;
 use crate::reason::Reason;
 
@@ -71,7 +73,20 @@ impl StatusInputs<'_> {
         }
         if ready < wanted {
             let text = format!("{ready} of {wanted} nodes are ready");
-            return match self.lost_nodes().is_empty() {
+            // A node that restarts has a new pod, or responds. One on a dead machine does neither.
+            let has_failed = |slot: &SlotName| {
+                let response = self.observed.responses.get(slot);
+                let is_down = self.member(slot).is_some_and(|it| it.liveness != Liveness::Live);
+                let view = self.observed.slots.get(slot);
+                view.is_some_and(|view| view.creation_error.is_some())
+                    || self.pod(slot).is_some_and(|pod| pod.failure.is_some())
+                    || (is_down && matches!(response, Some(NodeResponse::Unreachable(_))))
+            };
+            let failed = self.plan.slots.iter().any(|planned| has_failed(&planned.slot));
+            let is_ours = self.before.operation.as_ref().is_some_and(|operation| {
+                matches!(operation.type_, OperationType::RestartPod | OperationType::ReplacePod)
+            });
+            return match self.lost_nodes().is_empty() && (is_ours || !failed) {
                 true => update(State::True, Reason::Restarting, text),
                 false => update(State::False, Reason::Idle, format!("{text}: see Degraded")),
             };
