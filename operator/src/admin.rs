@@ -149,13 +149,13 @@ impl NodeAdmin {
         }
     }
 
-    /// Runs the decommission preflight check for `node`.
+    /// Runs the decommission preflight check for removing all of `nodes`.
     pub(crate) async fn preflight(
         &self,
         target: &NodeAddress,
-        node: u32,
+        nodes: &[u32],
     ) -> Result<Preflight, CallError> {
-        let request = DecommissionPreflightRequest { nodes: vec![node], strict: false };
+        let request = DecommissionPreflightRequest { nodes: nodes.to_vec(), strict: false };
         let call = |mut client: AdminClient<Channel>| async move {
             client.decommission_preflight(request).await
         };

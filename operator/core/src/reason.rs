@@ -36,6 +36,7 @@ reasons! {
     CrashLooping,
     Decommissioning,
     Disabled,
+    DrainRefused,
     DrainingLeases,
     Ephemeral,
     EvictionBlocked,

@@ -77,6 +77,8 @@ pub struct Observed {
     pub zone_configs: Option<ZoneConfigsView>,
     /// The results of the decommission preflight check, by node id.
     pub preflights: BTreeMap<u32, Preflight>,
+    /// The preflight check of several live nodes that are to leave together.
+    pub joint_preflight: Option<JointPreflight>,
     /// The progress of decommissioning nodes, by node id.
     pub progress: BTreeMap<u32, DecommissionProgress>,
 }
@@ -239,6 +241,15 @@ pub struct Preflight {
     pub generation: u64,
     /// The number of ranges under repair, which may still change the verdict.
     pub in_repair: u64,
+}
+
+/// The preflight check for removing several nodes, as if they left at once.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JointPreflight {
+    /// The ids of the nodes.
+    pub nodes: Vec<u32>,
+    /// The verdict, or `None` if the request failed.
+    pub status: Option<RemovalStatus>,
 }
 
 /// The progress of a decommissioning node.

@@ -55,6 +55,14 @@ impl PlannedDecommission {
         )
     }
 
+    /// Whether the spec asks for the node's removal without a replacement.
+    pub(crate) fn shrinks_pool(&self) -> bool {
+        match &self.cause {
+            DecommissionCause::Listed(entry) => !entry.replace,
+            cause => *cause == DecommissionCause::Surplus,
+        }
+    }
+
     /// Whether the operator, and not a direct call to the database, initiated the decommission.
     pub fn is_declared(&self) -> bool {
         self.cause != DecommissionCause::Database

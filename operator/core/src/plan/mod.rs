@@ -61,6 +61,8 @@ pub struct Plan {
     pub waiting: Option<String>,
     /// The nodes under maintenance, whose drains are to be renewed.
     pub drained: Vec<u32>,
+    /// The node that stays undrained despite `spec.maintenance`, because no other node serves.
+    pub refused_drain: Option<u32>,
     /// The progress message of a rolling restart.
     pub restarting: Option<String>,
     /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.

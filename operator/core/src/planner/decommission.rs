@@ -15,6 +15,7 @@
 //!    reconcile mistakes the volume for a member's.
 //! 3. A volume is deleted only if the policy said Delete when its node was decommissioned and still
 //!    does.
+//! 4. If the spec removes several live nodes, none starts unless all of them can leave.
 
 use std::collections::BTreeSet;
 
@@ -271,10 +272,37 @@ impl DecommissionPlanner<'_> {
         if preflight.status.verdict == RemovalVerdict::Refused {
             return (State::Blocked, format!("nothing is changed: {reasons}"), None);
         }
+        if let Some(action) = self.joint_blocker(node_id) {
+            return action;
+        }
         let reasons =
             if reasons.is_empty() { "the preflight check passed".to_owned() } else { reasons };
         let (slot, generation) = (decommission.slot.clone(), preflight.generation);
         (State::Preflight, reasons, Some(Step::StartDecommission { slot, node_id, generation }))
+    }
+
+    /// Holds a node back if it is one of several that cannot all leave.
+    fn joint_blocker(&self, node_id: u32) -> Option<NextAction> {
+        let joint =
+            self.observed.joint_preflight.as_ref().filter(|it| it.nodes.contains(&node_id))?;
+        let wait = |text: String| Some((State::Preflight, text, None));
+        let Some(status) = &joint.status else {
+            return wait("waiting for the result of the preflight check".to_owned());
+        };
+        if status.verdict != RemovalVerdict::Refused {
+            return None;
+        }
+        let mut slots = self.plan.slots.iter().map(|planned| &planned.slot);
+        let is_new = |slot: &&SlotName| {
+            !self.leaving.contains(*slot) && self.observed.member(slot).is_none()
+        };
+        if let Some(new) = slots.find(is_new) {
+            return wait(format!("waiting until {new} has joined"));
+        }
+        let names: Vec<String> = joint.nodes.iter().map(|id| format!("n{id}")).collect();
+        let (names, reasons) = (names.join(", "), status.messages.join("; "));
+        let text = format!("nothing is changed, because {names} cannot all be removed: {reasons}");
+        Some((State::Blocked, text, None))
     }
 
     /// Returns why the replacement of a node is not ready yet, or `None` if it is.

@@ -7,6 +7,7 @@
 //! 1. A drain starts only while every node responds and every range is fully replicated.
 //! 2. A drain that the operator did not start is neither renewed nor ended. The drain of a down
 //!    node is not renewed either; it starts again when the node is back.
+//! 3. The last node that serves clients is not drained.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
@@ -28,6 +29,10 @@ pub(super) fn plan_maintenance(
     };
     let busy = plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
     let is_whole = observed.is_healthy() && observed.unresponsive_slots(&desired.name).is_empty();
+    let serving = nodes.iter().filter(|node| {
+        node.membership == Membership::Active && node.liveness == Liveness::Live && !node.draining
+    });
+    let serving: Vec<u32> = serving.map(|node| node.node_id).collect();
     let mut steps = Vec::new();
     for node in nodes.iter().filter(|node| node.membership == Membership::Active) {
         let Some(slot) = SlotName::from_address(&desired.name, &node.address) else { continue };
@@ -37,6 +42,7 @@ pub(super) fn plan_maintenance(
         });
         match (wanted, node.draining) {
             (true, true) if node.liveness == Liveness::Live => plan.drained.push(node_id),
+            (true, false) if serving == [node_id] => plan.refused_drain = Some(node_id),
             (true, false) if !busy && is_whole => steps.push(Step::Drain { slot, node_id }),
             (false, true) if ours(node_id) => steps.insert(0, Step::Undrain { slot, node_id }),
             _ => {}

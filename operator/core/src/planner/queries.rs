@@ -3,7 +3,7 @@
 //! Each preflight check queries every range, so a large cluster cannot afford one for each node.
 //! The selection follows from the roster, which does not depend on the results.
 
-use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
 
 use super::identity::{cluster_id, is_initialized};
 use super::loss::losses;
@@ -19,6 +19,9 @@ const REPORTED_NODES_MAX: usize = 16;
 pub struct DecommissionQueries {
     /// Active nodes that are to be decommissioned. They need a fresh preflight check.
     pub candidates: Vec<u32>,
+    /// The live candidates that get no replacement, if there are several. They are also checked
+    /// together, so that a request that cannot be completed removes no node.
+    pub together: Vec<u32>,
     /// The other active nodes. Their preflight results are only reported, and may be cached.
     pub reported: Vec<u32>,
     /// Decommissioning nodes, whose progress is needed.
@@ -45,7 +48,14 @@ impl DecommissionQueries {
         let wanted = |id: &u32| decommissions.iter().any(|it| it.node_id == Some(*id));
         let (candidates, others): (Vec<u32>, Vec<u32>) = with(Membership::Active).partition(wanted);
         let small = candidates.len() + others.len() <= REPORTED_NODES_MAX;
+        let is_live =
+            |id: &u32| nodes.iter().any(|it| it.node_id == *id && it.liveness == Liveness::Live);
+        let shrinking = decommissions.iter().filter(|it| it.kept.is_none() && it.shrinks_pool());
+        let together = shrinking.filter_map(|it| it.node_id);
+        let together: Vec<u32> =
+            together.filter(|id| candidates.contains(id) && is_live(id)).collect();
         Some(DecommissionQueries {
+            together: if together.len() > 1 { together } else { Vec::new() },
             candidates,
             reported: if small { others } else { Vec::new() },
             decommissioning: with(Membership::Decommissioning).collect(),

@@ -54,6 +54,13 @@ impl StatusInputs<'_> {
             );
             return update(State::True, Reason::Restarting, text);
         }
+        if let Some(id) = self.plan.refused_drain {
+            let text = format!(
+                "n{id} is not drained, because it is the last node that serves clients: undrain \
+                 another node first"
+            );
+            return update(State::False, Reason::DrainRefused, text);
+        }
         let outdated: Vec<String> = self.outdated_pods();
         if !outdated.is_empty() {
             return update(
@@ -73,20 +80,7 @@ impl StatusInputs<'_> {
         }
         if ready < wanted {
             let text = format!("{ready} of {wanted} nodes are ready");
-            // A node that restarts has a new pod, or responds. One on a dead machine does neither.
-            let has_failed = |slot: &SlotName| {
-                let response = self.observed.responses.get(slot);
-                let is_down = self.member(slot).is_some_and(|it| it.liveness != Liveness::Live);
-                let view = self.observed.slots.get(slot);
-                view.is_some_and(|view| view.creation_error.is_some())
-                    || self.pod(slot).is_some_and(|pod| pod.failure.is_some())
-                    || (is_down && matches!(response, Some(NodeResponse::Unreachable(_))))
-            };
-            let failed = self.plan.slots.iter().any(|planned| has_failed(&planned.slot));
-            let is_ours = self.before.operation.as_ref().is_some_and(|operation| {
-                matches!(operation.type_, OperationType::RestartPod | OperationType::ReplacePod)
-            });
-            return match self.lost_nodes().is_empty() && (is_ours || !failed) {
+            return match self.is_restarting() {
                 true => update(State::True, Reason::Restarting, text),
                 false => update(State::False, Reason::Idle, format!("{text}: see Degraded")),
             };
@@ -96,6 +90,24 @@ impl StatusInputs<'_> {
             return update(State::False, Reason::Idle, text.to_owned());
         }
         update(State::False, Reason::Idle, "everything is as declared".to_owned())
+    }
+
+    /// Whether the nodes that are not ready are on their way back, as opposed to having failed.
+    fn is_restarting(&self) -> bool {
+        // A node that restarts has a new pod, or responds. One on a dead machine does neither.
+        let has_failed = |slot: &SlotName| {
+            let response = self.observed.responses.get(slot);
+            let is_down = self.member(slot).is_some_and(|it| it.liveness != Liveness::Live);
+            let view = self.observed.slots.get(slot);
+            view.is_some_and(|view| view.creation_error.is_some())
+                || self.pod(slot).is_some_and(|pod| pod.failure.is_some())
+                || (is_down && matches!(response, Some(NodeResponse::Unreachable(_))))
+        };
+        let failed = self.plan.slots.iter().any(|planned| has_failed(&planned.slot));
+        let is_ours = self.before.operation.as_ref().is_some_and(|operation| {
+            matches!(operation.type_, OperationType::RestartPod | OperationType::ReplacePod)
+        });
+        self.lost_nodes().is_empty() && (is_ours || !failed)
     }
 
     /// Computes the Decommissioning condition. A blocked decommission takes precedence over a

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use crdb_api::names::SlotName;
 use crdb_api::zones::Declared;
 use crdb_operator_core::observed::{
-    DecommissionProgress, NodeResponse, Observed, Preflight, SlotView, ZoneConfigsView,
+    DecommissionProgress, JointPreflight, NodeResponse, Observed, Preflight, SlotView,
+    ZoneConfigsView,
 };
 use crdb_operator_core::planner::{DecommissionQueries, can_read_zone_configs};
 use crdb_operator_core::validate::Desired;
@@ -74,6 +75,19 @@ pub(super) async fn decommissions(
     (results, join_all(progress).await.into_iter().flatten().collect())
 }
 
+/// Runs one preflight check for all of `nodes`, unless there are none.
+pub(super) async fn joint_preflight(
+    ctx: &Context,
+    key: &ClusterKey,
+    observed: &Observed,
+    nodes: Vec<u32>,
+) -> Option<JointPreflight> {
+    let gateway = ctx.admin.gateway(&key.namespace, observed).filter(|_| !nodes.is_empty())?;
+    let result = ctx.admin.preflight(&gateway, &nodes).await;
+    let result = result.inspect_err(|error| tracing::debug!(%error, "the preflight check failed"));
+    Some(JointPreflight { nodes, status: result.ok().map(|preflight| preflight.status) })
+}
+
 async fn cached_preflights(
     ctx: &Context,
     key: &ClusterKey,
@@ -97,7 +111,7 @@ async fn preflights(
     nodes: &[u32],
 ) -> BTreeMap<u32, Preflight> {
     let requests = nodes.iter().map(|node| async move {
-        let result = ctx.admin.preflight(gateway, *node).await;
+        let result = ctx.admin.preflight(gateway, &[*node]).await;
         let result =
             result.inspect_err(|error| tracing::debug!(%error, node, "the preflight check failed"));
         result.ok().map(|preflight| (*node, preflight))

@@ -49,13 +49,16 @@ pub(super) async fn observe(
 
     observed.machines = machines::read(ctx, key, desired, &observed).await?;
     let queries = DecommissionQueries::select(desired, &object.status(), &observed);
-    let (settings, (preflights, progress), zone_configs) = tokio::join!(
+    let together = queries.as_ref().map(|queries| queries.together.clone()).unwrap_or_default();
+    let (settings, joint_preflight, (preflights, progress), zone_configs) = tokio::join!(
         database::settings(ctx, key, &observed),
+        database::joint_preflight(ctx, key, &observed, together),
         database::decommissions(ctx, key, &observed, queries),
         database::zone_configs(ctx, desired, &observed),
     );
     observed.balancer.settings = settings;
     observed.preflights = preflights;
+    observed.joint_preflight = joint_preflight;
     observed.progress = progress;
     observed.zone_configs = zone_configs;
     let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);

@@ -39,9 +39,9 @@ use crate::Limits;
 use crate::build::{self, Object, OperatorIdentity};
 use crate::events::events;
 use crate::observed::{
-    ClaimTemplate, ClusterView, DecommissionProgress, Kind, MemberView, NodeResponse, Observed,
-    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, RestrictedEgress, SlotView,
-    VolumeMark, VolumeView,
+    ClaimTemplate, ClusterView, DecommissionProgress, JointPreflight, Kind, MemberView,
+    NodeResponse, Observed, PodFailure, PodFailureKind, PodView, Preflight, RangeCounts,
+    RestrictedEgress, SlotView, VolumeMark, VolumeView,
 };
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -115,6 +115,12 @@ impl goldenscript::Runner for Scenario {
                 member.draining = *state == "yes";
             }
             ("verdict", [node, verdict]) => self.verdict(node, verdict, &keys)?,
+            ("joint-refusal", nodes) => {
+                let nodes = nodes.iter().map(|node| node.parse()).collect::<Result<_, _>>()?;
+                let messages = vec!["too few nodes".to_owned()];
+                let status = Some(RemovalStatus { verdict: RemovalVerdict::Refused, messages });
+                self.observed.joint_preflight = Some(JointPreflight { nodes, status });
+            }
             ("progress", [node]) => self.progress(node, &keys)?,
             ("lb", words) => return self.balancer(words, &keys),
             ("zone", [target]) => self.zone(target, &keys)?,
