@@ -17,10 +17,19 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
         let text = format!("{} ranges have all their replicas", ranges.total);
         return (FULLY_REPLICATED, State::True, Reason::AllReplicated, text);
     }
-    let mut text = format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total);
-    let lacking =
+    // The total and the zones are counted at different moments, so one is made to fit the other.
+    let in_zones: u64 = status.zone_configs.iter().map(|row| row.under_replicated).sum();
+    let lacking = ranges.under_replicated.max(in_zones);
+    let mut text = match lacking {
+        0 => format!("{} of {} ranges are unavailable", ranges.unavailable, ranges.total),
+        _ => format!("{lacking} of {} ranges lack replicas", ranges.total.max(lacking)),
+    };
+    let count =
         |row: &ZoneStatus| (row.under_replicated > 0).then(|| row.under_replicated.to_string());
-    text.extend(list_findings(status, lacking).map(|zones| format!(" ({zones})")));
+    text.extend(list_findings(status, count).map(|zones| match lacking - in_zones {
+        0 => format!(" ({zones})"),
+        others => format!(" ({zones}; other zones: {others})"),
+    }));
     (FULLY_REPLICATED, State::False, Reason::UnderReplicated, text)
 }
 
@@ -79,4 +88,24 @@ fn list_findings(
     let found: Vec<String> =
         rows.filter_map(|row| Some(format!("{}: {}", row.target, finding(row)?))).collect();
     (!found.is_empty()).then(|| found.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_zones_add_up_to_the_total() {
+        let message = |lacking: u64, unavailable: u64, in_zone: u64| {
+            let status = format!(
+                "{{ranges: {{total: 10, underReplicated: {lacking}, unavailable: {unavailable}, \
+                 constraintViolations: 0}}, \
+                 zoneConfigs: [{{target: z, state: Applied, underReplicated: {in_zone}}}]}}"
+            );
+            fully_replicated(&serde_yaml::from_str(&status).unwrap()).3
+        };
+        assert_eq!(message(0, 1, 7), "7 of 10 ranges lack replicas (z: 7)");
+        assert_eq!(message(3, 0, 1), "3 of 10 ranges lack replicas (z: 1; other zones: 2)");
+        assert_eq!(message(0, 2, 0), "2 of 10 ranges are unavailable");
+    }
 }
