@@ -19,6 +19,9 @@ use crate::process::Process;
 /// The operator's service account in the chart.
 const OPERATOR_ACCOUNT: &str = "system:serviceaccount:crdb-operator:crdb-operator";
 
+/// An unsigned JWT that expires in 2100. The API server knows it as a static token of an admin.
+pub(crate) const ID_TOKEN: &str = "e30.eyJleHAiOjQxMDI0NDQ4MDB9.e30";
+
 /// The running control plane.
 pub(crate) struct SharedControlPlane {
     dir: tempfile::TempDir,
@@ -107,6 +110,7 @@ async fn start() -> Result<SharedControlPlane> {
         .run()?;
     let tokens = format!(
         "admin,admin,1,\"system:masters\"\n\
+         {ID_TOKEN},oidc,3,\"system:masters\"\n\
          operator,{OPERATOR_ACCOUNT},2,\"system:serviceaccounts,system:serviceaccounts:crdb-operator,system:authenticated\"\n"
     );
     std::fs::write(path("tokens.csv"), tokens)?;

@@ -84,6 +84,8 @@ pub(crate) struct Fixture {
     kubeconfig: PathBuf,
     /// The overrides of the operator's limits, from its next start on.
     pub(crate) limits: BTreeMap<&'static str, Duration>,
+    /// Additional environment variables of the plugin.
+    pub(crate) plugin_env: Vec<(&'static str, String)>,
     tasks: JoinSet<()>,
 }
 
@@ -114,6 +116,7 @@ impl Fixture {
             operator_http: 0,
             kubeconfig: plane.kubeconfig("operator"),
             limits: LIMITS.iter().copied().collect(),
+            plugin_env: Vec::new(),
             tasks,
         })
     }
@@ -212,6 +215,7 @@ impl Fixture {
         let mut command = Command::new(binary("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);
         command.env("KUBECONFIG", self.plane.kubeconfig("admin")).stdin(Stdio::null());
+        command.envs(self.plugin_env.iter().cloned());
         command.stdout(output.as_file().try_clone()?).stderr(output.as_file().try_clone()?);
         Ok(Plugin { child: command.spawn()?, output })
     }

@@ -19,6 +19,7 @@ mod eviction;
 mod fixture;
 mod idle;
 mod interrupted;
+mod kubeconfig;
 mod kubelet;
 mod lifecycle;
 mod loss;

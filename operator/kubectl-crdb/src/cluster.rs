@@ -1,11 +1,11 @@
-//! Connects to Kubernetes and finds the cluster that a command refers to.
+//! Finds the cluster that a command refers to.
 
 use crdb_api::CrdbCluster;
 use kube::api::ListParams;
-use kube::config::KubeConfigOptions;
-use kube::{Api, Client, Config, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 
-use crate::failure::{Failure, causes};
+use crate::client::connect;
+use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 
 /// A `CrdbCluster` with the clients to reach it.
@@ -16,28 +16,6 @@ pub(crate) struct ClusterHandle {
     pub(crate) namespace: String,
     /// The object as last read.
     pub(crate) cluster: CrdbCluster,
-}
-
-/// Returns a Kubernetes client and the namespace to use.
-pub(crate) async fn connect(global: &GlobalFlags) -> Result<(Client, String), Failure> {
-    let config = match &global.context {
-        None => Config::infer().await.map_err(|error| causes(&error)),
-        Some(context) => {
-            let options = KubeConfigOptions {
-                context: Some(context.clone()),
-                ..KubeConfigOptions::default()
-            };
-            Config::from_kubeconfig(&options).await.map_err(|error| causes(&error))
-        }
-    };
-    let config = config.map_err(|cause| {
-        Failure::new(format!("cannot find a Kubernetes cluster: {cause}"))
-            .hint("check KUBECONFIG or ~/.kube/config, and --context")
-    })?;
-    let namespace = global.namespace.clone().unwrap_or_else(|| config.default_namespace.clone());
-    let client = Client::try_from(config)
-        .map_err(|error| Failure::request("connect to the API server", &error))?;
-    Ok((client, namespace))
 }
 
 /// Finds the named cluster, or the only one.

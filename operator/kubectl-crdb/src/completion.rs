@@ -13,7 +13,7 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
 use crate::cli::{Cli, without_separator};
-use crate::cluster;
+use crate::client;
 use crate::flags::GlobalFlags;
 
 /// The name under which kubectl runs the completion helper.
@@ -121,7 +121,7 @@ fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
 async fn names(typed: &[String], wanted: NameKind) -> Vec<String> {
     let global = global_flags(typed);
     let look_up = async {
-        let (client, namespace) = cluster::connect(&global).await.ok()?;
+        let (client, namespace) = client::connect(&global).await.ok()?;
         let api: Api<CrdbCluster> = Api::namespaced(client, &namespace);
         let list = api.list(&ListParams::default()).await.ok()?;
         let asked = |cluster: &&CrdbCluster| {

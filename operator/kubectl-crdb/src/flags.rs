@@ -1,5 +1,6 @@
 //! The flags that several commands share.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -13,6 +14,9 @@ pub(crate) struct GlobalFlags {
     /// Namespace of the cluster [default: that of the context]
     #[arg(short = 'n', long, global = true)]
     pub(crate) namespace: Option<String>,
+    /// Path of the kubeconfig file [default: $KUBECONFIG or ~/.kube/config]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(crate) kubeconfig: Option<PathBuf>,
     /// Name of the kubeconfig context to use
     #[arg(long, global = true)]
     pub(crate) context: Option<String>,

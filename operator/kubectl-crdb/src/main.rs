@@ -13,6 +13,7 @@
 
 mod balancer;
 mod cli;
+mod client;
 mod cluster;
 mod completion;
 mod decommission;

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cluster;
+use crate::client;
 use crate::failure::{Failure, api_message};
 use crate::flags::GlobalFlags;
 
@@ -29,7 +29,7 @@ pub(crate) async fn text(global: &GlobalFlags, args: &VersionArgs) -> Result<Str
     if args.client {
         return Ok(text);
     }
-    let (client, namespace) = cluster::connect(global).await?;
+    let (client, namespace) = client::connect(global).await?;
     let params = ListParams::default().labels(OPERATOR);
     let operator = Api::<Deployment>::all(client.clone()).list(&params).await;
     text.push_str(&match operator {
