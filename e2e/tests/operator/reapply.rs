@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::v1alpha1::CrdbCluster;
+use kube::api::{Api, ApiResource, DynamicObject, PostParams};
 use serde_json::json;
 
 use crate::control_plane;
@@ -54,5 +55,32 @@ async fn two_decommissions_survive_helm_and_kubectl_apply() -> Result<()> {
         run(tool, line).await?;
         assert_eq!(clusters.get("prod").await?.spec, intended, "after {tool} {line}");
     }
+    Ok(())
+}
+
+/// Argo CD and Helm 3 create objects without server-side apply, and so own the defaults too. Flux
+/// takes over the fields of every manager whose name begins with `kubectl`.
+#[tokio::test]
+async fn the_plugin_changes_what_no_manifest_holds_under_a_name_that_flux_spares() -> Result<()> {
+    let fixture = Fixture::new("gitops").await?;
+    let object: DynamicObject = serde_json::from_value(json!({
+        "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
+        "metadata": {"name": "prod"}, "spec": spec(&[("a", 3)]),
+    }))?;
+    let resource = ApiResource::erase::<CrdbCluster>(&());
+    let api = Api::<DynamicObject>::namespaced_with(fixture.client.clone(), "gitops", &resource);
+    let params = PostParams { field_manager: Some("argocd-controller".into()), dry_run: false };
+    api.create(&params, &object).await?;
+    for (command, expected) in [("restart", 0), ("lb switch envoy", 0), ("scale a=4", 3)] {
+        let args: Vec<&str> = command.split(' ').chain(["-y", "--wait=false"]).collect();
+        let (code, text) = fixture.plugin(&args).await?;
+        assert_eq!(code, Some(expected), "{command}: {text}");
+    }
+    let entries = api.get("prod").await?.metadata.managed_fields.unwrap_or_default();
+    let managers: Vec<String> = entries.into_iter().filter_map(|entry| entry.manager).collect();
+    assert!(
+        managers.len() == 2 && !managers.iter().any(|it| it.starts_with("kubectl")),
+        "{managers:?}"
+    );
     Ok(())
 }

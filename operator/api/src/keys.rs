@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use crate::v1alpha1::LoadBalancerType;
+pub use crate::v1alpha1::{LABEL_TOPOLOGY_REGION, LABEL_TOPOLOGY_ZONE};
 
 /// Name of the cluster an object belongs to.
 pub const LABEL_CLUSTER: &str = "crdb.dev/cluster";
@@ -31,11 +32,6 @@ pub const LABEL_MANAGED_BY: &str = "app.kubernetes.io/managed-by";
 /// Standard label: the larger application.
 pub const LABEL_PART_OF: &str = "app.kubernetes.io/part-of";
 
-/// Standard label: the zone of a machine.
-pub const LABEL_TOPOLOGY_ZONE: &str = "topology.kubernetes.io/zone";
-/// Standard label: the region of a machine.
-pub const LABEL_TOPOLOGY_REGION: &str = "topology.kubernetes.io/region";
-
 /// Value of [`LABEL_NAME`] on objects of a cluster.
 pub const APP_NAME: &str = "crdb";
 /// Value of [`LABEL_COMPONENT`] on a database node's objects.
@@ -48,8 +44,9 @@ pub const COMPONENT_CLUSTER: &str = "cluster";
 pub const MANAGER: &str = "crdb-operator";
 /// Field manager of the status.
 pub const STATUS_MANAGER: &str = "crdb-operator/status";
-/// Field manager of the kubectl plugin.
-pub const PLUGIN_MANAGER: &str = "kubectl-crdb";
+/// Field manager of the kubectl plugin. It must not begin with `kubectl`: Flux takes over the
+/// fields of all such managers, and then removes those that are not in Git.
+pub const PLUGIN_MANAGER: &str = "crdb-plugin";
 
 /// Hash of the user-visible inputs of a slot's pod.
 pub const ANNOTATION_REVISION: &str = "crdb.dev/revision";

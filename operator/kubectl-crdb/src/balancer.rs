@@ -137,7 +137,7 @@ async fn switch(
             json!({"op": "add", "path": "/spec/loadBalancer", "value": with_type(current, to)});
         Ok(if current.type_ == to { Vec::new() } else { vec![set] })
     };
-    patch(handle, change_flags, "loadBalancer", change).await?;
+    patch(handle, change_flags, "loadBalancer.type", change).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }

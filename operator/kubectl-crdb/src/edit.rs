@@ -6,6 +6,7 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
+use crdb_api::v1alpha1::LoadBalancer;
 use crdb_api::{CrdbCluster, keys};
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -22,7 +23,8 @@ const ATTEMPTS: usize = 10;
 const DEPLOYERS: [&str; 5] = ["argocd", "kustomize-controller", "helm-controller", "helm", "fleet"];
 
 /// Applies the operations that `change` computes from the current object, and stores the result in
-/// `handle`. Does nothing if there are no operations.
+/// `handle`. Does nothing if there are no operations. `field` is the path below `spec` of what they
+/// change, such as `loadBalancer.type`.
 pub(crate) async fn patch(
     handle: &mut ClusterHandle,
     change_flags: &ChangeFlags,
@@ -68,18 +70,27 @@ pub(crate) async fn patch(
     Err(Failure::new(format!("too many concurrent changes to {name}; try again")))
 }
 
-/// Returns the deployment tool that manages a spec field, if any.
+/// Returns the deployment tool whose manifest holds a spec field, if any.
 fn deployment_manager(cluster: &CrdbCluster, field: &str) -> Option<String> {
-    let field = format!("f:{field}");
-    let entries = cluster.metadata.managed_fields.iter().flatten();
-    let mut managers = entries.filter(|entry| {
-        let fields = entry.fields_v1.as_ref();
-        fields.is_some_and(|fields| {
-            fields.0.get("f:spec").is_some_and(|spec| spec.get(&field).is_some())
-        })
-    });
-    let managers = managers.by_ref().filter_map(|entry| entry.manager.clone());
-    managers.into_iter().find(|name| DEPLOYERS.iter().any(|tool| name.starts_with(tool)))
+    let owned: String = field.split('.').map(|name| format!("/f:{name}")).collect();
+    cluster.metadata.managed_fields.iter().flatten().find_map(|entry| {
+        let manager = entry.manager.clone()?;
+        entry.fields_v1.as_ref()?.0.pointer(&format!("/f:spec{owned}"))?;
+        // Unlike a server-side apply, a create also owns the fields that were defaulted.
+        let is_written = entry.operation.as_deref() == Some("Apply") || is_written(cluster, field);
+        (is_written && DEPLOYERS.iter().any(|tool| manager.starts_with(tool))).then_some(manager)
+    })
+}
+
+/// Whether a manifest set a field: it is in the last applied one, or else is not the default.
+fn is_written(cluster: &CrdbCluster, field: &str) -> bool {
+    let pointer = format!("/{}", field.replace('.', "/"));
+    let applied = cluster.annotations().get("kubectl.kubernetes.io/last-applied-configuration");
+    if let Some(manifest) = applied.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
+        return manifest.pointer(&format!("/spec{pointer}")).is_some();
+    }
+    let defaults = json!({"loadBalancer": LoadBalancer::default()});
+    json!(cluster.spec).pointer(&pointer) != defaults.pointer(&pointer)
 }
 
 /// Asks for confirmation on the terminal. Without a terminal, `-y` is required.
@@ -118,5 +129,22 @@ mod tests {
         assert_eq!(deployment_manager(&cluster, "pools").as_deref(), Some("argocd-controller"));
         assert_eq!(deployment_manager(&cluster, "decommission"), None);
         assert_eq!(deployment_manager(&from_yaml(HEALTHY), "pools"), None);
+    }
+
+    #[test]
+    fn a_defaulted_field_is_not_managed_by_the_tool_that_created_the_object() {
+        let manager = |operation: &str, more: &str, field: &str| {
+            let fields = format!(
+                "generation: 1, {more} managedFields: [{{manager: helm, operation: {operation}, \
+                 fieldsV1: {{'f:spec': {{'f:upgrade': {{}}, 'f:loadBalancer': {{'f:type': {{}}}}}}}}}}]}}"
+            );
+            deployment_manager(&from_yaml(&HEALTHY.replace("generation: 1}", &fields)), field)
+        };
+        assert_eq!(manager("Update", "", "upgrade.restartRequest"), None);
+        assert_eq!(manager("Update", "", "loadBalancer.type"), None);
+        assert!(manager("Apply", "", "loadBalancer.type").is_some());
+        let applied = r#"annotations: {kubectl.kubernetes.io/last-applied-configuration:
+            '{"spec": {"loadBalancer": {"type": "Service"}}}'},"#;
+        assert!(manager("Update", applied, "loadBalancer.type").is_some());
     }
 }

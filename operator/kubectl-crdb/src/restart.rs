@@ -24,10 +24,9 @@ pub(crate) async fn run(
     // Any new value triggers a restart. A timestamp also records when it was requested.
     let request = status::now().to_string();
     let change = |_: &CrdbCluster| {
-        let upgrade = json!({"restartRequest": request});
-        Ok(vec![json!({"op": "add", "path": "/spec/upgrade", "value": upgrade})])
+        Ok(vec![json!({"op": "add", "path": "/spec/upgrade/restartRequest", "value": request})])
     };
-    patch(&mut handle, change_flags, "upgrade", change).await?;
+    patch(&mut handle, change_flags, "upgrade.restartRequest", change).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
