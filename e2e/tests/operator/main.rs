@@ -16,6 +16,7 @@ mod decommission;
 mod deletion;
 mod drift;
 mod eviction;
+mod failover;
 mod fixture;
 mod idle;
 mod interrupted;

@@ -7,6 +7,8 @@ use kube::{Api, Client, ResourceExt as _};
 use crate::client::connect;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
+use crate::output::warn;
+use crate::staleness;
 
 /// A `CrdbCluster` with the clients to reach it.
 pub(crate) struct ClusterHandle {
@@ -16,9 +18,11 @@ pub(crate) struct ClusterHandle {
     pub(crate) namespace: String,
     /// The object as last read.
     pub(crate) cluster: CrdbCluster,
+    /// The warning that the status was stale when the object was first read, if it was.
+    pub(crate) stale: Option<String>,
 }
 
-/// Finds the named cluster, or the only one.
+/// Finds the named cluster, or the only one, and warns if its status is stale.
 pub(crate) async fn find(
     global: &GlobalFlags,
     name: Option<&str>,
@@ -27,7 +31,9 @@ pub(crate) async fn find(
     let api: Api<CrdbCluster> = Api::namespaced(client.clone(), &namespace);
     let name = name.or(global.cluster.as_deref()).map(without_kind);
     let cluster = find_in(&api, name, &namespace).await?;
-    Ok(ClusterHandle { client, api, namespace, cluster })
+    let stale = staleness::warning(&client, &cluster).await;
+    stale.iter().for_each(|text| warn(text));
+    Ok(ClusterHandle { client, api, namespace, cluster, stale })
 }
 
 /// Strips the kind from `crdbcluster/NAME` or from an [`object_name`].

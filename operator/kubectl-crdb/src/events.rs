@@ -11,7 +11,7 @@ use kube::{Api, ResourceExt as _};
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::output::{ListFlags, print};
-use crate::{cluster, status, style};
+use crate::{cluster, staleness, style};
 
 /// Flags of `events`.
 #[derive(Debug, Clone, clap::Args)]
@@ -29,7 +29,7 @@ pub(crate) async fn run(global: &GlobalFlags, args: &EventsArgs) -> Result<ExitC
     let api: Api<Event> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let events = api.list(&ListParams::default()).await;
     let events = events.map_err(|error| Failure::request("list the events", &error))?;
-    print(&text(&handle.cluster, events.items, args, status::now())?)
+    print(&text(&handle.cluster, events.items, args, staleness::now())?)
 }
 
 fn text(

@@ -30,6 +30,7 @@ mod regions;
 mod restart;
 mod scale;
 mod sql;
+mod staleness;
 mod status;
 mod style;
 mod tunnel;

@@ -86,3 +86,14 @@ pub(crate) fn print(text: &str) -> Result<ExitCode, Failure> {
         _ => Ok(ExitCode::SUCCESS),
     }
 }
+
+/// Prints a warning to standard error.
+pub(crate) fn warn(text: &str) {
+    note(&format!("warning: {text}"));
+}
+
+/// Prints a line to standard error, where it does not disturb a program that reads the output.
+pub(crate) fn note(line: &str) {
+    // A failure to write to stderr cannot be reported.
+    drop(std::io::stderr().write_all(format!("{line}\n").as_bytes()));
+}

@@ -11,7 +11,7 @@ use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
 use crate::output::print;
 use crate::progress::{self, Progress};
-use crate::{cluster, status};
+use crate::{cluster, staleness};
 
 /// Runs `restart`.
 pub(crate) async fn run(
@@ -22,7 +22,7 @@ pub(crate) async fn run(
     let question = format!("Restart every node of {}, one at a time?", handle.cluster.name_any());
     confirm(&question, change_flags)?;
     // Any new value triggers a restart. A timestamp also records when it was requested.
-    let request = status::now().to_string();
+    let request = staleness::now().to_string();
     let change = |_: &CrdbCluster| {
         Ok(vec![json!({"op": "add", "path": "/spec/upgrade/restartRequest", "value": request})])
     };

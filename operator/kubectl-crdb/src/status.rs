@@ -15,15 +15,13 @@ use kube::ResourceExt as _;
 use crate::failure::Failure;
 use crate::flags::{GlobalFlags, PrintFlags};
 use crate::output::{self, Output};
+use crate::staleness::now;
 use crate::style::{self, Palette, Severity};
 use crate::watch::print_cluster;
 use crate::{cluster, nodes};
 
 /// The conditions that are healthy when False.
 const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
-
-/// The age at which a status counts as stale. The operator refreshes it about every five minutes.
-const STALE_AFTER_SECONDS: i64 = 12 * 60;
 
 /// Flags of `status`.
 #[derive(Debug, Clone, Args)]
@@ -45,12 +43,6 @@ pub(crate) async fn run(global: &GlobalFlags, args: &StatusArgs) -> Result<ExitC
     let handle = cluster::find(global, args.name.as_deref()).await?;
     let palette = Palette::for_stdout(global.color);
     print_cluster(&handle, args.printing.watch, |cluster| text(cluster, args, palette, now())).await
-}
-
-/// Reads the wall clock.
-#[expect(clippy::disallowed_methods, reason = "callers pass the time on to pure code")]
-pub(crate) fn now() -> Timestamp {
-    Timestamp::try_from(std::time::SystemTime::now()).unwrap_or(Timestamp::UNIX_EPOCH)
 }
 
 fn text(
@@ -85,9 +77,6 @@ fn summary(
         );
     };
     let mut text = format_header(cluster, status, palette);
-    if let Some(warning) = staleness(status, now) {
-        text.push_str(&format!("\n{}\n", palette.paint(Severity::Bad, &warning)));
-    }
     text.push_str("\nConditions:\n");
     text.push_str(&conditions(status, palette, now));
     if !status.node_rows.is_empty() {
@@ -102,14 +91,6 @@ fn summary(
         text.push_str(&format!("  - {step}\n"));
     }
     text
-}
-
-/// Returns a warning if the operator has missed two of its periodic status updates.
-fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
-    let age = now.as_second() - status.observed_time.as_ref()?.0.as_second();
-    (age > STALE_AFTER_SECONDS).then(|| {
-        format!("This status is {} old: check that the operator is running.", style::age(age))
-    })
 }
 
 fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
@@ -335,17 +316,6 @@ status:
     fn show(yaml: &str) -> String {
         let now = "2026-01-01T00:02:05Z".parse().unwrap();
         summary(&cluster::tests::from_yaml(yaml), Palette(false), now, false, false)
-    }
-
-    #[test]
-    fn a_stale_status_gets_a_warning() {
-        let status = serde_yaml::from_str("observedTime: '1970-01-01T00:00:00Z'").unwrap();
-        let after = |seconds| staleness(&status, Timestamp::from_second(seconds).unwrap());
-        assert_eq!(after(400), None);
-        assert_eq!(
-            after(900).unwrap(),
-            "This status is 15m old: check that the operator is running."
-        );
     }
 
     #[test]

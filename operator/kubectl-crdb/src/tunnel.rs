@@ -19,6 +19,7 @@ use tonic::transport::Channel;
 
 use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, api_message, causes};
+use crate::output;
 
 /// The timeout for an admin call, which may make the node contact every range.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -135,10 +136,7 @@ async fn forward_connection(mut local: TcpStream, backend: &Backend) {
 }
 
 fn warn(pod: &str, cause: &str) {
-    use std::io::Write as _;
-    let text = format!("warning: cannot forward to pod {pod}: {}\n", cause.trim());
-    // A failure to write to stderr cannot be reported.
-    drop(std::io::stderr().write_all(text.as_bytes()));
+    output::warn(&format!("cannot forward to pod {pod}: {}", cause.trim()));
 }
 
 #[cfg(test)]

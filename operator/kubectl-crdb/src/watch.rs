@@ -3,6 +3,7 @@
 use std::io::{IsTerminal as _, Write as _};
 use std::pin::pin;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use crdb_api::CrdbCluster;
 use futures::StreamExt as _;
@@ -11,7 +12,11 @@ use kube::runtime::watcher::{Config, Event, watcher};
 
 use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, causes};
-use crate::output::print;
+use crate::output::{print, warn};
+use crate::staleness;
+
+/// The interval at which a watch checks that the operator is running.
+const STALENESS_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Prints a cluster once, or with `watch` after every change until interrupted.
 pub(crate) async fn print_cluster(
@@ -27,17 +32,32 @@ pub(crate) async fn print_cluster(
     let mut changes = pin!(watcher(handle.api.clone(), config).default_backoff());
     let terminal = std::io::stdout().is_terminal();
     let mut last = String::new();
-    while let Some(change) = changes.next().await {
+    let (mut checks, mut was_stale) =
+        (tokio::time::interval(STALENESS_INTERVAL), handle.stale.is_some());
+    let mut latest = handle.cluster.clone();
+    loop {
+        let change = tokio::select! {
+            change = changes.next() => change.ok_or_else(|| Failure::new("the watch ended"))?,
+            // A stopped operator causes no change, so the display would just stay green.
+            _ = checks.tick() => {
+                let stale = staleness::warning(&handle.client, &latest).await;
+                stale.iter().filter(|_| !was_stale).for_each(|text| warn(text));
+                was_stale = stale.is_some();
+                continue;
+            }
+        };
         let text = match change {
-            Ok(Event::Apply(cluster) | Event::InitApply(cluster)) => render(&cluster)?,
+            Ok(Event::Apply(cluster) | Event::InitApply(cluster)) => {
+                latest = cluster;
+                render(&latest)?
+            }
             Ok(Event::Delete(_)) => {
                 return Err(Failure::new(format!("CrdbCluster {name:?} was deleted")));
             }
             Ok(Event::Init | Event::InitDone) => continue,
             // The watcher retries by itself. Warn, so that the user knows why nothing changes.
             Err(error) => {
-                let text = format!("warning: {}\n", causes(&error));
-                drop(std::io::stderr().write_all(text.as_bytes()));
+                warn(&causes(&error));
                 continue;
             }
         };
@@ -55,5 +75,4 @@ pub(crate) async fn print_cluster(
         }
         last = text;
     }
-    Err(Failure::new("the watch ended"))
 }

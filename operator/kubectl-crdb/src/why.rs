@@ -14,6 +14,9 @@ use crate::output::print;
 /// Runs `why`.
 pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<ExitCode, Failure> {
     let handle = cluster::find(global, None).await?;
+    if handle.cluster.status.is_none() || (handle.stale.is_some() && node.is_none()) {
+        return print("The operator is not reconciling this cluster: run 'kubectl crdb doctor'.\n");
+    }
     print(&text(&handle.cluster, node)?)
 }
 
