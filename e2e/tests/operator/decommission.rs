@@ -136,7 +136,7 @@ async fn a_refused_decommission_changes_nothing() -> Result<()> {
     assert!(cluster.spec.decommission.is_empty());
     assert!(fixture.database.membership_changes().is_empty());
     // Without a terminal the plugin cannot ask for confirmation.
-    let (code, text) = fixture.plugin(&["scale", "a=2"]).await?;
+    let (code, text) = fixture.plugin(&["scale", "a=4"]).await?;
     assert_eq!(code, Some(2), "{text}");
     Ok(())
 }
@@ -335,7 +335,7 @@ async fn a_node_is_drained_and_undrained() -> Result<()> {
 async fn concurrent_commands_do_not_overwrite_each_other() -> Result<()> {
     let mut fixture = Fixture::new("at-once").await?;
     fixture.run(&[])?;
-    fixture.create("test", spec(&[("a", 3)])).await?;
+    fixture.create("test", spec(&[("a", 4)])).await?;
     fixture.settled("test").await?;
     let drain = async |node: &str| {
         let args = ["drain", node, "-y", "--wait=false"];
@@ -348,8 +348,21 @@ async fn concurrent_commands_do_not_overwrite_each_other() -> Result<()> {
     let mut nodes: Vec<u32> = cluster.spec.maintenance.iter().map(|entry| entry.node_id).collect();
     nodes.sort_unstable();
     assert_eq!(nodes, [1, 2, 3]);
+    let (code, text) = fixture.plugin(&["drain", "n4", "-y"]).await?;
+    ensure!(code == Some(3) && text.contains("no node would be left"), "{text}");
     // A rejected command reports the reason and is not retried as a conflict.
     let (code, text) = fixture.plugin(&["scale", "a=1000", "-y"]).await?;
     ensure!(code == Some(1) && !text.contains("too many concurrent changes"), "{text}");
+    Ok(())
+}
+
+/// Each of two nodes could leave, but not both.
+#[tokio::test]
+async fn a_scale_down_that_cannot_finish_removes_no_node() -> Result<()> {
+    let fixture = cluster("whole-request", 3).await?;
+    fixture.database.state().memberships.removable = Some(1);
+    let (code, text) = fixture.plugin(&["scale", "a=1", "-y"]).await?;
+    assert!(code == Some(3) && text.contains("cannot all be removed"), "{text}");
+    assert_eq!(fixture.database.membership_changes(), []);
     Ok(())
 }

@@ -27,6 +27,8 @@ pub(crate) struct Memberships {
     membership_changes: Vec<(u32, Membership)>,
     /// The reason with which every preflight check is refused, if set.
     refusal: Option<String>,
+    /// The number of nodes that one preflight check may name, if it is limited.
+    pub(crate) removable: Option<usize>,
     /// Whether replica movement is paused.
     held: bool,
     /// Memberships that `ClusterStatus` reports instead of the stored ones.
@@ -51,11 +53,13 @@ impl Memberships {
         &self,
         request: &DecommissionPreflightRequest,
     ) -> DecommissionPreflightResponse {
-        let verdict = match self.refusal {
+        let too_many = self.removable.filter(|limit| request.nodes.len() > *limit);
+        let refusal = self.refusal.clone().or(too_many.map(|_| "too few nodes".to_owned()));
+        let verdict = match refusal {
             Some(_) => DecommissionVerdict::Refused,
             None => DecommissionVerdict::Ready,
         };
-        let blockers = self.refusal.iter().map(|reason| RangeBlocker {
+        let blockers = refusal.iter().map(|reason| RangeBlocker {
             reason: reason.clone(),
             ranges: REPLICAS,
             range_ids: vec![1, 2, 3, 4],

@@ -6,7 +6,7 @@ use clap::Args;
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{
     DecommissionState, DepartureSource, Finalization, Membership, NodeDecommission, NodeRow,
-    RemovalVerdict, VolumePolicy,
+    VolumePolicy,
 };
 use serde_json::{Value, json};
 
@@ -16,6 +16,7 @@ use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
 use crate::nodes::{find_node, label};
 use crate::output::{self, Output, print};
+use crate::preflight;
 use crate::progress::{self, Progress};
 
 /// The spec field that these commands change.
@@ -51,12 +52,20 @@ pub(crate) async fn run(
     let mut handle = cluster::find(global, None).await?;
     let change_flags = &args.change_flags;
     let mut ids = Vec::new();
-    let mut text = String::new();
+    let (mut text, mut leaving) = (String::new(), Vec::new());
     for name in &args.nodes {
         let row = find_node(&handle.cluster, name)?;
         ids.push(id_of(row)?);
-        text.push_str(&verdict(row, args)?);
+        if row.membership == Some(Membership::Decommissioned) {
+            text.push_str(&format!("{} is already decommissioned\n", label(row)));
+        } else if args.replace {
+            // The verdict in the status does not count the replacement.
+            text.push_str(&format!("{} is removed once its replacement has joined\n", label(row)));
+        } else {
+            leaving.push(row);
+        }
     }
+    text.push_str(&preflight::judge(&handle, &leaving).await?);
     if matches!(change_flags.output, Output::Table | Output::Wide) {
         print(&text)?;
     }
@@ -100,34 +109,6 @@ fn labels(cluster: &CrdbCluster, ids: &[u32]) -> String {
 fn rows<'a>(cluster: &'a CrdbCluster, ids: &'a [u32]) -> impl Iterator<Item = &'a NodeRow> {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     rows.filter(|row| row.node_id.is_some_and(|id| ids.contains(&id)))
-}
-
-/// Describes the operator's preflight verdict for a node, or returns an error if it is a refusal.
-fn verdict(row: &NodeRow, args: &DecommissionArgs) -> Result<String, Failure> {
-    let name = label(row);
-    if row.membership == Some(Membership::Decommissioned) {
-        return Ok(format!("{name} is already decommissioned\n"));
-    }
-    let Some(removal) = &row.removal else {
-        return Ok(format!("{name}: the operator will check whether it can be removed\n"));
-    };
-    let messages = removal.messages.join("\n  ");
-    match removal.verdict {
-        RemovalVerdict::Ready => {
-            Ok(format!("{name} can be removed: every range keeps all its replicas\n"))
-        }
-        RemovalVerdict::Degraded => {
-            Ok(format!("{name} can be removed, with a warning:\n  {messages}\n"))
-        }
-        // The replacement may provide the missing capacity.
-        RemovalVerdict::Refused if args.replace => {
-            Ok(format!("{name} can be removed once it is replaced\n"))
-        }
-        RemovalVerdict::Refused => Err(Failure::refused(format!(
-            "{name} cannot be removed, and nothing was changed:\n  {messages}"
-        ))
-        .hint("--replace adds a new node first")),
-    }
 }
 
 /// Returns the JSON patch operations that add the nodes to `spec.decommission`.
@@ -447,19 +428,6 @@ mod tests {
             add_entries_patch(&after(ENTRY), &[2], &replace).unwrap()[0]["value"]["replace"],
             true
         );
-    }
-
-    #[test]
-    fn a_refused_node_is_refused_before_anything_is_changed() {
-        let cluster =
-            cluster_with("", "removal: {verdict: Refused, messages: [not enough nodes]}, ");
-        let failure = verdict(find_node(&cluster, "2").unwrap(), &args()).unwrap_err();
-        assert!(
-            failure.to_string().contains("nothing was changed:\n  not enough nodes"),
-            "{failure}"
-        );
-        let replaced = DecommissionArgs { replace: true, ..args() };
-        verdict(find_node(&cluster, "2").unwrap(), &replaced).unwrap();
     }
 
     #[test]

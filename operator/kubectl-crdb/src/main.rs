@@ -24,6 +24,7 @@ mod flags;
 mod maintenance;
 mod nodes;
 mod output;
+mod preflight;
 mod progress;
 mod ranges;
 mod regions;

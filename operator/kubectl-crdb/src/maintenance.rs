@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::{NodeMaintenance, NodeRow};
+use crdb_api::v1alpha1::{Membership, NodeMaintenance, NodeRow};
 use serde_json::{Value, json};
 
 use crate::cluster;
@@ -29,6 +29,8 @@ pub(crate) async fn run(
         ids.push(row.node_id.ok_or_else(joined)?);
         labels.push(label(row));
     }
+    // Checked here for the prompt's sake, and again with each attempt of the patch.
+    maintenance_patch(&handle.cluster, &ids, drain)?;
     let verb = if drain { "Drain" } else { "Undrain" };
     confirm(&format!("{verb} {}?", labels.join(", ")), change_flags)?;
     patch(&mut handle, change_flags, "maintenance", |cluster| {
@@ -59,6 +61,7 @@ fn maintenance_patch(
             .map(|(at, _)| json!({"op": "remove", "path": format!("/spec/maintenance/{at}")}))
             .collect());
     }
+    check_drain(cluster, ids)?;
     let cluster_id = cluster.status.as_ref().and_then(|status| status.cluster_id.clone());
     let cluster_id = cluster_id.ok_or_else(|| Failure::new("the cluster has no id yet"))?;
     let mut entries = known.clone();
@@ -71,12 +74,39 @@ fn maintenance_patch(
     Ok(vec![json!({"op": "add", "path": "/spec/maintenance", "value": entries})])
 }
 
+/// Checks that the nodes are members, and that another node will go on serving clients.
+fn check_drain(cluster: &CrdbCluster, ids: &[u32]) -> Result<(), Failure> {
+    let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
+    let (chosen, others): (Vec<_>, Vec<_>) =
+        rows.partition(|row| row.node_id.is_some_and(|id| ids.contains(&id)));
+    if let Some(row) = chosen.iter().find(|row| row.membership != Some(Membership::Active)) {
+        let membership = row.membership.map_or("not a member", Membership::as_str);
+        return Err(Failure::refused(format!(
+            "{} is {membership}, so it cannot be drained",
+            label(row)
+        )));
+    }
+    let serves = |row: &&NodeRow| {
+        let listed = cluster.spec.maintenance.iter().any(|it| Some(it.node_id) == row.node_id);
+        row.ready && row.decommission.is_none() && !listed
+    };
+    if others.iter().any(serves) {
+        return Ok(());
+    }
+    Err(Failure::refused("no node would be left to serve clients; nothing was changed")
+        .hint("undrain or add another node first"))
+}
+
 fn drain_progress(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Progress {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     let rows = rows.filter(|row| row.node_id.is_some_and(|id| ids.contains(&id)));
     let done = |row: &NodeRow| row.draining == drain && row.ready != drain;
     let (mut lines, mut open) = (Vec::new(), false);
     for row in rows {
+        if row.membership == Some(Membership::Decommissioned) {
+            lines.push(format!("{}  decommissioned", label(row)));
+            continue;
+        }
         let state = match (done(row), drain) {
             (true, true) => "drained: it serves no clients, and keeps its data",
             (true, false) => "back in service",
@@ -93,6 +123,18 @@ mod tests {
     use super::*;
     use crate::cluster::tests::from_yaml;
     use crate::status::tests::HEALTHY;
+
+    #[test]
+    fn neither_the_last_serving_node_nor_a_former_one_is_drained() {
+        let refusal = |yaml: &str, ids| check_drain(&from_yaml(yaml), ids).unwrap_err().to_string();
+        assert!(refusal(HEALTHY, &[1, 2]).contains("no node would be left"));
+        let one = HEALTHY.replace("spec: {", "spec: {maintenance: [{nodeID: 1, clusterID: c}], ");
+        assert!(refusal(&one, &[2]).contains("no node would be left"));
+        let left =
+            HEALTHY.replace("Active, ranges: 4, leases: 1", "Decommissioned, draining: true");
+        assert!(refusal(&left, &[2]).contains("is Decommissioned"));
+        assert_eq!(drain_progress(&from_yaml(&left), &[2], false).result, Some(Ok(())));
+    }
 
     #[test]
     fn drain_adds_an_entry_and_undrain_removes_it() {

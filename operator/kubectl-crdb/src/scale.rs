@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use clap::Args;
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::Membership;
+use crdb_api::v1alpha1::{Liveness, Membership, NodeRow};
 use serde_json::{Value, json};
 
 use crate::edit::{confirm, patch};
@@ -12,7 +12,7 @@ use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
 use crate::output::{self, Output, print};
 use crate::progress::{self, Progress};
-use crate::{cluster, decommission, nodes};
+use crate::{cluster, decommission, nodes, preflight};
 
 /// Flags of `scale`.
 #[derive(Debug, Clone, Args)]
@@ -34,7 +34,15 @@ fn pool_size(text: &str) -> Result<(String, u32), String> {
 pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCode, Failure> {
     let mut handle = cluster::find(global, None).await?;
     let (change_flags, pools) = (&args.change_flags, &args.pools);
-    confirm(&confirmation_prompt(&handle.cluster, pools)?, change_flags)?;
+    let prompt = confirmation_prompt(&handle.cluster, pools)?;
+    let verdict = match surplus_nodes(&handle.cluster, pools) {
+        Some(surplus) => preflight::judge(&handle, &surplus).await?,
+        None => String::new(),
+    };
+    if matches!(change_flags.output, Output::Table | Output::Wide) {
+        print(&verdict)?;
+    }
+    confirm(&prompt, change_flags)?;
     patch(&mut handle, change_flags, "pools", |cluster| resize_patch(cluster, pools)).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
@@ -52,6 +60,28 @@ pub(crate) async fn run(global: &GlobalFlags, args: &ScaleArgs) -> Result<ExitCo
         Output::Yaml => print(&output::yaml(&rows)?),
         Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
     }
+}
+
+/// Returns the nodes that scaling would remove. Returns `None` if only the operator can judge that
+/// later, because nodes join first or some are down.
+fn surplus_nodes<'a>(
+    cluster: &'a CrdbCluster,
+    pools: &[(String, u32)],
+) -> Option<Vec<&'a NodeRow>> {
+    let mut surplus = Vec::new();
+    for (pool, size) in pools {
+        let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
+        let rows =
+            rows.filter(|row| row.pool == *pool && row.membership == Some(Membership::Active));
+        let mut rows: Vec<&NodeRow> = rows.collect();
+        if rows.iter().any(|row| row.liveness != Liveness::Live) {
+            return None;
+        }
+        // The operator may choose others, but the nodes of a pool have the same locality.
+        rows.sort_by_key(|row| row.node_id);
+        surplus.extend(rows.get(usize::try_from(*size).ok()?..)?);
+    }
+    Some(surplus)
 }
 
 fn confirmation_prompt(cluster: &CrdbCluster, pools: &[(String, u32)]) -> Result<String, Failure> {
@@ -139,6 +169,18 @@ mod tests {
     use super::*;
     use crate::cluster::tests::from_yaml;
     use crate::status::tests::HEALTHY;
+
+    #[test]
+    fn the_nodes_of_all_pools_are_judged_together_unless_a_pool_grows() {
+        let cluster = from_yaml(HEALTHY);
+        let surplus = |a, b| {
+            let rows = surplus_nodes(&cluster, &[("a".to_owned(), a), ("b".to_owned(), b)])?;
+            Some(rows.iter().filter_map(|row| row.node_id).collect::<Vec<_>>())
+        };
+        assert_eq!(surplus(0, 0), Some(vec![1, 2]));
+        assert_eq!(surplus(1, 0), Some(vec![2]));
+        assert_eq!(surplus(0, 2), None);
+    }
 
     #[test]
     fn scaling_removes_the_entries_of_decommissioned_nodes() {

@@ -26,6 +26,9 @@ const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// The maximum size of an admin response, enough for about 100,000 ranges.
 const ADMIN_RESPONSE_BYTES_MAX: usize = 64 << 20;
 
+/// A client of the admin API.
+pub(crate) type Admin = AdminClient<Channel>;
+
 /// The pods and the port to which connections are forwarded.
 pub(crate) struct Backend {
     pub(crate) pods: Api<Pod>,
@@ -37,7 +40,7 @@ pub(crate) struct Backend {
 /// Makes one admin API call at the first node that responds, trying ready nodes first.
 pub(crate) async fn call_admin<T>(
     handle: &ClusterHandle,
-    call: impl AsyncFnOnce(AdminClient<Channel>) -> Result<tonic::Response<T>, tonic::Status>,
+    call: impl AsyncFnOnce(Admin) -> Result<tonic::Response<T>, tonic::Status>,
 ) -> Result<T, Failure> {
     let rows = handle.cluster.status.iter().flat_map(|status| &status.node_rows);
     let mut rows: Vec<_> = rows.filter(|row| row.membership == Some(Membership::Active)).collect();
@@ -75,7 +78,7 @@ pub(crate) async fn call_admin<T>(
 
 /// Connects to a node and waits for one response, because a frozen process still accepts
 /// connections.
-async fn connect(address: SocketAddr, timeout: Duration) -> Result<AdminClient<Channel>, String> {
+async fn connect(address: SocketAddr, timeout: Duration) -> Result<Admin, String> {
     let connecting = async {
         let client = AdminClient::connect(format!("http://{address}")).await;
         let client = client.map_err(|error| causes(&error))?;
