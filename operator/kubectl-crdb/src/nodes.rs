@@ -127,12 +127,14 @@ fn severity(row: &NodeRow) -> Option<Severity> {
 fn cells(row: &NodeRow, leaving: bool, wide: bool) -> Vec<String> {
     let known = |text: &Option<String>| text.clone().unwrap_or_else(|| "-".to_owned());
     let live = match row.liveness {
+        // The database considers a node live for some seconds after it has left.
+        _ if has_left(row) => "no",
         Liveness::Live => "yes",
         Liveness::Suspect => "suspect",
         Liveness::Dead => "no",
         Liveness::Unknown => "unknown",
     };
-    let member = match (row.membership, row.draining) {
+    let member = match (row.membership, row.draining && !has_left(row)) {
         (None, _) => "-".to_owned(),
         (Some(membership), false) => membership.as_str().to_owned(),
         (Some(membership), true) => format!("{}, draining", membership.as_str()),
@@ -160,7 +162,7 @@ fn cells(row: &NodeRow, leaving: bool, wide: bool) -> Vec<String> {
 }
 
 /// Whether a node is fully decommissioned, so that being dead is expected.
-fn has_left(row: &NodeRow) -> bool {
+pub(crate) fn has_left(row: &NodeRow) -> bool {
     row.membership == Some(Membership::Decommissioned) && row.decommission.is_none()
 }
 

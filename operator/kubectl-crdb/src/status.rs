@@ -81,10 +81,17 @@ fn summary(
     text.push_str(&conditions(status, palette, now));
     if !status.node_rows.is_empty() {
         text.push_str("\nNodes:\n");
-        let mut rows: Vec<&NodeRow> = status.node_rows.iter().collect();
+        let (left, mut rows): (Vec<&NodeRow>, _) =
+            status.node_rows.iter().partition(|row| nodes::has_left(row));
         rows.sort_by_key(|row| (row.node_id.unwrap_or(u32::MAX), row.name.clone()));
         let table = nodes::table(&rows, wide, no_headers, palette);
         text.extend(table.lines().map(|line| format!("  {line}\n")));
+        if !left.is_empty() {
+            let count = left.len();
+            text.push_str(&format!(
+                "  and {count} decommissioned; 'kubectl crdb nodes' lists all\n"
+            ));
+        }
     }
     text.push_str("\nNext:\n");
     for step in next_steps(&name, &namespace, status) {
@@ -96,7 +103,11 @@ fn summary(
 fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
     // Show values that the operator has not measured as unknown, never as zero.
     let unknown = || "unknown".to_owned();
-    let summary = crdb_api::conditions::find(&status.conditions, "Ready").map_or_else(
+    // All pods can be ready while, say, a lost node is still a member.
+    let find = |type_: &str| crdb_api::conditions::find(&status.conditions, type_);
+    let degraded = find("Degraded").filter(|degraded| degraded.status == "True");
+    let hidden = degraded.filter(|_| find("Ready").is_some_and(|ready| ready.status == "True"));
+    let summary = hidden.or(find("Ready")).map_or_else(
         || palette.paint(Severity::Note, "unknown"),
         |ready| palette.paint(severity(ready), &ready.reason),
     );
@@ -180,6 +191,7 @@ fn severity(condition: &Condition) -> Severity {
     match (condition.type_.as_str(), condition.status.as_str(), condition.reason.as_str()) {
         // Intended or transitional states are worth a note, but need no action.
         ("Progressing", "True", _)
+        | ("Progressing", "False", "DrainRefused")
         | ("Decommissioning", "False", "StaleIntent")
         | ("EvictionAllowed", "False", _)
         | ("CertificatesValid", "False", "Disabled")
@@ -217,6 +229,9 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
         Some(
             "PodUnschedulable"
             | "VolumePending"
+            | "VolumeAttachFailed"
+            | "PodSandboxFailed"
+            | "InitContainerFailed"
             | "ImagePullFailed"
             | "ContainerConfigError"
             | "CrashLooping"
@@ -227,7 +242,8 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
             // The details of these causes are in the pods' events, and a few pods are enough to
             // show them.
             let troubled = status.node_rows.iter().filter(|row| {
-                !row.ready || matches!(row.liveness, Liveness::Dead | Liveness::Suspect)
+                let is_down = matches!(row.liveness, Liveness::Dead | Liveness::Suspect);
+                (is_down || !row.ready) && !nodes::has_left(row)
             });
             steps.extend(
                 troubled
@@ -245,7 +261,7 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
             "kubectl crdb why -n {namespace} -c {name}   (what blocks the decommission)"
         ));
     }
-    if reason("Initialized").is_some() {
+    if reason("Initialized").is_some() && reason("Degraded").is_none() {
         steps.push(format!(
             "kubectl -n {namespace} get pods -l crdb.dev/cluster={name} --watch   (the first nodes start)"
         ));
@@ -375,6 +391,15 @@ status:
               - kubectl -n db describe pod prod-a-2-0
         "#]]
         .assert_eq(&show(DOWN));
+    }
+
+    #[test]
+    fn former_nodes_are_folded_and_a_problem_outranks_ready_pods() {
+        let yaml =
+            HEALTHY.replace("Active, ranges: 4, leases: 1", "Decommissioned, draining: true");
+        let text = show(&yaml.replace("'False', reason: AsExpected", "'True', reason: NodeLost"));
+        assert!(!text.contains("prod-b-1") && text.contains("and 1 decommissioned"), "{text}");
+        assert!(text.contains("State:       NodeLost"), "{text}");
     }
 
     #[test]

@@ -58,7 +58,8 @@ fn explain_cluster(status: &CrdbClusterStatus) -> String {
     let negative = [conditions::PROGRESSING, conditions::DEGRADED, conditions::DECOMMISSIONING];
     let problems = status.conditions.iter().filter(|condition| {
         let healthy = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };
-        condition.status != healthy && condition.reason != "Disabled"
+        (condition.status != healthy && condition.reason != "Disabled")
+            || condition.reason == "DrainRefused"
     });
     let lines: String = problems
         .map(|it| format!("{} is {} ({}): {}\n", it.type_, it.status, it.reason, it.message))

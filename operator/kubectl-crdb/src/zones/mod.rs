@@ -17,7 +17,7 @@ use self::selection::{Selection, target};
 use crate::cluster;
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
-use crate::output::print;
+use crate::output::{note, print};
 
 /// The subcommands of `zones`.
 #[derive(Debug, Clone, clap::Subcommand)]
@@ -58,6 +58,9 @@ pub(crate) async fn run(global: &GlobalFlags, command: &ZonesCommand) -> Result<
         }
         ZonesCommand::Diff => {
             let text = diff(&handle.cluster);
+            if text.is_empty() {
+                note("the live zone configurations match the spec");
+            }
             print(&text).map(|_| ExitCode::from(u8::from(!text.is_empty())))
         }
         ZonesCommand::Conformance { history, selection } => {
