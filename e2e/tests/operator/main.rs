@@ -25,6 +25,7 @@ mod kubelet;
 mod lifecycle;
 mod loss;
 mod membership;
+mod onboarding;
 mod placement;
 mod points;
 mod process;

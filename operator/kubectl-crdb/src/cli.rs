@@ -2,6 +2,7 @@
 
 use clap::{Parser, Subcommand};
 
+use crate::create::CreateArgs;
 use crate::decommission::DecommissionArgs;
 use crate::events::EventsArgs;
 use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
@@ -27,6 +28,15 @@ pub(crate) struct Cli {
 /// The subcommands.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum Command {
+    /// Print or apply a manifest that fits the zones and storage classes of this Kubernetes cluster
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb create > cluster.yaml\n  \
+        kubectl crdb create prod --nodes 6 --size 100Gi --apply")]
+    Create(CreateArgs),
+    /// Check whether a namespace can run a cluster; the exit status is 1 if a check finds an error
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb doctor -n db")]
+    Doctor(ListFlags),
     /// Show the health of a cluster, problems first, and suggest next steps
     #[command(after_help = "Examples:\n  \
         kubectl crdb status                     the only cluster in the namespace\n  \

@@ -16,11 +16,14 @@ mod cli;
 mod client;
 mod cluster;
 mod completion;
+mod create;
 mod decommission;
+mod doctor;
 mod edit;
 mod events;
 mod failure;
 mod flags;
+mod infrastructure;
 mod maintenance;
 mod nodes;
 mod output;
@@ -74,6 +77,8 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         }
     };
     match &cli.command {
+        Command::Create(args) => Box::pin(create::run(&cli.global, args)).await,
+        Command::Doctor(listing) => Box::pin(doctor::run(&cli.global, listing)).await,
         Command::Status(args) => Box::pin(status::run(&cli.global, args)).await,
         Command::Nodes(args) => Box::pin(nodes::run(&cli.global, args)).await,
         Command::Ranges(args) => Box::pin(ranges::run(&cli.global, args)).await,

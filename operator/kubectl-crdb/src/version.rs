@@ -13,7 +13,7 @@ use crate::failure::{Failure, api_message};
 use crate::flags::GlobalFlags;
 
 /// Label selector of the operator's Deployment, as its chart writes it.
-const OPERATOR: &str = "app.kubernetes.io/name=crdb-operator";
+pub(crate) const OPERATOR: &str = "app.kubernetes.io/name=crdb-operator";
 
 /// Flags of `version`.
 #[derive(Debug, Clone, Args)]
