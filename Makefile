@@ -1,9 +1,12 @@
 # Everything is done by `cargo xtask`; this file only forwards. `cargo xtask help` lists all verbs.
 
-.PHONY: help build up down demo check test
+.PHONY: help build up down demo check test images
 
 help:
 	@cargo xtask help
 
 build up down demo check test:
 	@cargo xtask $@
+
+images:
+	@cargo xtask image --release --push '$(REGISTRY)'

@@ -249,18 +249,13 @@ impl Cluster {
     }
 
     /// Loads images from docker into every worker. The control plane node runs none of our pods.
-    pub fn load_images(&self, images: &[&str]) -> Result<()> {
+    pub fn load_images(&self, images: &[String]) -> Result<()> {
         let Host { docker, facts, progress, .. } = &self.host;
         progress.step(&format!("load the images into {}", self.name), || {
             let dir = tempfile::tempdir()?;
             let archive = dir.path().join("images.tar");
-            docker
-                .cmd()
-                .words("save --output")
-                .path(&archive)
-                .args_of(images)
-                .seconds(600)
-                .run()?;
+            let save = docker.cmd().words("save --output").path(&archive).seconds(600);
+            images.iter().fold(save, Cmd::arg).run()?;
             let nodes = plan::list_nodes(&self.name, facts).output()?;
             let workers = nodes.lines().filter(|node| !node.ends_with("-control-plane"));
             std::thread::scope(|scope| {

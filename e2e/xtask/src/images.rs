@@ -1,183 +1,212 @@
-//! Builds the container images from the Dockerfile and locally built binaries.
+//! Builds the container images, and pushes them to a registry.
+//!
+//! An image holds a binary of this machine together with the libraries that it was linked against,
+//! and nothing else. So it runs whichever C library this machine has, and needs no base image.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 
-use anyhow::{Context as _, Result};
-use crdb_kind::archive::Image;
-use crdb_kind::cache::Key;
+use anyhow::{Context as _, Result, ensure};
+use crdb_kind::Cmd;
 use crdb_kind::docker::Docker;
-use crdb_kind::{Cmd, Host, ImageSource};
 
 use crate::proxies;
 use crate::workspace::{Profile, Workspace, run_interactive};
 
-/// The versioned names of the built images. Each image is also tagged `dev`.
-#[derive(Clone, Debug)]
-pub(crate) struct Images {
-    /// The image of a database node, with the version.
-    pub(crate) node: String,
-    /// The image of the operator, with the version.
-    pub(crate) operator: String,
-    envoy: String,
-    haproxy: String,
-}
-
-impl Images {
-    fn of_this_version() -> Images {
-        let named = |name: &str| format!("{name}:v{}", env!("CARGO_PKG_VERSION"));
-        Images {
-            node: named("crdb-node"),
-            operator: named("crdb-operator"),
-            envoy: named("crdb-envoy"),
-            haproxy: named("crdb-haproxy"),
-        }
-    }
-
-    /// All names, for loading.
-    pub(crate) fn all(&self) -> [&str; 4] {
-        [&self.node, &self.operator, &self.envoy, &self.haproxy]
-    }
-}
-
-/// Returns the `dev` name of an image.
-fn dev_name(name: &str) -> String {
-    let (repository, _) = name.split_once(':').unwrap_or((name, ""));
-    format!("{repository}:dev")
-}
-
-/// The binaries that the Dockerfile's prebuilt stages copy.
+/// The version of the product, which is the tag of its images.
+pub(crate) const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+/// The binaries of the product.
 pub(crate) const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
-/// The Debian packages that our binaries need at run time.
-const BASE_PACKAGES: &[&str] =
-    &["base-files", "ca-certificates", "libc6", "libgcc-s1", "libstdc++6", "netbase", "tzdata"];
-/// The base image built from those packages. It has the same user as distroless images.
-const BASE_IMAGE: &str = "localhost/crdb-base:1";
-const BASE_ACCOUNTS: &[(&str, &str)] = &[
-    (
-        "etc/passwd",
-        "root:x:0:0:root:/root:/sbin/nologin\nnobody:x:65534:65534:nobody:/nonexistent:/sbin/nologin\n\
-         nonroot:x:65532:65532:nonroot:/home/nonroot:/sbin/nologin\n",
-    ),
-    ("etc/group", "root:x:0:\nnobody:x:65534:\nnonroot:x:65532:\n"),
+/// The targets of both Dockerfiles that a cluster needs.
+pub(crate) const TARGETS: [&str; 4] = ["node", "operator", "envoy", "haproxy"];
+
+const DOCKERFILE: &str = include_str!("../assets/prebuilt.Dockerfile");
+/// The directory of an image's libraries, which the Dockerfile puts in `LD_LIBRARY_PATH`.
+const LIBRARY_DIR: &str = "usr/local/lib";
+/// The resolver modules, which glibc before 2.34 loads at run time.
+const NSS_MODULES: [&str; 3] = ["libnss_files.so.2", "libnss_dns.so.2", "libresolv.so.2"];
+/// The locations of the CA bundle on Debian, Red Hat and SUSE.
+const CA_BUNDLES: [&str; 3] = [
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/ssl/ca-bundle.pem",
+];
+/// The files of every image. The user is the same as in distroless images.
+const BASE_FILES: [(&str, &str); 3] = [
+    ("etc/passwd", "root:x:0:0::/:/sbin/nologin\nnonroot:x:65532:65532::/tmp:/sbin/nologin\n"),
+    ("etc/group", "root:x:0:\nnonroot:x:65532:\n"),
     ("etc/nsswitch.conf", "hosts: files dns\n"),
 ];
 
+/// Returns the name and tag of a target's image.
+pub(crate) fn name(target: &str) -> String {
+    format!("crdb-{target}:{VERSION}")
+}
+
 /// Builds the binaries and their images.
-pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
+pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Docker> {
     let progress = workspace.progress();
     progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))?;
     package(workspace, profile)
 }
 
-/// Builds the images from binaries that are already built.
-pub(crate) fn package(workspace: &Workspace, profile: Profile) -> Result<Images> {
-    let progress = workspace.progress();
-    let host = Host::find(workspace.cache(), progress)?;
-    let staged = stage(workspace, profile)?;
-    let base = match host.facts().source {
-        ImageSource::Registry => None, // the Dockerfile names one
-        ImageSource::Local => Some(load_base(workspace, host.docker())?),
-    };
-    let images = Images::of_this_version();
-    for (target, name) in [
-        ("node-prebuilt", &images.node),
-        ("operator-prebuilt", &images.operator),
-        ("envoy-prebuilt", &images.envoy),
-        ("haproxy-prebuilt", &images.haproxy),
-    ] {
-        progress.step(&format!("build the image {name}"), || {
+/// Builds the images from binaries that are already built. Returns the daemon that has them.
+pub(crate) fn package(workspace: &Workspace, profile: Profile) -> Result<Docker> {
+    let docker = Docker::find_or_start(workspace.cache(), workspace.progress())?;
+    let context = tempfile::tempdir()?;
+    stage(workspace, profile, context.path())?;
+    for target in TARGETS {
+        workspace.progress().step(&format!("build the image {}", name(target)), || {
             // The classic builder needs no plugin and no frontend image.
-            let mut docker = host.docker().cmd().env("DOCKER_BUILDKIT", 0).seconds(300);
-            docker = docker.args_of(&["build", "--quiet", "--target", target, "--tag", name]);
-            docker = docker.arg("--tag").arg(dev_name(name));
-            let version = concat!("org.opencontainers.image.version=v", env!("CARGO_PKG_VERSION"));
-            docker = docker.args_of(&["--label", version]);
-            if let Some(base) = &base {
-                docker = docker.arg("--build-arg").arg(format_args!("BASE={base}"));
-            }
-            docker.path(staged.path()).run()
+            let build = docker.cmd().env("DOCKER_BUILDKIT", 0).words("build --quiet").seconds(300);
+            let build = tagged(build, target, "").arg(format_args!("--tag=crdb-{target}:dev"));
+            build.path(context.path()).run()
         })?;
     }
-    Ok(images)
+    Ok(docker)
 }
 
-/// Creates the build context: the Dockerfile and the stripped binaries.
-fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
-    let staged = tempfile::tempdir()?;
-    fs::copy(workspace.root().join("Dockerfile"), staged.path().join("Dockerfile"))
-        .context("copy the Dockerfile")?;
-    for name in BINARIES {
-        let built = workspace.bin_dir(profile).join(name);
-        let strip = Cmd::new("strip").arg("-o").path(&staged.path().join(name)).path(&built);
-        strip.run().with_context(|| format!("stage {name}"))?;
-    }
-    proxies::stage(workspace, staged.path())?;
-    Ok(staged)
-}
-
-/// Builds and loads the base image unless docker has it.
-fn load_base(workspace: &Workspace, docker: &Docker) -> Result<&'static str> {
-    if !docker.cmd().args_of(&["image", "inspect", BASE_IMAGE]).succeeds()? {
-        let archive = base_archive(workspace)?;
-        docker.cmd().words("load --quiet --input").path(&archive).run()?;
-    }
-    Ok(BASE_IMAGE)
-}
-
-fn base_archive(workspace: &Workspace) -> Result<PathBuf> {
-    let accounts = BASE_ACCOUNTS.iter().map(|(_, text)| *text);
-    let inputs = BASE_PACKAGES.iter().copied().chain(accounts).chain([BASE_IMAGE]);
-    let key = Key::of(inputs.map(str::as_bytes));
-    let dir = workspace.cache().get("base-image", &key, workspace.progress(), |out| {
-        let work = tempfile::tempdir()?;
-        let packages = work.path().join("packages");
-        let root = work.path().join("root");
-        fs::create_dir(&packages)?;
-        fs::create_dir_all(root.join("home/nonroot"))?;
-        // apt's sandbox user cannot write to this directory.
-        let apt = || Cmd::new("apt-get").words("-qq -o APT::Sandbox::User=root").seconds(300);
-        let download = || apt().arg("download").args_of(BASE_PACKAGES).dir(&packages);
-        if download().run().is_err() {
-            apt().arg("update").run()?; // a machine whose package lists are old or missing
-            download().run()?;
-        }
-        unpack(&packages, &root)?;
-        for (path, text) in BASE_ACCOUNTS {
-            fs::write(root.join(path), text)?;
-        }
-        Cmd::new("chown").args_of(&["-R", "65532:65532"]).path(&root.join("home/nonroot")).run()?;
-        let image = Image {
-            name: BASE_IMAGE,
-            root: &root,
-            entrypoint: &[],
-            env: &["SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"],
-            stop_signal: None,
-            compress: false,
-        };
-        image.write(&out.join("base.tar"))
-    })?;
-    Ok(dir.join("base.tar"))
-}
-
-/// Unpacks the packages without running their scripts, and builds the CA bundle instead.
-fn unpack(packages: &Path, root: &Path) -> Result<()> {
-    for entry in fs::read_dir(packages)? {
-        Cmd::new("dpkg").arg("-x").path(&entry?.path()).path(root).run()?;
-    }
-    let mut certificates: Vec<PathBuf> =
-        fs::read_dir(root.join("usr/share/ca-certificates/mozilla"))?
-            .map(|entry| entry.map(|entry| entry.path()))
-            .collect::<std::io::Result<_>>()?;
-    certificates.sort();
-    let mut bundle = Vec::new();
-    for path in certificates {
-        bundle.extend(fs::read(path)?);
-    }
-    fs::create_dir_all(root.join("etc/ssl/certs"))?;
-    fs::write(root.join("etc/ssl/certs/ca-certificates.crt"), bundle)?;
-    for junk in ["usr/share/doc", "usr/share/man", "usr/share/locale"] {
-        crdb_kind::cache::remove_tree(&root.join(junk))?;
+/// Pushes the built images to `registry`.
+pub(crate) fn push(docker: &Docker, registry: &str) -> Result<()> {
+    for local in TARGETS.map(name) {
+        let remote = format!("{registry}/{local}");
+        docker.cmd().args_of(&["tag", &local, &remote]).run()?;
+        run_interactive(docker.cmd().args_of(&["push", &remote]))
+            .context("push the images; a private registry needs `docker login` first")?;
     }
     Ok(())
+}
+
+/// Compiles the images inside BuildKit for other `platforms`, and pushes them to `registry`.
+pub(crate) fn push_from_source(
+    workspace: &Workspace,
+    platforms: &str,
+    registry: &str,
+) -> Result<()> {
+    let has_buildx = Cmd::new("docker").words("buildx version").succeeds()?;
+    ensure!(has_buildx, "--platform needs docker's buildx plugin");
+    for target in TARGETS {
+        let build = Cmd::new("docker").words("buildx build --push --platform").arg(platforms);
+        run_interactive(tagged(build, target, &format!("{registry}/")).path(workspace.root()))?;
+    }
+    Ok(())
+}
+
+/// Parses the value of `--push`.
+pub(crate) fn parse_registry(text: &str) -> Result<String, &'static str> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || ".-_:/[]".contains(c);
+    let is_valid =
+        text.chars().all(is_allowed) && !text.contains("//") && !text.starts_with(['-', '/']);
+    (is_valid && !text.is_empty())
+        .then(|| text.trim_end_matches('/').to_owned())
+        .ok_or("expected a host and an optional path, such as registry.example.com/crdb")
+}
+
+fn tagged(build: Cmd, target: &str, prefix: &str) -> Cmd {
+    let build = build.arg(format_args!("--target={target}"));
+    let build = build.arg(format_args!("--tag={prefix}{}", name(target)));
+    build.arg(format_args!("--label=org.opencontainers.image.version={VERSION}"))
+}
+
+/// Creates the build context: the Dockerfile, and a directory for each of its layers.
+fn stage(workspace: &Workspace, profile: Profile, context: &Path) -> Result<()> {
+    fs::write(context.join("Dockerfile"), DOCKERFILE)?;
+    let base = context.join("base");
+    let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.is_file());
+    let bundle = bundle.context("this machine has no CA bundle: install ca-certificates")?;
+    copy(bundle, &base.join("etc/ssl/certs/ca-certificates.crt"))?;
+    for (path, text) in BASE_FILES {
+        fs::write(base.join(path), text)?;
+    }
+    fs::create_dir(base.join("tmp"))?;
+    let bin_dir = workspace.bin_dir(profile);
+    let [envoy, haproxy] = proxies::binaries(workspace)?;
+    let binaries = [bin_dir.join("crdb"), bin_dir.join("crdb-operator"), envoy, haproxy];
+    for (target, binary) in TARGETS.iter().zip(&binaries) {
+        let is_ours = binary.starts_with(&bin_dir);
+        stage_binary(binary, is_ours, &context.join(target))
+            .with_context(|| format!("stage {target}"))?;
+    }
+    // The images run as another user, whatever this one's umask is.
+    Cmd::new("chmod").words("-R u+w,a+rX").path(context).run()?;
+    Ok(fs::set_permissions(base.join("tmp"), fs::Permissions::from_mode(0o1777))?)
+}
+
+/// Copies a binary, its loader and its libraries below `root`.
+fn stage_binary(binary: &Path, strip: bool, root: &Path) -> Result<()> {
+    let staged = root.join("usr/local/bin").join(binary.file_name().context("a file name")?);
+    copy(binary, &staged)?;
+    if strip {
+        Cmd::new("strip").path(&staged).run()?;
+    }
+    for (from, to) in libraries(&Cmd::new("ldd").path(binary).output()?)? {
+        copy(Path::new(from), &root.join(&to))?;
+        if to.ends_with("/libc.so.6") {
+            let modules = NSS_MODULES.map(|name| (Path::new(from).with_file_name(name), name));
+            for (module, name) in modules.iter().filter(|(module, _)| module.exists()) {
+                copy(module, &root.join(LIBRARY_DIR).join(name))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Parses the output of `ldd` into each file's path on this machine and in the image.
+fn libraries(ldd: &str) -> Result<Vec<(&str, String)>> {
+    let mut files = Vec::new();
+    for line in ldd.lines() {
+        ensure!(!line.contains("not found"), "a library is missing: {}", line.trim());
+        let (name, path) = match line.split_whitespace().collect::<Vec<_>>()[..] {
+            [name, "=>", path, ..] => (name, path),
+            [path, ..] if path.starts_with('/') => (path, path),
+            _ => continue,
+        };
+        // The loader is named by its path, and must be there.
+        let staged = name.strip_prefix('/').map_or(format!("{LIBRARY_DIR}/{name}"), str::to_owned);
+        files.push((path, staged));
+    }
+    Ok(files)
+}
+
+fn copy(from: &Path, to: &Path) -> Result<()> {
+    fs::create_dir_all(to.parent().context("a directory")?)?;
+    fs::copy(from, to).map(drop).with_context(|| format!("copy {}", from.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_gets_the_libraries_and_the_loader_of_this_machine() {
+        let ldd = "\tlinux-vdso.so.1 (0x1)\n\tlibc.so.6 => /lib64/libc.so.6 (0x2)\n\
+                   \t/lib/ld-linux-aarch64.so.1 (0x3)\n\t/lib64/ld.so => /usr/lib64/ld.so (0x4)\n";
+        let expected = [
+            ("/lib64/libc.so.6", "usr/local/lib/libc.so.6"),
+            ("/lib/ld-linux-aarch64.so.1", "lib/ld-linux-aarch64.so.1"),
+            ("/usr/lib64/ld.so", "lib64/ld.so"),
+        ];
+        assert_eq!(libraries(ldd).unwrap(), expected.map(|(from, to)| (from, to.to_owned())));
+        libraries("\tlibz.so.1 => not found\n").unwrap_err();
+    }
+
+    #[test]
+    fn a_registry_is_a_host_and_a_path() {
+        assert_eq!(parse_registry("localhost:5000/db/").unwrap(), "localhost:5000/db");
+        for text in ["", "https://example.com", "a b", "--help"] {
+            parse_registry(text).unwrap_err();
+        }
+    }
+
+    /// The classic builder runs every stage above its target, and builds the last one by default.
+    #[test]
+    fn the_dockerfile_needs_only_the_source_and_ends_with_the_node() {
+        let text = include_str!("../../../Dockerfile");
+        let mut copies = text.lines().filter(|line| line.starts_with("COPY"));
+        assert!(copies.all(|line| line.contains("--from=") || line == "COPY . ."));
+        let stages: Vec<_> = text.lines().filter_map(|line| line.split_once(" AS ")).collect();
+        assert_eq!(stages.last().unwrap().1, "node");
+        assert!(TARGETS.iter().all(|target| stages.iter().any(|(_, name)| name == target)));
+    }
 }

@@ -92,8 +92,9 @@ const FOR_KUBERNETES: &[Package] = &[
     Package { name: "iptables", marker: Marker::Program("iptables") },
     Package { name: "debootstrap", marker: Marker::Program("debootstrap") },
 ];
-/// Debian's library directories, other than those of LLVM.
-const LIBRARY_DIRS: &[&str] = &["/usr/lib", "/usr/lib/x86_64-linux-gnu"];
+/// The library directories, other than those of LLVM.
+const LIBRARY_DIRS: &[&str] =
+    &["/usr/lib", "/usr/lib64", "/usr/lib/x86_64-linux-gnu", "/usr/lib/aarch64-linux-gnu"];
 
 /// Checks and installs the prerequisites of a build.
 pub(crate) fn ready_to_build(progress: &Progress) -> Result<()> {
@@ -126,6 +127,16 @@ pub(crate) fn ready_for_clients(progress: &Progress) -> Result<()> {
 pub(crate) fn ready_for_kubernetes(progress: &Progress) -> Result<()> {
     check_tools(&[RUST, CPP, PYTHON, GO])?;
     install(TO_BUILD.iter().chain(FOR_KUBERNETES), progress)?;
+    check_tools(&[DOCKER])
+}
+
+/// Checks and installs the prerequisites of building the images.
+pub(crate) fn ready_for_images(progress: &Progress) -> Result<()> {
+    ready_to_build(progress)?;
+    // A client that reaches a daemon needs no daemon on this machine.
+    if !Cmd::new("docker").arg("info").succeeds().unwrap_or(false) {
+        install(FOR_KUBERNETES.iter(), progress)?;
+    }
     check_tools(&[DOCKER])
 }
 

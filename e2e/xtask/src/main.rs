@@ -108,6 +108,12 @@ enum Verb {
         /// Use release binaries instead of the test build
         #[arg(long)]
         release: bool,
+        /// Push the images to this registry, such as registry.example.com/crdb
+        #[arg(long, value_name = "REGISTRY", value_parser = images::parse_registry)]
+        push: Option<String>,
+        /// Compile inside docker buildx for these platforms, such as linux/amd64,linux/arm64
+        #[arg(long, requires = "push")]
+        platform: Option<String>,
     },
 }
 
@@ -174,10 +180,14 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         Verb::Freeze(what) => freeze::run(&workspace, *what),
         Verb::Crds => crds(&workspace),
         Verb::Manifests => manifests(&workspace),
-        Verb::Image { release } => {
-            machine::ready_for_kubernetes(progress)?;
+        Verb::Image { push: Some(registry), platform: Some(platforms), .. } => {
+            images::push_from_source(&workspace, platforms, registry)
+        }
+        Verb::Image { release, push, .. } => {
+            machine::ready_for_images(progress)?;
             let profile = if *release { Profile::Release } else { Profile::Dev };
-            images::build(&workspace.with_rocksdb(profile)?, profile).map(drop)
+            let docker = images::build(&workspace.with_rocksdb(profile)?, profile)?;
+            push.iter().try_for_each(|registry| images::push(&docker, registry))
         }
     }
 }

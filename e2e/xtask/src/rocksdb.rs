@@ -20,18 +20,23 @@ const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.
 const BYTES_PER_COMPILER: u64 = 3 << 30;
 const PIECE_S: u64 = 1800;
-/// The flags of the crate's build script for Linux and our features, plus the instruction set for
-/// fast CRCs.
+/// The flags of the crate's build script for Linux and our features.
 ///
-/// The archive is only linked into executables, and `-fPIE` allows more inlining than `-fPIC`. The
-/// per-thread counters (`PERF_CONTEXT`, `IOSTATS_CONTEXT`) are unused and would slow every iterator
-/// step.
+/// The archive is only linked into executables, and `-fPIE` allows more inlining than `-fPIC`.
 const FLAGS: &str = "-std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
     -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT \
     -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT \
     -DROCKSDB_SUPPORT_THREAD_LOCAL -D_FILE_OFFSET_BITS=64 -D_LARGEFILE64_SOURCE=1 \
-    -include cstdint -DLZ4=1 -DZSTD=1 -march=x86-64-v2 -mpclmul \
-    -DNPERF_CONTEXT -DNIOSTATS_CONTEXT";
+    -include cstdint -DLZ4=1 -DZSTD=1";
+
+/// The per-thread counters are unused and would slow every iterator step.
+const NO_COUNTERS: &str = "-DNPERF_CONTEXT -DNIOSTATS_CONTEXT";
+/// The instruction set, for fast CRCs.
+const MACHINE_FLAGS: &str = if cfg!(target_arch = "aarch64") {
+    "-march=armv8-a+crc+crypto"
+} else {
+    "-march=x86-64-v2 -mpclmul"
+};
 
 /// Returns the directory of `librocksdb.a`, which is built unless it is cached. `metadata` is the
 /// output of `cargo metadata`.
@@ -45,7 +50,7 @@ pub(crate) fn archive(
         Profile::Dev | Profile::Quick => ("rocksdb-quick", "-O1"),
         Profile::Release => ("rocksdb", "-O3"),
     };
-    let flags = format!("{optimization} {FLAGS}");
+    let flags = format!("{optimization} {FLAGS} {MACHINE_FLAGS} {NO_COUNTERS}");
     let sources = Sources::find(metadata)?;
     let compiler = Cmd::new("g++").arg("--version").output()?;
     let compiler = compiler.lines().next().unwrap_or_default();

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_kind::progress::now;
 use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort};
 
-use crate::images::{self, Images};
+use crate::images;
 use crate::test;
 use crate::workspace::{Profile, Workspace};
 
@@ -35,9 +35,9 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
             workspace.with_rocksdb(profile).and_then(|built| images::build(&built, profile));
         (cluster.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), images)
     });
-    let (cluster, images) = (cluster?, images?);
-    cluster.load_images(&images.all())?;
-    progress.step("install the operator", || install(workspace, &cluster, &images))?;
+    let (cluster, _) = (cluster?, images?);
+    cluster.load_images(&images::TARGETS.map(images::name))?;
+    progress.step("install the operator", || install(workspace, &cluster))?;
     let sample = Sample::read(workspace)?;
     progress.step("create the database", || sample.apply(workspace, &cluster))?;
     for condition in ["Available", "FullyReplicated", "Ready"] {
@@ -82,7 +82,7 @@ pub(crate) fn down(workspace: &Workspace) -> Result<()> {
 }
 
 /// Installs both charts, or upgrades them to this checkout.
-fn install(workspace: &Workspace, cluster: &Cluster, images: &Images) -> Result<()> {
+fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
     let chart = |name: &str| {
         let helm = cluster.helm().args_of(&["upgrade", "--install", name]);
         let helm = helm.path(&workspace.root().join("charts").join(name));
@@ -91,15 +91,7 @@ fn install(workspace: &Workspace, cluster: &Cluster, images: &Images) -> Result<
             .seconds(240)
     };
     chart("crdb-operator-crds").run()?;
-    let (repository, tag) =
-        images.operator.split_once(':').context("the operator's image has a tag")?;
-    chart("crdb-operator")
-        .arg("--set")
-        .arg(format_args!("image.repository={repository}"))
-        .arg("--set-string")
-        .arg(format_args!("image.tag={tag}"))
-        .words("--set image.pullPolicy=IfNotPresent")
-        .run()?;
+    chart("crdb-operator").run()?;
     // A new image with the same tag does not restart the pods.
     let rollout = |what: &str| {
         cluster

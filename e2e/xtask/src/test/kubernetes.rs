@@ -13,21 +13,21 @@ pub(crate) const CLUSTER: &str = "crdb-test";
 /// Creates the cluster, loads the images and returns the environment of the tests. With `keep`,
 /// an existing cluster is reused.
 pub(super) fn start(workspace: &Workspace, keep: bool) -> Result<Env> {
-    let images = images::package(workspace, Profile::Dev)?;
+    images::package(workspace, Profile::Dev)?;
     let host = Host::find(workspace.cache(), workspace.progress())?;
     if !keep && host.clusters()?.iter().any(|name| name == CLUSTER) {
         host.delete(CLUSTER)?;
     }
     let cluster = host.up(&ClusterConfig::three_zones(CLUSTER))?;
-    cluster.load_images(&images.all())?;
+    cluster.load_images(&images::TARGETS.map(images::name))?;
     let tools = &host.facts().artifacts;
     let mut env = TestEnvironment {
         kubeconfig: cluster.kubeconfig(),
         kubectl: tools.kubectl.clone(),
         helm: tools.helm.clone(),
         bin_dir: workspace.bin_dir(Profile::Dev),
-        node_image: images.node,
-        operator_image: images.operator,
+        node_image: images::name("node"),
+        operator_image: images::name("operator"),
         busybox_image: cluster.busybox_image().to_owned(),
     }
     .to_env();
