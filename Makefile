@@ -1,11 +1,11 @@
 # Everything is done by `cargo xtask`; this file only forwards. `cargo xtask help` lists all verbs.
 
-.PHONY: help build up down demo check test images
+.PHONY: help build up down demo check test dist images
 
 help:
 	@cargo xtask help
 
-build up down demo check test:
+build up down demo check test dist:
 	@cargo xtask $@
 
 images:

@@ -7,6 +7,7 @@
 //! cannot install.
 
 mod checkout;
+mod dist;
 mod freeze;
 mod images;
 mod machine;
@@ -103,6 +104,8 @@ enum Verb {
     Crds,
     /// Rewrite the rendered manifests in `deploy/`
     Manifests,
+    /// Write a release folder: binaries, images, charts, manifests, checksums and an SBOM
+    Dist(dist::Options),
     /// Build the container images crdb-node, crdb-operator, crdb-envoy and crdb-haproxy
     Image {
         /// Use release binaries instead of the test build
@@ -179,6 +182,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Freeze(what) => freeze::run(&workspace, *what),
         Verb::Crds => crds(&workspace),
+        Verb::Dist(options) => dist::run(&workspace, options),
         Verb::Manifests => manifests(&workspace),
         Verb::Image { push: Some(registry), platform: Some(platforms), .. } => {
             images::push_from_source(&workspace, platforms, registry)

@@ -21,7 +21,7 @@ const OWN_VARIABLES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 pub(crate) const TEST_SELECTION: &str = "--workspace --features crdb/test-clock";
 
 /// A Cargo profile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Profile {
     /// For tests and their images.
     Dev,
