@@ -1,4 +1,5 @@
-# One node in each of three zones. Machines carry the label topology.kubernetes.io/zone.
+# Three nodes on any Kubernetes cluster with a default storage class. They spread over zones where
+# they can, but are not pinned: `kubectl crdb create` prints a manifest with a pool for each zone.
 apiVersion: crdb.dev/v1alpha1
 kind: CrdbCluster
 metadata:
@@ -8,16 +9,21 @@ spec:
   profile: Dev
   tls:
     mode: Disabled
-  topology:
-    regions:
-      - name: r1
-        zones: [r1-a, r1-b, r1-c]
+  # Without TLS, whoever connects is root. This admits only the pods of the same namespace.
+  networkPolicy:
+    allowedSources:
+      - podSelector: {}
   nodeDefaults:
-    hostAntiAffinity: Preferred
-    storage:
-      data:
-        size: 2Gi
+    resources:
+      requests: {cpu: 100m, memory: 512Mi}
+      limits: {cpu: "1", memory: 1Gi}
+    podTemplate:
+      spec:
+        topologySpreadConstraints:
+          - topologyKey: topology.kubernetes.io/zone
+            maxSkew: 1
+            whenUnsatisfiable: ScheduleAnyway
+            labelSelector:
+              matchLabels: {crdb.dev/cluster: crdb, app.kubernetes.io/component: node}
   pools:
-    - {name: a, region: r1, zone: r1-a, nodes: 1}
-    - {name: b, region: r1, zone: r1-b, nodes: 1}
-    - {name: c, region: r1, zone: r1-c, nodes: 1}
+    - {name: a, nodes: 3}

@@ -2,7 +2,7 @@
 //!
 //! `cargo xtask test e2e` creates the cluster, loads the images and sets the variables of
 //! `crdb_kind::TestEnvironment`. With these set, any empty cluster with workers in the zones of
-//! `deploy/samples/cluster.yaml` works. Tests act through kubectl, helm and the plugin, as users
+//! `deploy/samples/zones.yaml` works. Tests act through kubectl, helm and the plugin, as users
 //! do, and poll through an in-process client, which is cheaper.
 //!
 //! The tests share one operator [`installation`] and one three-zone database ([`zones`]). Each can

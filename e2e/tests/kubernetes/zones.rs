@@ -1,4 +1,4 @@
-//! The shared three-zone database, created from `deploy/samples/cluster.yaml`.
+//! The shared three-zone database, created from `deploy/samples/zones.yaml`.
 //!
 //! One test uses it at a time. A test finds it settled and must leave it unchanged.
 
@@ -33,7 +33,7 @@ pub(crate) const NAMESPACE: &str = "e2e-zones";
 pub(crate) const PODS: [(&str, &str); 3] =
     [("r1-a", "zones-a-1-0"), ("r1-b", "zones-b-1-0"), ("r1-c", "zones-c-1-0")];
 
-const SAMPLE: &str = include_str!("../../../deploy/samples/cluster.yaml");
+const SAMPLE: &str = include_str!("../../../deploy/samples/zones.yaml");
 
 /// Whether a test has created the database.
 static CREATED: AtomicBool = AtomicBool::new(false);

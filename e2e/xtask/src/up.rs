@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::progress::now;
 use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort};
+use serde_json::json;
 
 use crate::images;
 use crate::test;
@@ -19,7 +20,7 @@ const SQL_PORT: HostPort = HostPort { container_port: 30257, host_port: 36257 };
 /// The namespace of the operator.
 const OPERATOR_NAMESPACE: &str = "crdb-operator";
 /// The manifest of the database.
-const SAMPLE: &str = "deploy/samples/cluster.yaml";
+const SAMPLE: &str = "deploy/samples/zones.yaml";
 const NAMESPACE: &str = "default";
 /// The timeout for each condition of the new database.
 const AVAILABLE_S: u64 = 300;
@@ -44,9 +45,6 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
         let what = format!("wait until the database is {condition}");
         progress.step(&what, || sample.wait(&cluster, condition))?;
     }
-    progress.step("open the port", || {
-        cluster.kubectl().words("apply --filename=-").stdin(sample.port_service()).run()
-    })?;
     show(workspace, profile, &cluster, &host, &sample)
 }
 
@@ -121,11 +119,21 @@ impl Sample {
         Ok(Sample { name })
     }
 
-    /// Applies the sample with the node image that was loaded.
+    /// Applies the sample, and opens its SQL Service on this machine's port.
     fn apply(&self, workspace: &Workspace, cluster: &Cluster) -> Result<()> {
         let path = workspace.root().join(SAMPLE);
         let apply = cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
-        apply.args_of(&["apply", "--filename"]).path(&path).run()
+        apply.clone().args_of(&["apply", "--filename"]).path(&path).run()?;
+        // Clusters of earlier versions have a second Service on this port.
+        let old = format!("{}-local-port", self.name);
+        apply.clone().words("delete service --ignore-not-found").arg(old).run()?;
+        // The port belongs to the SQL Service itself, so that it follows `kubectl crdb lb switch`.
+        let service = json!({"type": "NodePort", "nodePort": SQL_PORT.container_port});
+        let patch = json!({"spec": {"loadBalancer": {"service": service}}});
+        apply
+            .args_of(&["patch", "crdbcluster", &self.name, "--type=merge", "--patch"])
+            .arg(patch)
+            .run()
     }
 
     fn wait(&self, cluster: &Cluster, condition: &str) -> Result<()> {
@@ -146,30 +154,6 @@ impl Sample {
             report.push_str(&kubectl().words(question).output().unwrap_or_else(|e| e.to_string()));
         }
         Err(error.context(format!("the database {} is not {condition}{report}", self.name)))
-    }
-
-    /// Returns a NodePort Service that routes the host's SQL port to the nodes.
-    fn port_service(&self) -> String {
-        format!(
-            "apiVersion: v1\n\
-             kind: Service\n\
-             metadata:\n  \
-               name: {name}-local-port\n  \
-               namespace: {NAMESPACE}\n\
-             spec:\n  \
-               type: NodePort\n  \
-               selector:\n    \
-                 app.kubernetes.io/name: crdb\n    \
-                 app.kubernetes.io/component: node\n    \
-                 crdb.dev/cluster: {name}\n  \
-               ports:\n    \
-                 - name: sql\n      \
-                   port: 26257\n      \
-                   targetPort: 26257\n      \
-                   nodePort: {port}\n",
-            name = self.name,
-            port = SQL_PORT.container_port
-        )
     }
 }
 
