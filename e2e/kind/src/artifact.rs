@@ -26,6 +26,8 @@ pub enum Artifact {
     Kind,
     /// The Kubernetes binaries.
     Kubernetes,
+    /// The API server and controller manager of the oldest supported Kubernetes.
+    OldestKubernetes,
     /// The network agent and crictl.
     NodeTools,
     /// etcd.
@@ -65,6 +67,7 @@ impl Artifact {
     pub fn name(self) -> &'static str {
         match self {
             Artifact::Cli => "kubectl-and-helm",
+            Artifact::OldestKubernetes => "oldest-kubernetes",
             Artifact::Pause => "pause",
             Artifact::NodeRoot => "node-root",
             Artifact::NodeImage => "node-image",
@@ -85,7 +88,11 @@ impl Artifact {
             Artifact::Etcd => Some(&golang::ETCD),
             Artifact::CoreDns => Some(&golang::COREDNS),
             Artifact::LocalPathProvisioner => Some(&golang::LOCAL_PATH_PROVISIONER),
-            Artifact::Cli | Artifact::Pause | Artifact::NodeRoot | Artifact::NodeImage => None,
+            Artifact::Cli
+            | Artifact::OldestKubernetes
+            | Artifact::Pause
+            | Artifact::NodeRoot
+            | Artifact::NodeImage => None,
         }
     }
 
@@ -93,6 +100,7 @@ impl Artifact {
     pub fn key(self) -> Key {
         match self {
             Artifact::Cli => tools::key(),
+            Artifact::OldestKubernetes => Key::of([versions::OLDEST_KUBERNETES.as_bytes()]),
             Artifact::Pause => Key::of([PAUSE_SOURCE.as_bytes()]),
             Artifact::NodeRoot => {
                 let packages = versions::NODE_PACKAGES.iter().map(|name| name.as_bytes());
@@ -127,6 +135,7 @@ impl Artifact {
         cache.get(self.name(), &self.key(), progress, |out| match self {
             Artifact::Cli => install_cli(out, progress),
             Artifact::Kubernetes => install_kubernetes(out, progress),
+            Artifact::OldestKubernetes => install_oldest_kubernetes(out, progress),
             Artifact::Kind => build_kind(out),
             Artifact::Pause => build_pause(out),
             Artifact::NodeRoot => node_image::bootstrap(out),
@@ -175,6 +184,14 @@ fn install_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
         return Ok(());
     }
     golang::KUBERNETES.build(out)
+}
+
+fn install_oldest_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
+    let package = [format!("kubernetes-server={}", versions::OLDEST_KUBERNETES)];
+    let installed =
+        conda::install(&package, &["kube-apiserver", "kube-controller-manager"], out, progress);
+    ensure!(installed, "Kubernetes {} comes only from conda-forge", versions::OLDEST_KUBERNETES);
+    Ok(())
 }
 
 fn build_pause(out: &Path) -> Result<()> {

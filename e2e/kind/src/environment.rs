@@ -7,6 +7,7 @@ use anyhow::{Context as _, Result};
 use crate::artifact::Artifact;
 use crate::cache::Cache;
 use crate::command::Cmd;
+use crate::progress::Progress;
 
 const KUBECONFIG: &str = "KUBECONFIG";
 const NODE_IMAGE: &str = "CRDB_E2E_NODE_IMAGE";
@@ -90,18 +91,18 @@ pub struct ControlPlane {
 }
 
 impl ControlPlane {
-    /// The artifacts that contain these binaries.
-    pub const ARTIFACTS: [Artifact; 2] = [Artifact::Kubernetes, Artifact::Etcd];
-
-    /// Returns the paths in the cache. [`ControlPlane::ARTIFACTS`] must be built before they are
-    /// used.
-    pub fn in_cache(cache: &Cache) -> ControlPlane {
-        let kubernetes = Artifact::Kubernetes.path(cache);
-        ControlPlane {
-            etcd: Artifact::Etcd.path(cache).join("etcd"),
+    /// Installs the binaries, of the oldest supported Kubernetes if that can be had. The kind
+    /// cluster runs a recent one, so together they cover both ends.
+    pub fn install(cache: &Cache, progress: &Progress) -> Result<ControlPlane> {
+        let kubernetes = Artifact::OldestKubernetes.make(cache, progress).or_else(|error| {
+            progress.note(format_args!("warning: testing with a recent Kubernetes only: {error}"));
+            Artifact::Kubernetes.make(cache, progress)
+        })?;
+        Ok(ControlPlane {
+            etcd: Artifact::Etcd.make(cache, progress)?.join("etcd"),
             kube_apiserver: kubernetes.join("kube-apiserver"),
             kube_controller_manager: kubernetes.join("kube-controller-manager"),
-        }
+        })
     }
 
     /// Reads the variables. The error for a missing one names the command that sets it.

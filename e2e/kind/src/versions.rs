@@ -3,6 +3,8 @@
 
 /// Kubernetes, as a git tag. The Go module of its parts is in `assets/go/kubernetes/go.mod`.
 pub const KUBERNETES: &str = "v1.34.3";
+/// The oldest supported Kubernetes, as a version of its conda-forge package.
+pub const OLDEST_KUBERNETES: &str = "1.31.4";
 /// etcd, as the image tag that kubeadm of [`KUBERNETES`] asks for.
 pub const ETCD_TAG: &str = "3.6.5-0";
 /// CoreDNS, as the image tag that kubeadm asks for.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::ValueEnum;
-use crdb_kind::artifact::{Artifact, make_all};
+use crdb_kind::artifact::Artifact;
 use crdb_kind::{ControlPlane, Host};
 
 use crate::workspace::{Profile, Workspace};
@@ -99,11 +99,9 @@ impl Tier {
             Tier::Lab => machine::ready_for_lab(progress)?,
             Tier::Clients => machine::ready_for_clients(progress)?,
             Tier::Operator => {
-                let mut lanes = ControlPlane::ARTIFACTS.map(|artifact| vec![artifact]).to_vec();
-                lanes.push(vec![Artifact::Cli]);
-                make_all(&lanes, cache, progress)?;
-                set("CRDB_E2E_HELM", Artifact::Cli.path(cache).join("helm").display().to_string());
-                env.extend(ControlPlane::in_cache(cache).to_env());
+                let helm = Artifact::Cli.make(cache, progress)?.join("helm");
+                set("CRDB_E2E_HELM", helm.display().to_string());
+                env.extend(ControlPlane::install(cache, progress)?.to_env());
             }
             Tier::E2e => Host::find(cache, progress)?.prepare()?,
         }
