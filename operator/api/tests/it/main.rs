@@ -1,3 +1,4 @@
 //! The integration tests of the API crate.
 
 mod crd_files;
+mod released_schema;
