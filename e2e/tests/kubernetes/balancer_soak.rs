@@ -163,7 +163,7 @@ fn delete_proxy_pods(type_: &str) -> Result<()> {
 
 /// Stops the machines of a zone in which the operator does not run, until all clients are served.
 fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
-    let operator = installation::operator_pod()?.spec.and_then(|spec| spec.node_name);
+    let operator = installation::leader()?.spec.and_then(|spec| spec.node_name);
     let machines = |zone| -> Result<Vec<String>> {
         let ask = kubectl("get nodes --output=jsonpath={.items[*].metadata.name} --selector")?;
         let names = ask.arg(format!("topology.kubernetes.io/zone={zone}")).output()?;

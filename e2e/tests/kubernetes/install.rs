@@ -8,7 +8,7 @@ use crate::fixture::{
     InNamespace as _, cluster, definition, eventually, kubectl, step, with_diagnostics,
 };
 use crate::installation::{
-    self, CRDS, NAMESPACE, OPERATOR, helm, install, is_installed, operator_pod, uninstall,
+    self, CRDS, NAMESPACE, OPERATOR, helm, install, is_installed, leader, uninstall,
     wait_for_reconcile,
 };
 use crate::schedule::Access;
@@ -75,7 +75,7 @@ fn uninstalling_keeps_the_data_and_installing_again_adopts_it() -> Result<()> {
             install(CRDS, true)?;
             install(OPERATOR, true)
         })?;
-        let pod = operator_pod()?;
+        let pod = leader()?;
         step("the operator reconciles the database", || {
             wait_for_reconcile(&pod, zones::NAMESPACE, zones::NAME)
         })?;

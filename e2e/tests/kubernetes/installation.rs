@@ -3,9 +3,10 @@
 use std::path::Path;
 use std::sync::OnceLock;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crdb_kind::Cmd;
 use crdb_testkit::Timeout;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
@@ -21,6 +22,9 @@ pub(crate) const NAMESPACE: &str = "crdb-operator";
 pub(crate) const CRDS: &str = "crdb-operator-crds";
 /// The chart and release of the operator.
 pub(crate) const OPERATOR: &str = "crdb-operator";
+
+/// The chart's default number of operator pods.
+pub(crate) const REPLICAS: usize = 2;
 
 const SELECTOR: &str = "app.kubernetes.io/name=crdb-operator";
 
@@ -105,7 +109,7 @@ fn operator_first() -> Result<()> {
     ensure!(definition()?.is_none(), "the definitions are there already");
     install(OPERATOR, false)?;
     let waiting = eventually("the operator waits", || {
-        let pod = operator_pod()?;
+        let pod = pods()?.pop().context("the operator has no pod")?;
         let log = kubectl("logs")?.arg(pod.name_any()).within(NAMESPACE).output()?;
         ensure!(log.contains("waiting for the custom resource definitions"), "its log: {log}");
         ensure!(!log.contains("does not answer"), "nothing is wrong with the API server: {log}");
@@ -117,22 +121,22 @@ fn operator_first() -> Result<()> {
     ensure!(!is_ready(&waiting), "ready without definitions");
     install(CRDS, true)?;
     let ready = eventually("the operator is ready", || {
-        let pod = operator_pod()?;
+        let pod: Pod = get(NAMESPACE, &waiting.name_any())?.context("the pod is gone")?;
         ensure!(is_ready(&pod), "not ready");
         Ok(pod)
     })?;
     ensure!(ready.uid() == waiting.uid(), "another pod was made");
     ensure!(restarts(&ready) == 0, "the operator restarted {} times", restarts(&ready));
-    leading(&ready).map(drop)
+    leader().map(drop)
 }
 
 fn definitions_first() -> Result<()> {
     ensure!(definition()?.is_none(), "the definitions are there still");
     install(CRDS, true)?;
     install(OPERATOR, true)?;
-    let pod = operator_pod()?;
+    let pod = leader()?;
     ensure!(restarts(&pod) == 0, "the operator restarted {} times", restarts(&pod));
-    leading(&pod).map(drop)
+    Ok(())
 }
 
 /// Installs a chart, with `--wait` or without.
@@ -188,14 +192,16 @@ pub(crate) fn pods() -> Result<Vec<Pod>> {
     list(NAMESPACE, SELECTOR)
 }
 
-/// The operator's only pod.
-pub(crate) fn operator_pod() -> Result<Pod> {
-    let mut pods = pods()?;
-    match (pods.pop(), pods.len()) {
-        (Some(pod), 0) => Ok(pod),
-        (None, _) => bail!("the operator has no pod"),
-        (_, more) => bail!("the operator has {} pods", more + 1),
-    }
+/// Waits until a ready pod of the operator holds the Lease, and returns it.
+pub(crate) fn leader() -> Result<Pod> {
+    eventually("a pod of the operator leads", || {
+        let lease: Lease = get(NAMESPACE, OPERATOR)?.context("there is no Lease")?;
+        let holder = lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default();
+        let pod = pods()?.into_iter().find(|pod| pod.name_any() == holder && is_ready(pod));
+        let pod = pod.with_context(|| format!("the holder {holder:?} is not a ready pod"))?;
+        ensure!(metrics(&pod)?.contains("crdb_operator_leader 1"), "{holder} does not lead yet");
+        Ok(pod)
+    })
 }
 
 /// Waits until the operator in `pod` has reconciled a cluster, and returns its metrics.
@@ -204,14 +210,6 @@ pub(crate) fn wait_for_reconcile(pod: &Pod, namespace: &str, name: &str) -> Resu
     eventually(&format!("the operator in {} has reconciled {name}", pod.name_any()), || {
         let metrics = metrics(pod)?;
         ensure!(metrics.contains(&condition), "no `{condition}` in:\n{metrics}");
-        Ok(metrics)
-    })
-}
-
-fn leading(pod: &Pod) -> Result<String> {
-    eventually(&format!("the operator in {} leads", pod.name_any()), || {
-        let metrics = metrics(pod)?;
-        ensure!(metrics.contains("crdb_operator_leader 1"), "its metrics:\n{metrics}");
         Ok(metrics)
     })
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
 use crdb_kind::Cmd;
 use crdb_kind::progress::now;
@@ -13,17 +14,17 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    Namespace, apply, dev_cluster, eventually, get, is_replicated, kubectl, list, note, settled,
-    step, until, with_diagnostics,
+    InNamespace as _, Namespace, apply, dev_cluster, eventually, get, is_replicated, kubectl, list,
+    note, settled, step, until, with_diagnostics,
 };
-use crate::installation::{self, operator_pod};
+use crate::installation::{self, leader};
 use crate::schedule::Access;
 use crate::sql::Writer;
 use crate::zones;
 
-/// The time limit for removing a lost node from the SQL Service. The database needs six seconds to
-/// detect the loss.
-const ENDPOINT_REMOVAL_LIMIT: Duration = Duration::from_secs(20);
+/// The time limit for removing a lost node from the SQL Service. The next operator takes over after
+/// ten seconds; Kubernetes itself would need about fifty.
+const ENDPOINT_REMOVAL_LIMIT: Duration = Duration::from_secs(35);
 
 fn three_nodes() -> Result<Value> {
     dev_cluster(json!({
@@ -65,17 +66,42 @@ fn is_endpoint(namespace: &str, pod: &str) -> Result<bool> {
     }))
 }
 
-/// Returns the ID, pod and machine of a node that does not share the operator's machine.
+/// Returns the ID, pod and machine of a node, after moving the leading operator to that machine.
 fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
-    let operator = operator_pod()?.spec.and_then(|spec| spec.node_name);
-    let row = status.node_rows.iter().find(|row| row.k8s_node != operator).context("a node")?;
+    let machine_of = |pod: &Pod| pod.spec.as_ref().and_then(|spec| spec.node_name.clone());
+    let standby = |leader: &Pod| -> Result<Pod> {
+        let pods = installation::pods()?.into_iter().filter(installation::is_ready);
+        let mut others = pods.filter(|pod| pod.uid() != leader.uid());
+        others.find(|pod| pod.metadata.deletion_timestamp.is_none()).context("no standby is ready")
+    };
+    let delete = |pod: &Pod| {
+        kubectl("delete pod")?.arg(pod.name_any()).within(installation::NAMESPACE).run()
+    };
+    let first = leader()?;
+    let row = status.node_rows.iter().find(|row| row.k8s_node != machine_of(&first));
+    let row = row.context("a node")?;
     let machine = row.k8s_node.clone().context("a machine")?;
+    // The standby is recreated on the only schedulable machine, and then takes over.
+    let others = format!("--selector=kubernetes.io/hostname!={machine}");
+    kubectl("cordon")?.arg(&others).run()?;
+    let moved = eventually("there is a standby", || standby(&first))
+        .and_then(|old| delete(&old))
+        .and_then(|()| eventually("the standby has moved", || standby(&first)));
+    kubectl("uncordon")?.arg(&others).run()?;
+    let moved = moved?;
+    // The first leader's replacement waits, so that it cannot win the election.
+    kubectl("cordon --selector=kubernetes.io/hostname")?.run()?;
+    let elected = delete(&first).and_then(|()| leader());
+    kubectl("uncordon --selector=kubernetes.io/hostname")?.run()?;
+    ensure!(elected?.uid() == moved.uid(), "another pod leads");
+    let spare = eventually("there is a standby again", || standby(&moved))?;
+    ensure!(machine_of(&spare).as_ref() != Some(&machine), "both operators run on {machine}");
     Ok((row.node_id.context("an id")?, row.pod.clone(), machine))
 }
 
-/// Stops a worker. Its node leaves the Service within seconds and is replaced after the grace
-/// period, all ranges are repaired, and no row is lost. When the worker returns, it terminates the
-/// old pod.
+/// Stops the worker of a node and of the leading operator. The node leaves the Service within
+/// seconds and is replaced after the grace period, all ranges are repaired, and no row is lost.
+/// When the worker returns, it terminates the old pod.
 #[test]
 fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
     let _turn = installation::acquire(Access::Exclusive)?;
@@ -93,6 +119,10 @@ fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
 
         let begun = now();
         let machine = step(&format!("stop {name}, where {pod} runs"), || Machine::stop(name))?;
+        until(namespace, "prod", "degraded", |status| {
+            conditions::is_true(&status.conditions, conditions::DEGRADED)
+        })?;
+        note(&format!("the status reported the loss after {:?}", now().duration_since(begun)));
         eventually("the pod leaves the SQL Service", || {
             ensure!(!is_endpoint(namespace, &pod)?, "{pod} is an endpoint");
             Ok(())

@@ -34,6 +34,24 @@ fn reaches(namespace: &str, name: &str, address: &str, port: u16) -> Result<bool
     exec.succeeds()
 }
 
+/// Allows the pod `impostor` by one of its labels, and then everybody again.
+fn only_listed_sources_reach_sql(namespace: &str, address: &str) -> Result<()> {
+    let allow = |sources: serde_json::Value| {
+        let patch = json!({"spec": {"networkPolicy": {"allowedSources": sources}}});
+        let command = kubectl("patch crdbcluster --type=merge")?.args_of(&[zones::NAME, "--patch"]);
+        command.arg(patch).within(zones::NAMESPACE).run()
+    };
+    let labels = json!({"matchLabels": {"crdb.dev/cluster": zones::NAME}});
+    allow(json!([{"namespaceSelector": {}, "podSelector": labels}]))?;
+    let checked = eventually("only the listed source reaches SQL", || {
+        ensure!(!reaches(namespace, "stranger", address, 26257)?, "another one does");
+        ensure!(reaches(namespace, "impostor", address, 26257)?, "it does not");
+        Ok(())
+    });
+    allow(json!(null))?;
+    checked
+}
+
 /// The SQL and HTTP ports are open to all pods, and the RPC port only to nodes and the operator.
 #[test]
 fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
@@ -64,6 +82,7 @@ fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
                 })?;
             }
             note("strangers reach SQL and HTTP, and not the admin API");
+            only_listed_sources_reach_sql(namespace, &address)?;
             // A fresh status and full replication show that the operator and the nodes do reach the
             // port.
             settled(zones::NAMESPACE, zones::NAME)?;

@@ -139,7 +139,7 @@ fn replicas_follow_the_spec(sql: &Address) -> Result<()> {
     step("1/1/1 becomes 2/1/2, and the operator is replaced meanwhile", || {
         declare([2, 1, 2])?;
         installation::scale(0)?;
-        installation::scale(1)?;
+        installation::scale(installation::REPLICAS)?;
         follow([2, 1, 2])
     })?;
     step("three replicas in a zone of one node are impossible", || {
