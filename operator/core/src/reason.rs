@@ -11,6 +11,9 @@ macro_rules! reasons {
         }
 
         impl Reason {
+            #[cfg(test)]
+            const ALL: &[Reason] = &[$(Reason::$name),+];
+
             /// Returns the reason as it appears in the API.
             pub(crate) fn as_str(self) -> &'static str {
                 match self {
@@ -98,5 +101,22 @@ impl From<DecommissionState> for Reason {
             DecommissionState::RemovingSlot => Reason::RemovingSlot,
             DecommissionState::Preflight => Reason::Preflight,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn the_manual_explains_exactly_the_reasons_that_exist() {
+        let manual = include_str!("../../../docs/troubleshooting.md");
+        let (_, tables) = manual.split_once("## Reasons").unwrap();
+        let first_cells = tables.lines().filter_map(|line| line.split('|').nth(1));
+        let listed = first_cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+        let all: BTreeSet<&str> = Reason::ALL.iter().map(|reason| reason.as_str()).collect();
+        assert_eq!(listed.collect::<BTreeSet<_>>(), all);
     }
 }

@@ -2,7 +2,7 @@
 //! nodes.
 //!
 //! It reads custom resources and forwards ports with the caller's permissions, and runs no command
-//! in any pod. It changes only a cluster's spec; the operator does the work.
+//! in any pod. It only creates a cluster or changes its spec; the operator does the work.
 //!
 //! A command parses its flags ([`cli`]) and finds one cluster ([`cluster`]). Then it prints text
 //! ([`status`], [`nodes`], [`why`]), opens a shell over a forwarded port ([`sql`]), or applies one
