@@ -3,9 +3,9 @@
 use anyhow::Result;
 use crdb_api::v1alpha1::CrdbCluster;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, ListParams};
+use kube::api::{DeleteParams, ListParams, PostParams};
 use serde_json::json;
 
 use crate::fixture::{Fixture, spec};
@@ -64,10 +64,17 @@ async fn orphaned_objects_are_adopted() -> Result<()> {
     let pods = fixture.versions_of::<Pod>().await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::orphan()).await?;
     fixture.wait_for_exactly::<CrdbCluster>(&[]).await?;
+    // `kubectl expose` copies the labels to a Service that is not the operator's.
+    let services = fixture.api::<Service>();
+    let labels = services.get("prod-sql").await?.metadata.labels;
+    let copy =
+        json!({"metadata": {"name": "copy", "labels": labels}, "spec": {"ports": [{"port": 1}]}});
+    services.create(&PostParams::default(), &serde_json::from_value(copy)?).await?;
     let uid = fixture.create("prod", spec(&[("a", 2)])).await?.uid();
     assert_eq!(fixture.settled("prod").await?.cluster_id, id);
     assert_eq!(fixture.versions_of::<Pod>().await?, pods);
     let set = fixture.api::<StatefulSet>().get("prod-a-1").await?;
     assert_eq!(set.owner_references().first().map(|owner| owner.uid.clone()), uid);
+    assert_eq!(services.get("copy").await?.owner_references(), []);
     Ok(())
 }

@@ -51,6 +51,9 @@ impl fmt::Display for Kind {
 pub struct Observed {
     /// The UIDs of the objects that this cluster controls or adopts, by kind and name.
     pub owned: BTreeMap<(Kind, String), String>,
+    /// The entries of `owned` that have no controller yet. They may be a user's copy of one of our
+    /// objects, so they are adopted if the plan needs their name, and never pruned.
+    pub orphans: BTreeSet<(Kind, String)>,
     /// Slots that have a StatefulSet of this cluster.
     pub slots: BTreeMap<SlotName, SlotView>,
     /// Volume claims that carry this cluster's labels.

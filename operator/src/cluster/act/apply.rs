@@ -233,7 +233,8 @@ async fn prune(
     objects: &Objects,
 ) -> Result<(), kube::Error> {
     for ((kind, name), uid) in &observed.owned {
-        if !PRUNED.contains(kind) || objects.keep.contains(&(*kind, name.clone())) {
+        let id = (*kind, name.clone());
+        if !PRUNED.contains(kind) || objects.keep.contains(&id) || observed.orphans.contains(&id) {
             continue;
         }
         tracing::info!(%kind, name, "pruning an object that is not in the plan");

@@ -37,7 +37,7 @@ pub(super) async fn read_objects(
     limits: &Limits,
 ) -> Result<Observed, kube::Error> {
     let mut observed = Observed::default();
-    let owned = &mut observed.owned;
+    let owned = &mut observed;
     record_owned(
         owned,
         cluster,
@@ -59,7 +59,13 @@ pub(super) async fn read_objects(
     record_owned(owned, cluster, Kind::Deployment, &deployments);
     // Selected by owner, not by label, so that a slot whose labels were removed is still found.
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), cluster.namespace);
-    let sets = sets.list(&ListParams::default()).await?.items;
+    let mut sets = sets.list(&ListParams::default()).await?.items;
+    // A copy of a slot's StatefulSet has its labels, but not its name.
+    sets.retain(|set| {
+        let slot = slot_of(&set.metadata, cluster);
+        is_owned(&set.metadata, cluster)
+            || slot.is_some_and(|it| it.stateful_set() == set.name_any())
+    });
     record_owned(owned, cluster, Kind::StatefulSet, &sets);
 
     observed.restricted_egress = egress::restricted(cluster.name, &others);
@@ -159,13 +165,15 @@ pub(crate) fn is_owned(metadata: &ObjectMeta, cluster: &ClusterRef<'_>) -> bool 
 }
 
 fn record_owned<K: Resource>(
-    owned: &mut BTreeMap<(Kind, String), String>,
+    observed: &mut Observed,
     cluster: &ClusterRef<'_>,
     kind: Kind,
     objects: &[K],
 ) {
     for object in objects.iter().filter(|object| is_managed(object.meta(), cluster)) {
-        owned.insert((kind, object.name_any()), object.uid().unwrap_or_default());
+        let id = (kind, object.name_any());
+        observed.orphans.extend((!is_owned(object.meta(), cluster)).then(|| id.clone()));
+        observed.owned.insert(id, object.uid().unwrap_or_default());
     }
 }
 
