@@ -276,6 +276,15 @@ fn plan_repair(
         if !outdated || !down {
             continue;
         }
+        // A sidecar may fail beside a node that runs and votes. Stopping that one needs a change of
+        // the spec, and a cluster that can spare it.
+        let votes =
+            matches!(observed.responses.get(&planned.slot), Some(NodeResponse::Member { .. }));
+        let can_spare =
+            || observed.is_healthy() && observed.unresponsive_slots(&desired.name).is_empty();
+        if votes && (pod.revision == planned.revision || !can_spare()) {
+            continue;
+        }
         let pool = desired.pool(&planned.slot.pool);
         let ephemeral = pool.is_some_and(|pool| desired.spec.storage_of(pool).ephemeral);
         if ephemeral && plan.initialized && pod.ran {
