@@ -1,7 +1,7 @@
 {{- if .Values.deletionProtection.enabled }}
 {{- $name := include "crdb-operator.clusterName" . }}
-# Deleting a namespace is refused or allowed as a whole. Once it is allowed, nothing in the namespace
-# is protected any more, because a refusal would only leave it in Terminating.
+# Once the deletion of a namespace is accepted, a refusal would only leave it in Terminating. So then
+# only a claim with a store that nobody released stays protected.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -61,7 +61,8 @@ spec:
   validations:
     - expression: >-
         request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "crdb-operator.fullname" . }}' ||
-        namespaceObject.?status.?phase.orValue('') == 'Terminating' ||
+        (namespaceObject.?status.?phase.orValue('') == 'Terminating' &&
+        !('crdb.dev/cluster-id' in oldObject.metadata.?annotations.orValue({}))) ||
         oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
         'volume claim ' + oldObject.metadata.name + ' may hold data of cluster ' +
@@ -121,51 +122,6 @@ spec:
   {{- include "crdb-operator.watchedNamespaces" . | nindent 2 }}
   paramRef:
     selector: {}
-    parameterNotFoundAction: Allow
-  validationActions: [Deny]
----
-# Deleting a namespace would delete the volumes in it, even those of a cluster that is gone. The API
-# server evaluates this policy once for each claim that is not released.
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ $name }}-protect-stores
-  labels:
-    {{- include "crdb-operator.labels" . | nindent 4 }}
-spec:
-  failurePolicy: Fail
-  paramKind:
-    apiVersion: v1
-    kind: PersistentVolumeClaim
-  matchConstraints:
-    resourceRules:
-      - apiGroups: [""]
-        apiVersions: ["*"]
-        resources: [namespaces]
-        operations: [DELETE]
-  validations:
-    - expression: "!('crdb.dev/cluster-id' in params.metadata.?annotations.orValue({}))"
-      messageExpression: >-
-        'volume claim ' + params.metadata.name + ' holds data of the protected cluster ' +
-        params.metadata.labels['crdb.dev/cluster'] + ': set its spec.deletionProtection to false. ' +
-        'If the cluster is deleted or paused, run: kubectl label pvc --namespace ' +
-        params.metadata.namespace + ' --selector crdb.dev/cluster crdb.dev/release=true'
-      reason: Forbidden
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ $name }}-protect-stores
-  labels:
-    {{- include "crdb-operator.labels" . | nindent 4 }}
-spec:
-  policyName: {{ $name }}-protect-stores
-  {{- include "crdb-operator.watchedNamespaces" . | nindent 2 }}
-  paramRef:
-    selector:
-      matchExpressions:
-        - {key: crdb.dev/cluster, operator: Exists}
-        - {key: crdb.dev/release, operator: NotIn, values: ["true"]}
     parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---

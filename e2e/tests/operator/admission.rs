@@ -221,36 +221,33 @@ fn every_flag_of_a_node_is_free_or_reserved() -> Result<()> {
     Ok(())
 }
 
-/// A namespace is refused with the name of a claim that is not released. Once its deletion is
-/// accepted, no claim can leave it in Terminating.
+/// After the advice of the refusal is followed, no claim leaves the namespace in Terminating: not
+/// that of a former node, not one without a store, and not if the cluster is paused.
 #[tokio::test]
-async fn a_namespace_is_refused_or_deleted_whole() -> Result<()> {
-    let fixture = Fixture::new("terminating").await?;
+async fn a_released_cluster_does_not_block_its_namespace() -> Result<()> {
+    let mut fixture = Fixture::new("terminating").await?;
+    fixture.run(&[])?;
+    fixture.create("c", spec(&[("a", 3)])).await?;
+    fixture.settled("c").await?;
+    let (code, text) = fixture.plugin(&["decommission", "n3", "-y"]).await?;
+    assert_eq!(code, Some(0), "{text}");
+    fixture.change("c", json!({"spec": {"reconcile": "Paused"}})).await?;
     let claims = fixture.api::<PersistentVolumeClaim>();
-    for (name, annotations) in
-        [("store", json!({"crdb.dev/cluster-id": "id"})), ("empty", json!({}))]
-    {
-        let claim = serde_json::from_value(json!({
-            "metadata": {"name": name, "labels": {"crdb.dev/cluster": "c"}, "annotations": annotations},
-            "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}},
-        }))?;
-        claims.create(&PostParams::default(), &claim).await?;
-    }
-    let namespaces = Api::<Namespace>::all(fixture.client.clone());
+    let unused = serde_json::from_value(json!({
+        "metadata": {"name": "unused", "labels": {"crdb.dev/cluster": "never-bootstrapped"}},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1"}}},
+    }))?;
+    claims.create(&PostParams::default(), &unused).await?;
     let (params, dry_run) = (DeleteParams::default(), DeleteParams::default().dry_run());
-    let refusal = fixture.until("the namespace is protected", async || {
-        let outcome = namespaces.delete(&fixture.namespace, &dry_run).await;
-        outcome.err().context("the namespace can be deleted")
-    });
-    assert_refused(Err::<(), _>(refusal.await?), "volume claim store holds data");
-    assert_refused(claims.delete("empty", &params).await, "may hold data");
-    let release = Patch::Merge(json!({"metadata": {"labels": {"crdb.dev/release": "true"}}}));
-    claims.patch("store", &PatchParams::default(), &release).await?;
+    assert_refused(claims.delete("unused", &dry_run).await, "may hold data");
+
+    fixture.change("c", json!({"metadata": {"labels": {"crdb.dev/release": "true"}}})).await?;
+    let namespaces = Api::<Namespace>::all(fixture.client.clone());
     let delete = async || Ok(namespaces.delete(&fixture.namespace, &params).await?);
     fixture.until("the namespace is deleted", delete).await?;
-    fixture
-        .until("the claim is deleted", async || Ok(claims.delete("empty", &params).await?))
-        .await?;
+    for claim in ["data-c-a-1-0", "data-c-a-3-0", "unused"] {
+        fixture.until(claim, async || Ok(claims.delete(claim, &dry_run).await?)).await?;
+    }
     Ok(())
 }
 

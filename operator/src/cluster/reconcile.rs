@@ -22,7 +22,7 @@ use crdb_operator_core::status::{self, StatusInputs};
 use crdb_operator_core::validate::validate;
 use kube::runtime::controller::Action;
 
-use super::act::act;
+use super::act::{act, follow_protection};
 use super::context::{Context, now};
 use super::error::Error;
 use super::object::ClusterObject;
@@ -73,6 +73,7 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
     let desired = match desired {
         Ok(desired) => desired,
         Err(violations) => {
+            follow_protection(ctx, object, &observed).await?;
             let new = status::invalid(object.cluster(), &observed, &violations, limits, &now());
             object.report(&new).await?;
             return Ok(Action::requeue(limits.requeue_invalid));

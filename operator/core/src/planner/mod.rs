@@ -295,22 +295,24 @@ fn plan_repair(
     }
 }
 
+/// Returns the marks that make every claim follow the cluster's deletion protection, including the
+/// claims of former nodes. An unreleased one would leave a deleted namespace in Terminating.
+pub fn release_marks(is_protected: bool, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
+    let claims = observed.volumes.iter();
+    let claims = claims.filter(|(_, it)| !it.terminating && it.mark.released == is_protected);
+    let mark = |old: &VolumeMark| VolumeMark { released: !is_protected, ..old.clone() };
+    claims.map(|(slot, claim)| (slot.clone(), mark(&claim.mark))).collect()
+}
+
 /// Returns the volume marks that need to be written.
 fn pending_marks(
     desired: &Desired,
     plan: &Plan,
     observed: &Observed,
 ) -> Vec<(SlotName, VolumeMark)> {
-    let mut marks = Vec::new();
     let slots = || plan.slots.iter().map(|planned| &planned.slot).chain(&plan.decommissioned);
-    // The claims of former nodes follow the protection too, or they would block the namespace.
-    for (slot, volume) in observed.volumes.iter().filter(|(slot, _)| !slots().any(|it| it == *slot))
-    {
-        if !volume.terminating && volume.mark.released == desired.is_protected {
-            let mark = VolumeMark { released: !desired.is_protected, ..volume.mark.clone() };
-            marks.push((slot.clone(), mark));
-        }
-    }
+    let mut marks = release_marks(desired.is_protected, observed);
+    marks.retain(|(slot, _)| !slots().any(|planned| planned == slot));
     for slot in slots() {
         let Some(volume) = observed.volumes.get(slot) else { continue };
         if volume.terminating {

@@ -14,10 +14,12 @@ mod zone_configs;
 
 use std::sync::Arc;
 
+use crdb_api::names::SlotName;
 use crdb_operator_core::build::{Objects, build};
-use crdb_operator_core::observed::Observed;
+use crdb_operator_core::observed::{Observed, VolumeMark};
 use crdb_operator_core::outcome::{Applied, Outcome};
 use crdb_operator_core::plan::{Plan, Step};
+use crdb_operator_core::planner::release_marks;
 use crdb_operator_core::status;
 use crdb_operator_core::validate::Desired;
 use tokio::time::Instant;
@@ -41,6 +43,7 @@ pub(super) async fn act(
     watch_events: u64,
 ) -> Result<(Outcome, Option<StepError>), Error> {
     if plan.read_only {
+        follow_protection(ctx, object, observed).await?;
         return Ok((Outcome::default(), None));
     }
     let objects = build(desired, plan, &ctx.operator);
@@ -59,6 +62,31 @@ pub(super) async fn act(
     let persistent = ctx.clusters.with(object.key, |state| state.is_failing_persistently());
     let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
     Ok((Outcome { applied, step_error, refused_eviction, zone_configs }, error))
+}
+
+/// Releases or protects the claims of a cluster that is otherwise left alone, because it is paused,
+/// halted or invalid. Its namespace can be deleted all the same.
+pub(super) async fn follow_protection(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
+    observed: &Observed,
+) -> Result<(), Error> {
+    let marks = release_marks(object.cluster().is_protected(), observed);
+    mark_volumes(ctx, &object.key.namespace, observed, &marks).await
+}
+
+async fn mark_volumes(
+    ctx: &Context,
+    namespace: &str,
+    observed: &Observed,
+    marks: &[(SlotName, VolumeMark)],
+) -> Result<(), Error> {
+    for (slot, mark) in marks {
+        if let Some(volume) = observed.volume(slot) {
+            apply::mark_volume(&ctx.client, namespace, slot, &volume.uid, mark).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Applies the objects, unless the same ones were applied recently and none has changed since.
@@ -100,11 +128,7 @@ async fn update_nodes(
     plan: &Plan,
 ) -> Result<Option<StepError>, Error> {
     let (client, admin, namespace) = (&ctx.client, &ctx.admin, &object.key.namespace);
-    for (slot, mark) in &plan.marks {
-        if let Some(volume) = observed.volume(slot) {
-            apply::mark_volume(client, namespace, slot, &volume.uid, mark).await?;
-        }
-    }
+    mark_volumes(ctx, namespace, observed, &plan.marks).await?;
     for (slot, uid) in &plan.unready_pods {
         apply::mark_unready(client, namespace, &slot.pod(), uid, &now()).await?;
     }
