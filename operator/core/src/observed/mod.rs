@@ -194,6 +194,7 @@ impl Observed {
     pub(crate) fn is_displaced(&self, node: &MemberView, slot: &SlotName) -> bool {
         match self.responses.get(slot) {
             Some(NodeResponse::Member { store_uuid, .. }) => *store_uuid != node.store_uuid,
+            _ if self.member(slot).is_some_and(|it| it.node_id == node.node_id) => false,
             _ => self.view().is_some_and(|view| view.has_successor(node)),
         }
     }

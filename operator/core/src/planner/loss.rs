@@ -154,13 +154,12 @@ pub(super) fn may_return(desired: &Desired, view: &ClusterView, node: &MemberVie
 /// Returns the slots and UIDs of pods that are Ready although the database considers their nodes
 /// not live. They are marked unready; a working kubelet reverts that within seconds.
 pub(super) fn unready_pods(observed: &Observed) -> Vec<(SlotName, String)> {
-    let Some(view) = observed.view().filter(|view| !view.is_outage()) else { return Vec::new() };
+    if observed.view().is_none_or(ClusterView::is_outage) {
+        return Vec::new();
+    }
     let unresponsive = |slot: &SlotName| {
-        let here = view.nodes.iter().filter(|node| {
-            SlotName::from_address(&slot.cluster, &node.address).as_ref() == Some(slot)
-        });
-        let latest = here.max_by_key(|node| node.node_id);
-        latest.is_some_and(|node| matches!(node.liveness, Liveness::Suspect | Liveness::Dead))
+        let node = observed.member(slot);
+        node.is_some_and(|node| matches!(node.liveness, Liveness::Suspect | Liveness::Dead))
     };
     let pods = observed.slots.iter().filter_map(|(slot, view)| Some((slot, view.pod.as_ref()?)));
     let led = pods.filter(|(slot, pod)| pod.stable && !pod.terminating && unresponsive(slot));
