@@ -84,7 +84,7 @@ subjects:
   - kind: ServiceAccount
     name: {{ $name }}
     namespace: {{ .Release.Namespace }}
-{{- with .Values.rbac.leaseReaderGroups }}
+{{- with (.Values.rbac).leaseReaderGroups }}
 ---
 # `kubectl crdb` reads the Lease to tell whether a status is current.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -116,7 +116,7 @@ subjects:
   - {apiGroup: rbac.authorization.k8s.io, kind: Group, name: {{ toJson . }}}
   {{- end }}
 {{- end }}
-{{- $readNodes := .Values.rbac.readNodes }}
+{{- $readNodes := (.Values.rbac).readNodes }}
 {{- if kindIs "invalid" $readNodes }}
 {{- $readNodes = or (not .Values.watchNamespaces) .Values.deletionProtection.enabled }}
 {{- end }}

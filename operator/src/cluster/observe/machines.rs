@@ -18,7 +18,7 @@ pub(super) async fn read(
     key: &ClusterKey,
     desired: &Desired,
     observed: &Observed,
-) -> Result<BTreeMap<String, MachineLabels>, kube::Error> {
+) -> BTreeMap<String, MachineLabels> {
     let pinned = observed.slots.iter().filter(|(slot, _)| {
         desired.pool(&slot.pool).is_some_and(|pool| pool.machine_label().is_some())
     });
@@ -30,29 +30,29 @@ pub(super) async fn read(
     });
     for name in names {
         if !cache.contains_key(name) {
-            cache.insert(name.clone(), (Instant::now(), labels(ctx, name).await?));
+            cache.insert(name.clone(), (Instant::now(), labels(ctx, name).await));
         }
     }
     let machines = cache.iter().map(|(name, (_, labels))| (name.clone(), labels.clone())).collect();
     ctx.clusters.with(key, |state| state.machines = cache);
-    Ok(machines)
+    machines
 }
 
-async fn labels(ctx: &Context, machine: &str) -> Result<MachineLabels, kube::Error> {
+async fn labels(ctx: &Context, machine: &str) -> MachineLabels {
     match Api::<Node>::all(ctx.client.clone()).get_metadata(machine).await {
         Ok(node) => {
             let mut labels = node.metadata.labels.unwrap_or_default();
             labels.retain(|key, _| {
                 [keys::LABEL_TOPOLOGY_ZONE, keys::LABEL_TOPOLOGY_REGION].contains(&key.as_str())
             });
-            Ok(Ok(labels))
+            Ok(labels)
         }
         Err(kube::Error::Api(status)) if status.is_forbidden() => {
-            Ok(Err("the operator may not read it; set the chart value rbac.readNodes".to_owned()))
+            Err("the operator may not read it; set the chart value rbac.readNodes".to_owned())
         }
         Err(kube::Error::Api(status)) if status.is_not_found() => {
-            Ok(Err("it does not exist".to_owned()))
+            Err("it does not exist".to_owned())
         }
-        Err(error) => Err(error),
+        Err(error) => Err(error.to_string()),
     }
 }

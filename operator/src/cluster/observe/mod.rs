@@ -37,7 +37,10 @@ pub(super) async fn observe(
     let (key, uid) = (object.key, object.cluster().uid().unwrap_or_default());
     let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
     let mut observed = kubernetes::read_objects(&ctx.client, &cluster, &ctx.limits).await?;
-    events::diagnose(&ctx.client, &key.namespace, &mut observed).await?;
+    // Events only explain a failure, so the repairs go on without them.
+    if let Err(error) = events::diagnose(&ctx.client, &key.namespace, &mut observed).await {
+        tracing::warn!(%error, "cannot read the events of pods that do not start");
+    }
 
     observed.responses = database::statuses(ctx, key, &observed.slots).await;
     observed.set_aside_foreign_slots(object.status().cluster_id.as_deref());
@@ -47,7 +50,7 @@ pub(super) async fn observe(
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
     let Some(desired) = desired else { return Ok(observed) };
 
-    observed.machines = machines::read(ctx, key, desired, &observed).await?;
+    observed.machines = machines::read(ctx, key, desired, &observed).await;
     let queries = DecommissionQueries::select(desired, &object.status(), &observed);
     let together = queries.as_ref().map(|queries| queries.together.clone()).unwrap_or_default();
     let (settings, joint_preflight, (preflights, progress), zone_configs) = tokio::join!(
