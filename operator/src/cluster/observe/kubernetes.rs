@@ -84,27 +84,8 @@ pub(super) async fn read_objects(
         let Some(slot) = SlotName::from_stateful_set(cluster.name, &set.name_any()) else {
             continue;
         };
-        let template = set.spec.template.metadata.as_ref();
-        let revision = template.map(revision_of).unwrap_or_default();
-        let restart = template.map(|found| annotation(found, keys::ANNOTATION_RESTART));
-        let restart = restart.unwrap_or_default();
         let pod = pods.remove(&slot).map(|pod| pod_view(&pod, set, &now, limits));
-        let uid = set.uid().unwrap_or_default();
-        let locality = locality(set).unwrap_or_default();
-        let (claim, created) = (claim_template(set), created(&set.metadata));
-        observed.slots.insert(
-            slot,
-            SlotView {
-                uid,
-                revision,
-                restart,
-                locality,
-                claim,
-                created,
-                pod,
-                creation_error: None,
-            },
-        );
+        observed.slots.insert(slot, slot_view(set, pod));
     }
     observed.terminating_pods = pods.into_keys().collect();
     for (slot, claim) in claims(client, cluster).await? {
@@ -199,6 +180,20 @@ fn external_address(services: &[Service], cluster: &ClusterRef<'_>) -> Option<St
         .find(|service| service.name_any() == name && is_managed(&service.metadata, cluster))?;
     let ingress = service.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
     ingress.hostname.clone().or_else(|| ingress.ip.clone())
+}
+
+fn slot_view(set: &StatefulSet, pod: Option<PodView>) -> SlotView {
+    let template = set.spec.template.metadata.as_ref();
+    SlotView {
+        uid: set.uid().unwrap_or_default(),
+        revision: template.map(revision_of).unwrap_or_default(),
+        restart: template.map(|it| annotation(it, keys::ANNOTATION_RESTART)).unwrap_or_default(),
+        locality: locality(set).unwrap_or_default(),
+        claim: claim_template(set),
+        created: created(&set.metadata),
+        pod,
+        creation_error: None,
+    }
 }
 
 fn pod_view(pod: &Pod, set: &StatefulSet, now: &Time, limits: &Limits) -> PodView {

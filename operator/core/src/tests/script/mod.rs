@@ -9,14 +9,17 @@
 //!   preflight check), `progress` (of a decommission), `zone` (a stored zone configuration).
 //! - Outcomes: `conflict`, `reject` (a rejected write), `fail` (a failed step), `zone-error` (a
 //!   rejected zone configuration).
+//! - Surroundings: `machine` (its zone), `restrict-egress`, `registry`, `assigned-user-ids`,
+//!   `set-aside` (the slots of another cluster), `joint-refusal` (of a preflight check).
 //! - Time: `wait` (in seconds).
 //!
 //! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
 //! of one that fails at the API server); `status`, or its parts `conditions`, `rows`, `numbers` and
-//! `running`; `objects`, `object`, or a `part` of it at a JSON pointer; `record` (the status written
-//! before a step).
+//! `running`; `objects`, `object`, or a `part` of it at a JSON pointer; `record` (the status
+//! written before a step).
 
 mod balancer;
+mod print;
 mod show;
 mod zones;
 
@@ -36,7 +39,7 @@ use serde_json::{Value, json};
 
 use self::show::show;
 use crate::Limits;
-use crate::build::{self, Object, OperatorIdentity};
+use crate::build::{self, Object};
 use crate::events::events;
 use crate::observed::{
     ClaimTemplate, ClusterView, DecommissionProgress, JointPreflight, Kind, MemberView,
@@ -143,22 +146,7 @@ impl goldenscript::Runner for Scenario {
             ("no-fail", []) => self.outcome.step_error = None,
             ("broken", [text]) => return self.fail_reconciles(text),
             ("forget-status", []) => self.status = CrdbClusterStatus::default(),
-            ("plan", []) => return Ok(self.plan()),
-            ("record", []) => return self.record(),
-            ("reconcile", []) => return self.reconcile(),
-            ("status", []) => return Ok(serde_yaml::to_string(&self.status)?),
-            ("rows", []) => return Ok(serde_yaml::to_string(&self.status.node_rows)?),
-            ("numbers", []) => return Ok(serde_yaml::to_string(&self.status.pools)?),
-            ("running", []) => return Ok(serde_yaml::to_string(&self.status.version)?),
-            ("conditions", []) => return Ok(self.conditions("")),
-            ("condition", [type_]) => return Ok(self.conditions(type_)),
-            ("object", [kind, name]) => return self.object(kind, name),
-            ("part", [kind, name, pointer]) => {
-                let object: Value = serde_yaml::from_str(&self.object(kind, name)?)?;
-                return Ok(serde_yaml::to_string(&object.pointer(pointer))?);
-            }
-            ("objects", []) => return self.objects(),
-            (name, words) => return Err(format!("unknown: {name} {words:?}").into()),
+            (name, words) => return self.print(name, words),
         }
         Ok(String::new())
     }
@@ -544,63 +532,6 @@ impl Scenario {
         }
         self.status = new;
         text
-    }
-
-    /// Prints the conditions whose type begins with `prefix`.
-    fn conditions(&self, prefix: &str) -> String {
-        let mut text = String::new();
-        for c in self.status.conditions.iter().filter(|it| it.type_.starts_with(prefix)) {
-            let since = c.last_transition_time.0.as_second();
-            writeln!(text, "{}={} {} @{since} {}", c.type_, c.status, c.reason, c.message)
-                .expect("writing to a String cannot fail");
-        }
-        text
-    }
-
-    fn build_objects(&mut self) -> Result<build::Objects, Box<dyn Error>> {
-        let (desired, plan) = self.compute_plan()?;
-        let operator = OperatorIdentity {
-            namespace: "crdb-system".to_owned(),
-            kubernetes_minor: 34,
-            envoy_image: "crdb-envoy:v0.1.0".to_owned(),
-            haproxy_image: "crdb-haproxy:v0.1.0".to_owned(),
-            image_registry: self.image_registry.clone(),
-            assigned_user_ids: self.assigned_user_ids,
-        };
-        Ok(build::build(&desired, &plan, &operator))
-    }
-
-    fn objects(&mut self) -> Result<String, Box<dyn Error>> {
-        let built = self.build_objects()?;
-        let mut text = String::new();
-        for object in &built.apply {
-            let (kind, name) = object.id();
-            writeln!(text, "apply {kind} {name}")?;
-        }
-        let written: Vec<(Kind, String)> = built.apply.iter().map(Object::id).collect();
-        for (kind, name) in built.keep.iter().filter(|id| !written.contains(id)) {
-            writeln!(text, "keep {kind} {name}")?;
-        }
-        Ok(text)
-    }
-
-    fn object(&mut self, kind: &str, name: &str) -> Result<String, Box<dyn Error>> {
-        for object in self.build_objects()?.apply {
-            let (found, found_name) = object.id();
-            if found.to_string() != kind || found_name != name {
-                continue;
-            }
-            return Ok(match object {
-                Object::ServiceAccount(object) => serde_yaml::to_string(&object)?,
-                Object::Service(object) => serde_yaml::to_string(&object)?,
-                Object::NetworkPolicy(object) => serde_yaml::to_string(&object)?,
-                Object::PodDisruptionBudget(object) => serde_yaml::to_string(&object)?,
-                Object::ConfigMap(object) => serde_yaml::to_string(&object)?,
-                Object::Deployment(object) => serde_yaml::to_string(&object)?,
-                Object::StatefulSet(object) => serde_yaml::to_string(&object)?,
-            });
-        }
-        Err(format!("no {kind} {name} is applied").into())
     }
 }
 
