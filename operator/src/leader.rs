@@ -269,8 +269,8 @@ mod tests {
             (Some(lease_record("me", 0)), LeaseAction::Renew),
             (Some(lease_record("me", 60)), LeaseAction::Renew),
             (Some(lease_record("other", 0)), LeaseAction::Wait),
-            (Some(lease_record("other", 14)), LeaseAction::Wait),
-            (Some(lease_record("other", 15)), LeaseAction::Acquire),
+            (Some(lease_record("other", 9)), LeaseAction::Wait),
+            (Some(lease_record("other", 10)), LeaseAction::Acquire),
         ];
         for (seen, expected) in cases {
             assert_eq!(next_action(seen.as_ref(), "me"), expected, "{seen:?}");

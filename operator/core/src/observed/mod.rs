@@ -51,6 +51,8 @@ impl fmt::Display for Kind {
 pub struct Observed {
     /// The UIDs of the objects that this cluster controls or adopts, by kind and name.
     pub owned: BTreeMap<(Kind, String), String>,
+    /// The resourceVersions of the objects in `owned`.
+    pub resource_versions: BTreeMap<(Kind, String), String>,
     /// The entries of `owned` that have no controller yet. They may be a user's copy of one of our
     /// objects, so they are adopted if the plan needs their name, and never pruned.
     pub orphans: BTreeSet<(Kind, String)>,

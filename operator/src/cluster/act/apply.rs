@@ -6,7 +6,9 @@
 //!    race, the API server rejects a second controller.
 //! 2. Only complete objects are applied, never fetched and edited ones.
 //! 3. An object that the API server rejects is reported and does not block the others.
-//! 4. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by
+//! 4. A write never restores an owner reference that was removed after the object was observed.
+//!    After `kubectl delete --cascade=orphan` that would get the object deleted.
+//! 5. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by
 //!    their own steps, and Secrets never.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,18 +73,18 @@ pub(crate) async fn apply(
         return Ok(applied);
     }
     for object in objects.apply.iter().filter(|object| !skipped.contains(&object.id())) {
-        let written = match object {
-            Object::ServiceAccount(object) => write(client, namespace, object.as_ref()).await,
-            Object::Service(object) => write_or_replace(client, namespace, object.as_ref()).await,
-            Object::NetworkPolicy(object) => write(client, namespace, object.as_ref()).await,
-            Object::PodDisruptionBudget(object) => {
-                write_or_replace(client, namespace, object.as_ref()).await
-            }
-            Object::ConfigMap(object) => write(client, namespace, object.as_ref()).await,
-            Object::Deployment(object) => write(client, namespace, object.as_ref()).await,
-            Object::StatefulSet(object) => write(client, namespace, object.as_ref()).await,
-        };
         let (kind, name) = object.id();
+        let version = observed.resource_versions.get(&object.id()).cloned();
+        let writer = Writer { client, namespace, owner, version };
+        let written = match object {
+            Object::ServiceAccount(object) => writer.apply(object.as_ref()).await,
+            Object::Service(object) => writer.apply_or_replace(object.as_ref()).await,
+            Object::NetworkPolicy(object) => writer.apply(object.as_ref()).await,
+            Object::PodDisruptionBudget(object) => writer.apply_or_replace(object.as_ref()).await,
+            Object::ConfigMap(object) => writer.apply(object.as_ref()).await,
+            Object::Deployment(object) => writer.apply(object.as_ref()).await,
+            Object::StatefulSet(object) => writer.apply(object.as_ref()).await,
+        };
         match written {
             Ok(()) if kind == Kind::StatefulSet => {
                 applied.stateful_sets.insert(name);
@@ -118,34 +120,67 @@ where
     Ok(())
 }
 
-/// Applies an object, or replaces it whole if another manager's fields make the apply invalid, as a
-/// second port with the same name does.
-async fn write_or_replace<K>(
-    client: &Client,
-    namespace: &str,
-    object: &K,
-) -> Result<(), kube::Error>
-where
-    K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
-        + Clone
-        + Debug
-        + Serialize
-        + DeserializeOwned,
-{
-    let refused = match write(client, namespace, object).await {
-        Err(kube::Error::Api(status)) if status.code == 422 => kube::Error::Api(status),
-        outcome => return outcome,
-    };
-    let api: Api<K> = Api::namespaced(client.clone(), namespace);
-    let name = object.name_any();
-    let Some(found) = api.get_opt(&name).await? else { return Err(refused) };
-    let mut whole = object.clone();
-    whole.meta_mut().resource_version = found.resource_version();
-    let manager = Some(keys::MANAGER.to_owned());
-    let params = PostParams { field_manager: manager, ..PostParams::default() };
-    tracing::info!(name, "replacing an object that has conflicting outside changes");
-    // If the spec itself is at fault, the replace fails with the same message.
-    api.replace(&name, &params, &whole).await.map(drop)
+/// The writer of one object that has the cluster as its controller.
+struct Writer<'a> {
+    client: &'a Client,
+    namespace: &'a str,
+    /// The cluster's UID.
+    owner: &'a str,
+    /// The object's resourceVersion, if it was observed.
+    version: Option<String>,
+}
+
+impl Writer<'_> {
+    /// Applies the object. If it has changed since it was observed, it must still be ours.
+    async fn apply<K>(&self, object: &K) -> Result<(), kube::Error>
+    where
+        K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
+            + Clone
+            + Debug
+            + Serialize
+            + DeserializeOwned,
+    {
+        let mut object = object.clone();
+        object.meta_mut().resource_version.clone_from(&self.version);
+        let conflict = match write(self.client, self.namespace, &object).await {
+            Err(kube::Error::Api(status)) if status.is_conflict() => kube::Error::Api(status),
+            outcome => return outcome,
+        };
+        // Usually only its status has changed.
+        let found = meta::<K>(self.client, self.namespace, &object.name_any()).await?;
+        let found = found.filter(|found| is_controlled_by(found, self.owner)).ok_or(conflict)?;
+        object.meta_mut().resource_version = found.resource_version;
+        write(self.client, self.namespace, &object).await
+    }
+
+    /// Applies the object, or replaces it whole if another manager's fields make the apply invalid,
+    /// as a second port with the same name does.
+    async fn apply_or_replace<K>(&self, object: &K) -> Result<(), kube::Error>
+    where
+        K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
+            + Clone
+            + Debug
+            + Serialize
+            + DeserializeOwned,
+    {
+        let refused = match self.apply(object).await {
+            Err(kube::Error::Api(status)) if status.code == 422 => kube::Error::Api(status),
+            outcome => return outcome,
+        };
+        let name = object.name_any();
+        let found = meta::<K>(self.client, self.namespace, &name).await?;
+        let is_ours = |found: &ObjectMeta| {
+            found.resource_version == self.version || is_controlled_by(found, self.owner)
+        };
+        let mut whole = object.clone();
+        whole.meta_mut().resource_version = found.filter(is_ours).ok_or(refused)?.resource_version;
+        let manager = Some(keys::MANAGER.to_owned());
+        let params = PostParams { field_manager: manager, ..PostParams::default() };
+        tracing::info!(name, "replacing an object that has conflicting outside changes");
+        // If the spec itself is at fault, the replace fails with the same message.
+        let api: Api<K> = Api::namespaced(self.client.clone(), self.namespace);
+        api.replace(&name, &params, &whole).await.map(drop)
+    }
 }
 
 /// Whether the object's controller has the given UID.

@@ -46,6 +46,10 @@ pub(super) async fn act(
         follow_protection(ctx, object, observed).await?;
         return Ok((Outcome::default(), None));
     }
+    // The objects may have been orphaned just now, by a deletion of this very cluster.
+    if !observed.orphans.is_empty() {
+        object.check_unchanged().await?;
+    }
     let objects = build(desired, plan, &ctx.operator);
     let applied =
         apply_if_changed(ctx, object.key, desired, observed, objects, watch_events).await?;

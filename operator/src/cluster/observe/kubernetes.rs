@@ -154,6 +154,7 @@ fn record_owned<K: Resource>(
     for object in objects.iter().filter(|object| is_managed(object.meta(), cluster)) {
         let id = (kind, object.name_any());
         observed.orphans.extend((!is_owned(object.meta(), cluster)).then(|| id.clone()));
+        observed.resource_versions.extend(object.resource_version().map(|it| (id.clone(), it)));
         observed.owned.insert(id, object.uid().unwrap_or_default());
     }
 }
