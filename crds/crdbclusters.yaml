@@ -225,7 +225,7 @@ spec:
                 type: object
               deletionProtection:
                 default: true
-                description: Whether deleting this object is refused, by the admission policy of the operator's chart.
+                description: Whether the admission policy of the operator's chart refuses to delete this object once the cluster is initialized.
                 type: boolean
               image:
                 default:
@@ -257,7 +257,7 @@ spec:
                     type: array
                   repository:
                     default: crdb-node
-                    description: Repository without tag; the tag is spec.version.
+                    description: Repository without tag; the tag is spec.version. A name without a slash is looked up in the registry of the operator's chart. Running pods keep their image until they are restarted.
                     maxLength: 255
                     minLength: 1
                     type: string
@@ -401,6 +401,10 @@ spec:
                       type: ClusterIP
                     description: The Service for SQL clients. Its address is the same for every type.
                     properties:
+                      allocateLoadBalancerNodePorts:
+                        description: Set to false to give a Service of type LoadBalancer no node port, if the cloud's load balancer sends traffic directly to pods.
+                        nullable: true
+                        type: boolean
                       annotations:
                         additionalProperties:
                           type: string
@@ -414,9 +418,21 @@ spec:
                         - Cluster
                         - Local
                         type: string
+                      ipFamilyPolicy:
+                        description: SingleStack, PreferDualStack or RequireDualStack. If omitted, Kubernetes uses SingleStack.
+                        maxLength: 16
+                        nullable: true
+                        pattern: ^(SingleStack|PreferDualStack|RequireDualStack)$
+                        type: string
+                      loadBalancerClass:
+                        description: The implementation of a Service of type LoadBalancer. Kubernetes does not let it change.
+                        maxLength: 317
+                        minLength: 1
+                        nullable: true
+                        type: string
                       loadBalancerSourceRanges:
                         default: []
-                        description: Addresses that may connect through a Service of type LoadBalancer.
+                        description: 'Addresses that may connect through the cloud''s load balancer. They do not guard the node port behind it: see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.'
                         items:
                           maxLength: 64
                           type: string
@@ -454,6 +470,8 @@ spec:
                       rule: self.type != 'LoadBalancer' || size(self.loadBalancerSourceRanges) > 0
                     - message: loadBalancerSourceRanges belongs to a Service of type LoadBalancer
                       rule: self.type == 'LoadBalancer' || size(self.loadBalancerSourceRanges) == 0
+                    - message: allocateLoadBalancerNodePorts and loadBalancerClass belong to a Service of type LoadBalancer
+                      rule: self.type == 'LoadBalancer' || (!has(self.allocateLoadBalancerNodePorts) && !has(self.loadBalancerClass))
                     - message: nodePort belongs to a Service of type NodePort or LoadBalancer
                       rule: self.type != 'ClusterIP' || !has(self.nodePort)
                     - message: externalTrafficPolicy Local belongs to a Service of type NodePort or LoadBalancer
@@ -508,11 +526,100 @@ spec:
               networkPolicy:
                 default:
                   enabled: true
-                description: The NetworkPolicy that restricts traffic between pods.
+                description: The NetworkPolicies that restrict traffic to the nodes and proxies.
                 properties:
+                  allowedSources:
+                    description: The clients that may reach the SQL and HTTP ports, written like the `from` list of a NetworkPolicy. An empty list allows none. If omitted, every source is allowed, even in a namespace that denies traffic by default.
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          description: ipBlock defines policy on a particular IPBlock. If this field is set then neither of the other fields can be.
+                          properties:
+                            cidr:
+                              description: cidr is a string representing the IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              type: string
+                            except:
+                              description: except is a slice of CIDRs that should not be included within an IPBlock Valid examples are "192.168.1.0/24" or "2001:db8::/64" Except values will be rejected if they are outside the cidr range
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: |-
+                            namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
+
+                            If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                        podSelector:
+                          description: |-
+                            podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
+
+                            If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector that contains values, a key, and an operator that relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship to a set of values. Valid operators are In, NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values. If the operator is In or NotIn, the values array must be non-empty. If the operator is Exists or DoesNotExist, the values array must be empty. This array is replaced during a strategic merge patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs. A single {key,value} in the matchLabels map is equivalent to an element of matchExpressions, whose key field is "key", the operator is "In", and the values array contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    nullable: true
+                    type: array
                   enabled:
                     default: true
-                    description: Creates a NetworkPolicy that opens the RPC port only to the cluster's nodes and the operator.
+                    description: Creates NetworkPolicies that open the RPC port only to the cluster's nodes and the operator, and the SQL and HTTP ports to allowedSources.
                     type: boolean
                 type: object
               nodeDefaults:
@@ -1042,12 +1149,8 @@ spec:
               rule: '!has(self.topology) ? self.pools.all(p, !has(p.region)) : self.pools.all(p, !has(p.region) || self.topology.regions.exists(r, r.name == p.region))'
             - message: every pool's zone must be listed in the zones of its region in topology.regions
               rule: '!has(self.topology) || self.pools.all(p, !has(p.region) || !has(p.zone) || self.topology.regions.all(r, r.name != p.region || p.zone in r.zones))'
-            - message: 'a pool can be removed once its nodes is 0: set that first'
-              rule: oldSelf.pools.all(o, o.nodes == 0 || self.pools.exists(p, p.name == o.name))
             - message: 'a cluster needs at least one node: pools[].nodes of one pool must be above 0'
               rule: self.pools.exists(p, p.nodes > 0)
-            - message: 'region and zone of a pool are immutable: make a new pool'
-              rule: oldSelf.pools.all(o, self.pools.all(p, p.name != o.name || (has(p.region) == has(o.region) && has(p.zone) == has(o.zone) && (!has(o.region) || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))
           status:
             description: Observed state of a database cluster.
             nullable: true
@@ -1277,6 +1380,23 @@ spec:
                       minimum: 0.0
                       nullable: true
                       type: integer
+                    placement:
+                      description: The result of comparing the machine's zone with the pool's. Absent if the pool has no zone or region, or the pod has no machine.
+                      nullable: true
+                      properties:
+                        message:
+                          description: The details, unless the state is Verified.
+                          type: string
+                        state:
+                          description: Whether the machine is in the declared zone.
+                          enum:
+                          - Verified
+                          - Mismatch
+                          - Unverified
+                          type: string
+                      required:
+                      - state
+                      type: object
                     pod:
                       description: Name of the pod.
                       type: string
@@ -1424,6 +1544,10 @@ spec:
                 - startTime
                 - type
                 type: object
+              operatorLease:
+                description: The leader election Lease of the operator that wrote this status, as NAMESPACE/NAME. The status is current only while that Lease is renewed.
+                nullable: true
+                type: string
               pools:
                 description: State of each pool.
                 items:
@@ -1579,8 +1703,12 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: 'spec.version of an initialized cluster cannot be changed: upgrades come with a later version of the operator'
           rule: self.spec.version == oldSelf.spec.version || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
-        - message: 'spec.image of an initialized cluster cannot be changed: upgrades come with a later version of the operator'
-          rule: self.spec.image == oldSelf.spec.image || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
+        - message: 'spec.image.digest of an initialized cluster cannot be changed: upgrades come with a later version of the operator'
+          rule: (has(self.spec.image.digest) == has(oldSelf.spec.image.digest) && (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest)) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
+        - message: 'a pool can be removed once its nodes is 0: set that first'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
+        - message: 'region and zone of a pool are immutable: make a new pool'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || (has(p.region) == has(o.region) && has(p.zone) == has(o.zone) && (!has(o.region) || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))'
         - message: 'storage of an initialized cluster cannot be changed: resizing comes with a later version of the operator'
           rule: (self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage && oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || (has(p.storage) == has(o.storage) && (!has(o.storage) || p.storage == o.storage))))) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
     served: true

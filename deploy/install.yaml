@@ -262,8 +262,8 @@ spec:
                 type: object
               deletionProtection:
                 default: true
-                description: Whether deleting this object is refused, by the admission
-                  policy of the operator's chart.
+                description: Whether the admission policy of the operator's chart
+                  refuses to delete this object once the cluster is initialized.
                 type: boolean
               image:
                 default:
@@ -297,6 +297,8 @@ spec:
                   repository:
                     default: crdb-node
                     description: Repository without tag; the tag is spec.version.
+                      A name without a slash is looked up in the registry of the operator's
+                      chart. Running pods keep their image until they are restarted.
                     maxLength: 255
                     minLength: 1
                     type: string
@@ -459,6 +461,12 @@ spec:
                     description: The Service for SQL clients. Its address is the same
                       for every type.
                     properties:
+                      allocateLoadBalancerNodePorts:
+                        description: Set to false to give a Service of type LoadBalancer
+                          no node port, if the cloud's load balancer sends traffic
+                          directly to pods.
+                        nullable: true
+                        type: boolean
                       annotations:
                         additionalProperties:
                           type: string
@@ -473,10 +481,25 @@ spec:
                         - Cluster
                         - Local
                         type: string
+                      ipFamilyPolicy:
+                        description: SingleStack, PreferDualStack or RequireDualStack.
+                          If omitted, Kubernetes uses SingleStack.
+                        maxLength: 16
+                        nullable: true
+                        pattern: ^(SingleStack|PreferDualStack|RequireDualStack)$
+                        type: string
+                      loadBalancerClass:
+                        description: The implementation of a Service of type LoadBalancer.
+                          Kubernetes does not let it change.
+                        maxLength: 317
+                        minLength: 1
+                        nullable: true
+                        type: string
                       loadBalancerSourceRanges:
                         default: []
-                        description: Addresses that may connect through a Service
-                          of type LoadBalancer.
+                        description: 'Addresses that may connect through the cloud''s
+                          load balancer. They do not guard the node port behind it:
+                          see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.'
                         items:
                           maxLength: 64
                           type: string
@@ -520,6 +543,10 @@ spec:
                         LoadBalancer
                       rule: self.type == 'LoadBalancer' || size(self.loadBalancerSourceRanges)
                         == 0
+                    - message: allocateLoadBalancerNodePorts and loadBalancerClass
+                        belong to a Service of type LoadBalancer
+                      rule: self.type == 'LoadBalancer' || (!has(self.allocateLoadBalancerNodePorts)
+                        && !has(self.loadBalancerClass))
                     - message: nodePort belongs to a Service of type NodePort or LoadBalancer
                       rule: self.type != 'ClusterIP' || !has(self.nodePort)
                     - message: externalTrafficPolicy Local belongs to a Service of
@@ -582,12 +609,143 @@ spec:
               networkPolicy:
                 default:
                   enabled: true
-                description: The NetworkPolicy that restricts traffic between pods.
+                description: The NetworkPolicies that restrict traffic to the nodes
+                  and proxies.
                 properties:
+                  allowedSources:
+                    description: The clients that may reach the SQL and HTTP ports,
+                      written like the `from` list of a NetworkPolicy. An empty list
+                      allows none. If omitted, every source is allowed, even in a
+                      namespace that denies traffic by default.
+                    items:
+                      description: NetworkPolicyPeer describes a peer to allow traffic
+                        to/from. Only certain combinations of fields are allowed
+                      properties:
+                        ipBlock:
+                          description: ipBlock defines policy on a particular IPBlock.
+                            If this field is set then neither of the other fields
+                            can be.
+                          properties:
+                            cidr:
+                              description: cidr is a string representing the IPBlock
+                                Valid examples are "192.168.1.0/24" or "2001:db8::/64"
+                              type: string
+                            except:
+                              description: except is a slice of CIDRs that should
+                                not be included within an IPBlock Valid examples are
+                                "192.168.1.0/24" or "2001:db8::/64" Except values
+                                will be rejected if they are outside the cidr range
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          description: |-
+                            namespaceSelector selects namespaces using cluster-scoped labels. This field follows standard label selector semantics; if present but empty, it selects all namespaces.
+
+                            If podSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the namespaces selected by namespaceSelector. Otherwise it selects all pods in the namespaces selected by namespaceSelector.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector
+                                requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector
+                                  that contains values, a key, and an operator that
+                                  relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector
+                                      applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship
+                                      to a set of values. Valid operators are In,
+                                      NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values.
+                                      If the operator is In or NotIn, the values array
+                                      must be non-empty. If the operator is Exists
+                                      or DoesNotExist, the values array must be empty.
+                                      This array is replaced during a strategic merge
+                                      patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs.
+                                A single {key,value} in the matchLabels map is equivalent
+                                to an element of matchExpressions, whose key field
+                                is "key", the operator is "In", and the values array
+                                contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                        podSelector:
+                          description: |-
+                            podSelector is a label selector which selects pods. This field follows standard label selector semantics; if present but empty, it selects all pods.
+
+                            If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the pods matching podSelector in the policy's own namespace.
+                          properties:
+                            matchExpressions:
+                              description: matchExpressions is a list of label selector
+                                requirements. The requirements are ANDed.
+                              items:
+                                description: A label selector requirement is a selector
+                                  that contains values, a key, and an operator that
+                                  relates the key and values.
+                                properties:
+                                  key:
+                                    description: key is the label key that the selector
+                                      applies to.
+                                    type: string
+                                  operator:
+                                    description: operator represents a key's relationship
+                                      to a set of values. Valid operators are In,
+                                      NotIn, Exists and DoesNotExist.
+                                    type: string
+                                  values:
+                                    description: values is an array of string values.
+                                      If the operator is In or NotIn, the values array
+                                      must be non-empty. If the operator is Exists
+                                      or DoesNotExist, the values array must be empty.
+                                      This array is replaced during a strategic merge
+                                      patch.
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              description: matchLabels is a map of {key,value} pairs.
+                                A single {key,value} in the matchLabels map is equivalent
+                                to an element of matchExpressions, whose key field
+                                is "key", the operator is "In", and the values array
+                                contains only "value". The requirements are ANDed.
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 64
+                    nullable: true
+                    type: array
                   enabled:
                     default: true
-                    description: Creates a NetworkPolicy that opens the RPC port only
-                      to the cluster's nodes and the operator.
+                    description: Creates NetworkPolicies that open the RPC port only
+                      to the cluster's nodes and the operator, and the SQL and HTTP
+                      ports to allowedSources.
                     type: boolean
                 type: object
               nodeDefaults:
@@ -1201,16 +1359,9 @@ spec:
                 in topology.regions
               rule: '!has(self.topology) || self.pools.all(p, !has(p.region) || !has(p.zone)
                 || self.topology.regions.all(r, r.name != p.region || p.zone in r.zones))'
-            - message: 'a pool can be removed once its nodes is 0: set that first'
-              rule: oldSelf.pools.all(o, o.nodes == 0 || self.pools.exists(p, p.name
-                == o.name))
             - message: 'a cluster needs at least one node: pools[].nodes of one pool
                 must be above 0'
               rule: self.pools.exists(p, p.nodes > 0)
-            - message: 'region and zone of a pool are immutable: make a new pool'
-              rule: oldSelf.pools.all(o, self.pools.all(p, p.name != o.name || (has(p.region)
-                == has(o.region) && has(p.zone) == has(o.zone) && (!has(o.region)
-                || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))
           status:
             description: Observed state of a database cluster.
             nullable: true
@@ -1475,6 +1626,25 @@ spec:
                       minimum: 0
                       nullable: true
                       type: integer
+                    placement:
+                      description: The result of comparing the machine's zone with
+                        the pool's. Absent if the pool has no zone or region, or the
+                        pod has no machine.
+                      nullable: true
+                      properties:
+                        message:
+                          description: The details, unless the state is Verified.
+                          type: string
+                        state:
+                          description: Whether the machine is in the declared zone.
+                          enum:
+                          - Verified
+                          - Mismatch
+                          - Unverified
+                          type: string
+                      required:
+                      - state
+                      type: object
                     pod:
                       description: Name of the pod.
                       type: string
@@ -1628,6 +1798,12 @@ spec:
                 - startTime
                 - type
                 type: object
+              operatorLease:
+                description: The leader election Lease of the operator that wrote
+                  this status, as NAMESPACE/NAME. The status is current only while
+                  that Lease is renewed.
+                nullable: true
+                type: string
               pools:
                 description: State of each pool.
                 items:
@@ -1798,11 +1974,20 @@ spec:
           rule: self.spec.version == oldSelf.spec.version || !has(oldSelf.status)
             || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
             c.type == 'Initialized' && c.status == 'True')
-        - message: 'spec.image of an initialized cluster cannot be changed: upgrades
-            come with a later version of the operator'
-          rule: self.spec.image == oldSelf.spec.image || !has(oldSelf.status) || !has(oldSelf.status.conditions)
-            || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status
-            == 'True')
+        - message: 'spec.image.digest of an initialized cluster cannot be changed:
+            upgrades come with a later version of the operator'
+          rule: (has(self.spec.image.digest) == has(oldSelf.spec.image.digest) &&
+            (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest))
+            || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
+            c.type == 'Initialized' && c.status == 'True')
+        - message: 'a pool can be removed once its nodes is 0: set that first'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o,
+            o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
+        - message: 'region and zone of a pool are immutable: make a new pool'
+          rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o,
+            self.spec.pools.all(p, p.name != o.name || (has(p.region) == has(o.region)
+            && has(p.zone) == has(o.zone) && (!has(o.region) || p.region == o.region)
+            && (!has(o.zone) || p.zone == o.zone))))'
         - message: 'storage of an initialized cluster cannot be changed: resizing
             comes with a later version of the operator'
           rule: (self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage
@@ -1815,6 +2000,27 @@ spec:
     storage: true
     subresources:
       status: {}
+---
+# Source: crdb-operator/templates/disruptionbudget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: crdb-operator
+  namespace: crdb-operator
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: crdb-operator
+      app.kubernetes.io/instance: crdb-operator
 ---
 # Source: crdb-operator/templates/serviceaccount.yaml
 apiVersion: v1
@@ -1897,9 +2103,31 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch, delete]
+  # Only events say why a pod is refused, or why its volume is not attached.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [list]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
+---
+# Source: crdb-operator/templates/rbac.yaml
+# The operator compares the zone of each pod's machine with the declared one.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: crdb-operator-nodes
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+rules:
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [get]
 ---
 # Source: crdb-operator/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1
@@ -1917,6 +2145,27 @@ roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
   name: crdb-operator
+subjects:
+  - kind: ServiceAccount
+    name: crdb-operator
+    namespace: crdb-operator
+---
+# Source: crdb-operator/templates/rbac.yaml
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: crdb-operator-nodes
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: crdb-operator-nodes
 subjects:
   - kind: ServiceAccount
     name: crdb-operator
@@ -1980,7 +2229,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
-  replicas: 1
+  replicas: 2
   # The Lease keeps two processes from working at once; a new one need not wait for the old.
   strategy:
     type: RollingUpdate
@@ -2004,8 +2253,6 @@ spec:
       serviceAccountName: crdb-operator
       securityContext:
         runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         seccompProfile:
           type: RuntimeDefault
       terminationGracePeriodSeconds: 60
@@ -2021,6 +2268,8 @@ spec:
             - --log=info
             - --log-json
           env:
+            - name: CRDB_OPERATOR_IMAGE_REGISTRY
+              value: ""
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -2055,8 +2304,28 @@ spec:
             runAsNonRoot: true
             seccompProfile:
               type: RuntimeDefault
+      # Spreading is preferred, not required, so that one machine or one zone is enough.
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: crdb-operator
+              app.kubernetes.io/instance: crdb-operator
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: crdb-operator
+              app.kubernetes.io/instance: crdb-operator
 ---
 # Source: crdb-operator/templates/admission.yaml
+# Once the deletion of a namespace is accepted, a refusal would only leave it in Terminating. So then
+# only a claim with a store that nobody released stays protected.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -2079,6 +2348,8 @@ spec:
   validations:
     - expression: >-
         !oldObject.spec.?deletionProtection.orValue(true) ||
+        !oldObject.?status.?conditions.orValue([]).exists(c, c.type == 'Initialized' && c.status == 'True') ||
+        namespaceObject.?status.?phase.orValue('') == 'Terminating' ||
         oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
         'cluster ' + oldObject.metadata.name + ' is protected: set spec.deletionProtection to false, ' +
@@ -2086,7 +2357,6 @@ spec:
       reason: Forbidden
 ---
 # Source: crdb-operator/templates/admission.yaml
-# Deleting a namespace would take the volumes with it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -2115,6 +2385,8 @@ spec:
   validations:
     - expression: >-
         request.userInfo.username == 'system:serviceaccount:crdb-operator:crdb-operator' ||
+        (namespaceObject.?status.?phase.orValue('') == 'Terminating' &&
+        !('crdb.dev/cluster-id' in oldObject.metadata.?annotations.orValue({}))) ||
         oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
         'volume claim ' + oldObject.metadata.name + ' may hold data of cluster ' +
@@ -2151,6 +2423,7 @@ spec:
   validations:
     - expression: >-
         !params.spec.?deletionProtection.orValue(true) ||
+        !params.?status.?conditions.orValue([]).exists(c, c.type == 'Initialized' && c.status == 'True') ||
         params.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       messageExpression: >-
         'the namespace holds the protected cluster ' + params.metadata.name +
@@ -2199,6 +2472,7 @@ metadata:
     app.kubernetes.io/part-of: crdb
 spec:
   policyName: crdb-operator-protect-clusters
+  # All namespaces are watched.
   validationActions: [Deny]
 ---
 # Source: crdb-operator/templates/admission.yaml
@@ -2215,6 +2489,7 @@ metadata:
     app.kubernetes.io/part-of: crdb
 spec:
   policyName: crdb-operator-protect-volumes
+  # All namespaces are watched.
   validationActions: [Deny]
 ---
 # Source: crdb-operator/templates/admission.yaml
@@ -2231,6 +2506,7 @@ metadata:
     app.kubernetes.io/part-of: crdb
 spec:
   policyName: crdb-operator-protect-namespaces
+  # All namespaces are watched.
   paramRef:
     selector: {}
     parameterNotFoundAction: Allow
