@@ -90,11 +90,21 @@ impl ZoneAdmin {
                 Vec::new()
             }
         };
-        let conformance = reports.into_iter().filter_map(|mut report| {
-            Some((decode_target(report.target.take()?)?, decode_conformance(report)))
-        });
-        ZoneConfigsView { stored, conformance: conformance.collect() }
+        decode_reports(stored, reports)
     }
+}
+
+fn decode_reports(
+    stored: BTreeMap<ZoneTarget, StoredZoneConfig>,
+    reports: Vec<admin::ZoneConformance>,
+) -> ZoneConfigsView {
+    let dropped = reports.iter().filter(|it| it.target.is_none() && !it.unsatisfiable.is_empty());
+    let dropped_under_replicated =
+        dropped.map(|it| it.ranges.unwrap_or_default().under_replicated).sum();
+    let conformance = reports.into_iter().filter_map(|mut report| {
+        Some((decode_target(report.target.take()?)?, decode_conformance(report)))
+    });
+    ZoneConfigsView { stored, conformance: conformance.collect(), dropped_under_replicated }
 }
 
 fn change_failed(status: &Status) -> ZoneConfigError {
@@ -210,6 +220,19 @@ fn decode_sets(sets: kv::ConstraintSets) -> Vec<ConstraintSet> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_removed_zones_that_are_unsatisfiable_count_as_dropped() {
+        let report =
+            |has_target: bool, unsatisfiable: &str, under_replicated| admin::ZoneConformance {
+                target: has_target.then(|| encode_target(ZoneTarget::Database("d".to_owned()))),
+                unsatisfiable: unsatisfiable.to_owned(),
+                ranges: Some(admin::RangeCounts { under_replicated, ..Default::default() }),
+                ..Default::default()
+            };
+        let reports = vec![report(false, "why", 1), report(false, "", 2), report(true, "why", 4)];
+        assert_eq!(decode_reports(BTreeMap::new(), reports).dropped_under_replicated, 1);
+    }
 
     /// A field that did not round-trip would look like drift in every reconcile.
     #[test]

@@ -171,14 +171,23 @@ impl Observed {
         best.map(|(_, gateway)| gateway)
     }
 
-    /// Whether the database responds, all members are live and all ranges are fully replicated.
+    /// Whether the database responds, all members are live and all ranges are fully replicated,
+    /// except those of [`Self::dropped_under_replicated`].
     pub(crate) fn is_healthy(&self) -> bool {
         self.view().is_some_and(|view| {
-            let intact = |ranges: RangeCounts| ranges.unavailable + ranges.under_replicated == 0;
+            let intact = |ranges: RangeCounts| {
+                ranges.unavailable == 0
+                    && ranges.under_replicated <= self.dropped_under_replicated()
+            };
             let mut members =
                 view.nodes.iter().filter(|node| node.membership != Membership::Decommissioned);
             view.ranges.is_none_or(intact) && members.all(|node| node.liveness == Liveness::Live)
         })
+    }
+
+    /// Returns the number of ranges of dropped data that can never be fully replicated.
+    pub(crate) fn dropped_under_replicated(&self) -> u64 {
+        self.zone_configs.as_ref().map_or(0, |configs| configs.dropped_under_replicated)
     }
 
     /// Returns the slots of members that did not respond in this reconcile. The database still

@@ -57,7 +57,8 @@ fn is_repaired(observed: &Observed) -> bool {
     let ranges = view.ranges.unwrap_or_default();
     let zones = observed.zone_configs.iter().flat_map(|configs| configs.conformance.values());
     let unsatisfiable = zones.filter(|zone| !zone.unsatisfiable.is_empty());
-    let beyond_repair: u64 = unsatisfiable.map(|zone| zone.under_replicated).sum();
+    let beyond_repair = unsatisfiable.map(|zone| zone.under_replicated).sum::<u64>()
+        + observed.dropped_under_replicated();
     let mut members = view.nodes.iter().filter(|it| it.membership != Membership::Decommissioned);
     members.all(|node| node.liveness == Liveness::Live)
         && ranges.unavailable == 0

@@ -300,7 +300,7 @@ impl StatusInputs<'_> {
             self.progressing(ready, wanted),
             degraded,
             self.initialized(),
-            replication::fully_replicated(status),
+            replication::fully_replicated(status, self.observed.dropped_under_replicated()),
             replication::constraints_satisfied(status),
             self.decommissioning(),
             self.eviction_allowed(&status.node_rows, now),

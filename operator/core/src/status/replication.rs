@@ -9,7 +9,8 @@ use crate::reason::Reason;
 
 const NO_COUNTS: &str = "no node reported counts of ranges";
 
-pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
+/// `dropped` is the number of under-replicated ranges that hold only dropped data.
+pub(super) fn fully_replicated(status: &CrdbClusterStatus, dropped: u64) -> ConditionUpdate {
     let Some(ranges) = &status.ranges else {
         return (FULLY_REPLICATED, State::Unknown, Reason::Unknown, NO_COUNTS.to_owned());
     };
@@ -19,7 +20,7 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
     }
     // The total and the zones are counted at different moments, so one is made to fit the other.
     let in_zones: u64 = status.zone_configs.iter().map(|row| row.under_replicated).sum();
-    let lacking = ranges.under_replicated.max(in_zones);
+    let lacking = ranges.under_replicated.max(in_zones + dropped);
     let mut text = match lacking {
         0 => format!("{} of {} ranges are unavailable", ranges.unavailable, ranges.total),
         _ => format!("{lacking} of {} ranges lack replicas", ranges.total.max(lacking)),
@@ -29,6 +30,9 @@ pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> ConditionUpdate {
     text.extend(list_findings(status, count).map(|zones| match lacking - in_zones {
         0 => format!(" ({zones})"),
         others => format!(" ({zones}; other zones: {others})"),
+    }));
+    text.extend((dropped > 0).then(|| {
+        format!("; {dropped} of them hold dropped data, await garbage collection and block nothing")
     }));
     (FULLY_REPLICATED, State::False, Reason::UnderReplicated, text)
 }
@@ -102,7 +106,7 @@ mod tests {
                  constraintViolations: 0}}, \
                  zoneConfigs: [{{target: z, state: Applied, underReplicated: {in_zone}}}]}}"
             );
-            fully_replicated(&serde_yaml::from_str(&status).unwrap()).3
+            fully_replicated(&serde_yaml::from_str(&status).unwrap(), 0).3
         };
         assert_eq!(message(0, 1, 7), "7 of 10 ranges lack replicas (z: 7)");
         assert_eq!(message(3, 0, 1), "3 of 10 ranges lack replicas (z: 1; other zones: 2)");

@@ -121,7 +121,8 @@ async fn preflights(
     results.into_iter().flatten().collect()
 }
 
-/// Reads the zone configurations, and their conformance if any is stored or declared.
+/// Reads the zone configurations, and their conformance if any is stored or declared, or if a
+/// range lacks replicas: the cause may be the configuration of a dropped table.
 pub(super) async fn zone_configs(
     ctx: &Context,
     desired: &Desired,
@@ -134,7 +135,11 @@ pub(super) async fn zone_configs(
     let read = async {
         let mut database = ctx.admin.zones(&gateway).await?;
         let stored = database.stored().await?;
-        if stored.is_empty() && Declared::of(&desired.spec).zones.is_empty() {
+        let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
+        if stored.is_empty()
+            && ranges.under_replicated == 0
+            && Declared::of(&desired.spec).zones.is_empty()
+        {
             return Ok(ZoneConfigsView::default());
         }
         Ok::<_, CallError>(database.with_conformance(stored).await)

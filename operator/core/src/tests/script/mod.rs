@@ -127,6 +127,10 @@ impl goldenscript::Runner for Scenario {
             ("progress", [node]) => self.progress(node, &keys)?,
             ("lb", words) => return self.balancer(words, &keys),
             ("zone", [target]) => self.zone(target, &keys)?,
+            ("dropped-zone", []) => {
+                let view = self.observed.zone_configs.get_or_insert_default();
+                view.dropped_under_replicated = number(&keys, "under")?;
+            }
             ("zone-error", [target, message]) => self.zone_error(target, message)?,
             ("wait", [seconds]) => self.seconds += seconds.parse::<i64>()?,
             ("set-aside", []) => {
