@@ -229,6 +229,13 @@ pub fn descriptor_key(id: u64) -> Key {
     system(&[DESCRIPTORS, &id.to_be_bytes()])
 }
 
+/// The id of the descriptor at `key`.
+#[must_use]
+pub fn parse_descriptor_key(key: &[u8]) -> Option<u64> {
+    let id = key.strip_prefix(&[SYSTEM_PREFIX])?.strip_prefix(DESCRIPTORS)?;
+    Some(u64::from_be_bytes(id.try_into().ok()?))
+}
+
 /// All descriptors of the catalog.
 #[must_use]
 pub fn descriptor_span() -> Span {

@@ -146,6 +146,9 @@ crdb_settings::limits! {
         pub offline_poll_interval: Duration = Duration::from_millis(20), min Duration::from_millis(1);
         /// The number of historical catalog versions that are cached.
         pub history_versions: usize = 8, min 1;
+        /// The number of attempts to read only the changed descriptors while other changes
+        /// interfere. After that, the whole catalog is read.
+        pub catalog_delta_reads: u32 = 4, min 0;
 
         /// The number of concurrent range status requests. Each unresponsive range takes a full RPC
         /// timeout.

@@ -296,6 +296,23 @@ impl Txn {
         Ok(())
     }
 
+    /// Moves the snapshot to the present. Fails with a retryable error if an earlier read has
+    /// changed since.
+    pub async fn refresh_to_present(&mut self) -> Result<(), TxnError> {
+        self.check_active()?;
+        self.prefetches.clear();
+        if self.read_timestamp.is_none() {
+            return Ok(());
+        }
+        let error = match self.refresh(self.client.clock().now()).await {
+            Ok(true) => return Ok(()),
+            Ok(false) => TxnError::Retry { cause: RetryCause::Serializable },
+            Err(error) => error,
+        };
+        self.record_error(&error);
+        Err(error)
+    }
+
     /// Refreshes the reads to `timestamp`. Returns `false` if any of them has changed.
     pub(super) async fn refresh(&mut self, timestamp: Timestamp) -> Result<bool, TxnError> {
         let metrics = self.client.metrics();

@@ -41,8 +41,9 @@ use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_liveness::Removed;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
-    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    CatalogUsersQuery, GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse,
+    PromiseRequest, PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult,
+    SqlSession,
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::CancelTarget;
@@ -146,4 +147,10 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// Adopts a catalog version. Returns once the liveness record shows it, or after a timeout.
     fn adopt_catalog(self: Arc<Self>, version: u64) -> BoxFuture<'static, ()>;
+
+    /// Adopts a catalog version, and describes the users of some tables at older ones.
+    fn catalog_users(
+        self: Arc<Self>,
+        query: CatalogUsersQuery,
+    ) -> BoxFuture<'static, Result<Vec<String>, Status>>;
 }

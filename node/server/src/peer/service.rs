@@ -7,9 +7,9 @@ use crdb_keys::{NodeId, StoreId};
 use crdb_proto::peer::peer_server::{Peer, PeerServer};
 use crdb_proto::peer::{
     AdoptCatalogRequest, AdoptCatalogResponse, CancelSqlRequest, CancelSqlResponse, GossipMessage,
-    Hello, JoinRequest, JoinResponse, ListReplicasRequest, ListReplicasResponse,
-    ListSqlSessionsRequest, ListSqlSessionsResponse, PromiseRequest, PromiseResponse,
-    SnapshotFrame, SnapshotResult,
+    Hello, JoinRequest, JoinResponse, ListCatalogUsersRequest, ListCatalogUsersResponse,
+    ListReplicasRequest, ListReplicasResponse, ListSqlSessionsRequest, ListSqlSessionsResponse,
+    PromiseRequest, PromiseResponse, SnapshotFrame, SnapshotResult,
 };
 use crdb_sql::CancelTarget;
 use parking_lot::Mutex;
@@ -173,6 +173,16 @@ impl Peer for PeerService {
         self.check(request.get_ref().hello.as_ref())?;
         Arc::clone(&self.handler).adopt_catalog(request.get_ref().version).await;
         Ok(Response::new(AdoptCatalogResponse {}))
+    }
+
+    async fn list_catalog_users(
+        &self,
+        request: Call<ListCatalogUsersRequest>,
+    ) -> Result<Response<ListCatalogUsersResponse>, Status> {
+        self.check(request.get_ref().hello.as_ref())?;
+        let query = request.into_inner().query.unwrap_or_default();
+        let users = Arc::clone(&self.handler).catalog_users(query).await?;
+        Ok(Response::new(ListCatalogUsersResponse { users }))
     }
 
     async fn cancel_sql(

@@ -13,9 +13,9 @@ use crdb_proto::kv::{
     HeartbeatTxnRequest, PutRequest, Request, Response, ScanRequest, request, response,
 };
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
-    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult,
-    SqlSession,
+    CatalogUsersQuery, GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse,
+    PromiseRequest, PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotQueue,
+    SnapshotResult, SqlSession,
 };
 use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::CancelTarget;
@@ -144,6 +144,13 @@ impl PeerHandler for RecordingHandler {
 
     fn cancel_backend(&self, _: i32, _: &[u8]) -> bool {
         false
+    }
+
+    fn catalog_users(
+        self: Arc<Self>,
+        _: CatalogUsersQuery,
+    ) -> BoxFuture<'static, Result<Vec<String>, Status>> {
+        Box::pin(async { Ok(Vec::new()) })
     }
 
     fn adopt_catalog(self: Arc<Self>, _: u64) -> BoxFuture<'static, ()> {

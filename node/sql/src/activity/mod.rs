@@ -30,7 +30,7 @@ use crdb_allocator::StoreInfo;
 use crdb_keys::NodeId;
 use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::RangeDescriptor;
-use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
+use crdb_proto::peer::{CatalogUsersQuery, SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::Parsed;
 pub use flag::{CancelFlag, WriteFlag};
 use futures::future::BoxFuture;
@@ -74,6 +74,14 @@ pub trait SqlPeers: Send + Sync + 'static {
     /// liveness records show the version, or after a timeout, so the caller must still check the
     /// records.
     fn adopt_catalog(&self, version: u64) -> BoxFuture<'_, ()>;
+
+    /// Calls [`Catalog::users`](crate::catalog::Catalog::users) on a node. Fails like
+    /// [`Self::sessions`].
+    fn catalog_users(
+        &self,
+        node: NodeId,
+        query: CatalogUsersQuery,
+    ) -> BoxFuture<'_, Result<Vec<String>, String>>;
 }
 
 /// The statement or session to cancel.

@@ -25,7 +25,7 @@ mod window;
 mod with;
 mod write;
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
@@ -39,16 +39,17 @@ use self::names::{NamedRelation, lookup_table};
 use self::raw::{Raw, Typed, lower};
 use self::scope::{Clause, Cte, OuterQuery, Scope, find_column, undefined_column};
 use self::types::coerce;
-use crate::catalog::{CatalogData, TableDesc};
+use crate::catalog::{CatalogData, TableDesc, TableUse};
 use crate::context::{Params, SessionInfo};
 use crate::expr::EvalCtx;
-use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
+use crate::plan::{Column, Plan, PlanTables, SlotPlan, StatementPlan};
 
 /// An analyzed statement.
 pub(crate) struct Analyzed {
     pub(crate) plan: StatementPlan,
     pub(crate) columns: Option<Vec<Column>>,
     pub(crate) params: Vec<SqlType>,
+    pub(crate) tables: PlanTables,
 }
 
 /// The state of one statement's analysis.
@@ -69,6 +70,8 @@ pub(crate) struct Analyzer<'a> {
     in_aggregate: bool,
     /// Whether a query has a locking clause, such as FOR UPDATE.
     locks: bool,
+    /// The tables and sequences that the statement uses.
+    uses: BTreeSet<TableUse>,
 }
 
 impl<'a> Analyzer<'a> {
@@ -85,6 +88,7 @@ impl<'a> Analyzer<'a> {
             records: Vec::new(),
             in_aggregate: false,
             locks: false,
+            uses: BTreeSet::new(),
         }
     }
 }
@@ -117,7 +121,7 @@ pub(crate) fn analyze(
             })
         })
         .collect::<Result<_>>()?;
-    Ok(Analyzed { plan, columns, params })
+    Ok(Analyzed { plan, columns, params, tables: PlanTables::new(snapshot, analyzer.uses) })
 }
 
 /// Evaluates an expression without columns or subqueries, with an assignment cast to `spec`.
@@ -196,7 +200,10 @@ impl Analyzer<'_> {
     /// Resolves the target table of an INSERT, UPDATE or DELETE.
     fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, String)> {
         match self.lookup(name)? {
-            NamedRelation::Table(table, database) => Ok((table, database)),
+            NamedRelation::Table(table, database) => {
+                self.uses.insert(TableUse { table: table.id, writes: true });
+                Ok((table, database))
+            }
             NamedRelation::Virtual(table) => Err(SqlError::new(
                 SqlState::WRONG_OBJECT_TYPE,
                 format!("\"{}\" is a virtual table and cannot be changed", table.name),
@@ -217,7 +224,11 @@ impl Analyzer<'_> {
         {
             return Ok(NamedRelation::Cte(relation));
         }
-        lookup_table(self.info, self.snapshot, name)
+        let relation = lookup_table(self.info, self.snapshot, name)?;
+        if let NamedRelation::Table(table, _) = &relation {
+            self.uses.insert(TableUse { table: table.id, writes: false });
+        }
+        Ok(relation)
     }
 
     /// Resolves a column reference in `scope`, then in the outer queries.

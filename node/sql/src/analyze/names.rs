@@ -101,9 +101,11 @@ pub(super) fn lookup_table(
     }
     let table = snapshot.table(found.id, object).ok_or_else(missing)?;
     match table.state {
-        DescState::Public => Ok(NamedRelation::Table(Arc::clone(table), database)),
+        // The session waits for an offline table before it runs the plan.
+        DescState::Public | DescState::Offline => {
+            Ok(NamedRelation::Table(Arc::clone(table), database))
+        }
         DescState::Dropping => Err(missing()),
-        DescState::Offline => Err(SqlError::retry(Retry::Offline, "the table is being truncated")),
     }
 }
 
@@ -114,6 +116,9 @@ pub(crate) fn user_table(
     name: &ast::ObjectName,
 ) -> Result<Arc<TableDesc>> {
     match lookup_table(info, snapshot, name)? {
+        NamedRelation::Table(table, _) if table.state == DescState::Offline => {
+            Err(SqlError::retry(Retry::Offline, "the table is offline"))
+        }
         NamedRelation::Table(table, _) => Ok(table),
         _ => Err(SqlError::new(
             SqlState::WRONG_OBJECT_TYPE,

@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
 
-use super::desc::{DatabaseDesc, DescState, VersionRecord};
+use super::desc::{DatabaseDesc, DescState};
+use super::version::VersionRecord;
 
 /// The database for a client that does not specify one.
 pub const DEFAULT_DATABASE: &str = "defaultdb";
@@ -16,7 +17,8 @@ pub(crate) const ROOT: u64 = 0;
 /// Returns the keys and values that cluster bootstrap writes into the system range.
 #[must_use]
 pub fn bootstrap() -> Vec<(Key, Bytes)> {
-    let record = VersionRecord { version: 1, next_id: FIRST_USER_ID, recent: Vec::new() };
+    let record =
+        VersionRecord { version: 1, next_id: FIRST_USER_ID, recent: Vec::new(), log: Vec::new() };
     let mut pairs = vec![(layout::catalog_version_key(), record.encode())];
     for (id, name) in [(1, "system"), (100, DEFAULT_DATABASE), (102, "postgres")] {
         let desc = DatabaseDesc {

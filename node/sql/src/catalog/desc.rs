@@ -151,59 +151,6 @@ pub struct DroppedSpan {
     pub dropped_nanos: u64,
 }
 
-/// The record that every catalog change updates, which serializes them.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct VersionRecord {
-    /// The catalog version.
-    pub version: u64,
-    /// The next free descriptor id.
-    pub next_id: u64,
-    /// Random marks of the latest changes. They reveal whether a change with an ambiguous result
-    /// was applied.
-    pub recent: Vec<u64>,
-}
-
-/// The number of marks that a [`VersionRecord`] keeps.
-const RECENT_MARKS: usize = 64;
-
-impl VersionRecord {
-    /// Returns the record that follows this one after the change identified by `mark`.
-    #[must_use]
-    pub fn successor(&self, mark: u64, next_id: u64) -> Self {
-        let mut recent = self.recent.clone();
-        recent.push(mark);
-        let excess = recent.len().saturating_sub(RECENT_MARKS);
-        recent.drain(..excess);
-        Self { version: self.version + 1, next_id, recent }
-    }
-
-    /// Encodes the record for storage.
-    #[must_use]
-    pub fn encode(&self) -> Bytes {
-        encode(&WireVersion {
-            version: self.version,
-            next_id: self.next_id,
-            recent: self.recent.clone(),
-        })
-    }
-
-    /// Decodes a stored record.
-    pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let wire: WireVersion = decode(bytes, "catalog version")?;
-        Ok(Self { version: wire.version, next_id: wire.next_id, recent: wire.recent })
-    }
-}
-
-#[derive(Clone, PartialEq, Message)]
-struct WireVersion {
-    #[prost(uint64, tag = "1")]
-    version: u64,
-    #[prost(uint64, tag = "2")]
-    next_id: u64,
-    #[prost(fixed64, repeated, tag = "3")]
-    recent: Vec<u64>,
-}
-
 #[derive(Clone, PartialEq, Message)]
 struct WireDescriptor {
     #[prost(message, optional, tag = "1")]

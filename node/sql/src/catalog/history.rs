@@ -75,10 +75,7 @@ impl CatalogHistory {
             found.until = found.until.max(at);
             return Arc::clone(&found.snapshot);
         }
-        let snapshot = Arc::new(Snapshot {
-            data: with_offline_tables_public(data),
-            lease: Arc::clone(&self.lease),
-        });
+        let snapshot = Arc::new(Snapshot::new(with_offline_tables_public(data), &self.lease));
         let gone = (known.len() >= self.capacity).then(|| known.remove(0));
         known.push(CachedVersion { snapshot: Arc::clone(&snapshot), from: at, until: at });
         drop(known);
@@ -103,16 +100,7 @@ fn with_offline_tables_public(data: &Arc<CatalogData>) -> Arc<CatalogData> {
         };
         (*id, table)
     });
-    Arc::new(CatalogData {
-        record,
-        record_bytes: data.record_bytes.clone(),
-        databases: data.databases.clone(),
-        tables: tables.collect(),
-        names: data.names.clone(),
-        zones: data.zones.clone(),
-        retained: data.retained.clone(),
-        dropped_databases: data.dropped_databases.clone(),
-    })
+    Arc::new(CatalogData { record, tables: tables.collect(), ..CatalogData::clone(data) })
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@
 //! 1. Every change writes the version record, conditionally on its old value, so catalog changes
 //!    are totally ordered.
 //! 2. A statement pins one snapshot from its first lookup to its last batch. The node reports the
-//!    oldest pinned version.
+//!    oldest pinned version, and on request the users of single tables (`pins`).
 //! 3. A snapshot's deadline is the expiration of the node's liveness record. After the record has
 //!    expired, the deadline is extended only if the catalog, read under the next record, is
 //!    unchanged. A node that was considered dead therefore cannot write with a stale catalog when
@@ -23,31 +23,39 @@ mod history;
 mod key_owners;
 mod lease;
 pub(crate) mod partition;
+mod pins;
 mod relation;
 mod retained;
 mod snapshot;
+mod version;
 mod zone_object;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 pub(crate) use bootstrap::ROOT;
 pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
+use bytes::Bytes;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{Timestamp, layout};
 use crdb_kv::AsOf;
+use crdb_proto::peer::CatalogUsersQuery;
 use crdb_value::{Result, SqlError, SqlState};
 pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IndexDesc, KeyColumn, TableDesc,
-    VersionRecord,
 };
 use lease::CatalogLease;
 use parking_lot::Mutex;
 pub use partition::Partitioning;
+use pins::VersionPins;
+pub(crate) use pins::{TablePin, TableUse};
 pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
 };
 pub(crate) use retained::Retained;
 pub use snapshot::{CatalogData, Snapshot};
+pub(crate) use version::ChangedKeys;
+pub use version::VersionRecord;
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 
@@ -55,9 +63,15 @@ use crate::kv::{Batch, Kv, sql};
 use crate::limits::Limits;
 use crate::timer::Timer;
 
+/// A replaced snapshot, which is in use for as long as its pins exist.
+struct OlderVersion {
+    snapshot: Weak<Snapshot>,
+    pins: Weak<VersionPins>,
+}
+
 struct State {
     current: Option<Arc<Snapshot>>,
-    older: Vec<(u64, Weak<Snapshot>)>,
+    older: Vec<OlderVersion>,
     /// The lease of the current liveness record.
     lease: Arc<CatalogLease>,
 }
@@ -78,8 +92,8 @@ impl State {
     /// differs from the snapshot, or if an older snapshot that shares the lease is still in use.
     fn extend_snapshot_lease(&mut self, data: &Arc<CatalogData>) -> bool {
         let Some(current) = &self.current else { return false };
-        let lease = &current.lease;
-        let mut older = self.older.iter().filter_map(|(_, snapshot)| snapshot.upgrade());
+        let lease = &current.pins.lease;
+        let mut older = self.older.iter().filter_map(|older| older.pins.upgrade());
         if !Arc::ptr_eq(&current.data, data) || older.any(|old| Arc::ptr_eq(&old.lease, lease)) {
             return false;
         }
@@ -93,20 +107,22 @@ impl State {
     fn install_catalog(&mut self, data: Arc<CatalogData>) -> bool {
         let version = data.version();
         let before = self.current.as_ref().map_or(0, |s| s.version());
-        let newer_lease = self.current.as_ref().is_none_or(|s| !Arc::ptr_eq(&s.lease, &self.lease));
+        let newer_lease =
+            self.current.as_ref().is_none_or(|s| !Arc::ptr_eq(&s.pins.lease, &self.lease));
         if version < before || (version == before && !newer_lease) {
             return false;
         }
         if newer_lease && self.extend_snapshot_lease(&data) {
             return false;
         }
-        let snapshot = Snapshot { data, lease: Arc::clone(&self.lease) };
+        let snapshot = Snapshot::new(data, &self.lease);
         if let Some(old) = self.current.replace(Arc::new(snapshot)) {
             if newer_lease {
-                old.lease.end();
+                old.pins.lease.end();
             }
-            self.older.retain(|(_, snapshot)| snapshot.strong_count() > 0);
-            self.older.push((old.version(), Arc::downgrade(&old)));
+            self.older.retain(|older| older.pins.strong_count() > 0);
+            let (snapshot, pins) = (Arc::downgrade(&old), Arc::downgrade(&old.pins));
+            self.older.push(OlderVersion { snapshot, pins });
         }
         version > before
     }
@@ -137,9 +153,39 @@ impl Catalog {
     #[must_use]
     pub fn min_version_in_use(&self) -> u64 {
         let mut state = self.state.lock();
-        state.older.retain(|(_, snapshot)| snapshot.strong_count() > 0);
+        state.older.retain(|older| older.pins.strong_count() > 0);
         let current = state.current.as_ref().map_or(0, |s| s.version());
-        state.older.iter().map(|(version, _)| *version).fold(current, u64::min)
+        state
+            .older
+            .iter()
+            .filter_map(|it| it.pins.upgrade())
+            .map(|it| it.version)
+            .fold(current, u64::min)
+    }
+
+    /// Adopts the version of a query, and describes the users of its tables that still have an
+    /// older one. Once there is none, there will never be one again.
+    pub async fn users(&self, query: &CatalogUsersQuery) -> Result<Vec<String>> {
+        if self.version() < query.version {
+            self.adopt_latest().await?;
+        }
+        if self.version() < query.version {
+            return Ok(vec!["a node that has not read the change".to_owned()]);
+        }
+        if query.used_tables.is_empty() && query.written_tables.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut users = BTreeSet::new();
+        for older in &self.state.lock().older {
+            let Some(pins) = older.pins.upgrade().filter(|it| it.version < query.version) else {
+                continue;
+            };
+            if older.snapshot.strong_count() > 0 {
+                users.insert("a statement that is being planned".to_owned());
+            }
+            users.extend(pins.sessions(query).into_iter().map(|id| format!("session {id:032x}")));
+        }
+        Ok(users.into_iter().collect())
     }
 
     /// Returns the newest version that this node knows, or 0 before the first adoption.
@@ -183,7 +229,7 @@ impl Catalog {
     fn leased_snapshot(&self) -> Option<Arc<Snapshot>> {
         let state = self.state.lock();
         let current = state.current.as_ref()?;
-        let valid = Arc::ptr_eq(&current.lease, &state.lease)
+        let valid = Arc::ptr_eq(&current.pins.lease, &state.lease)
             && state.lease.is_valid_at(self.clock.wall_nanos());
         valid.then(|| Arc::clone(current))
     }
@@ -213,7 +259,8 @@ impl Catalog {
         }
     }
 
-    /// Reads the newest catalog version. Returns `known` if nothing changed.
+    /// Reads the newest catalog version. Returns `known` if nothing changed, and otherwise reads
+    /// only the changes if it can.
     async fn read(&self, known: Option<Arc<CatalogData>>) -> Result<Arc<CatalogData>> {
         let missing = || {
             SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "the cluster has no catalog")
@@ -223,15 +270,44 @@ impl Catalog {
             let mut batch = Batch::new();
             batch.get(layout::catalog_version_key());
             let (mut reply, at) = sql(self.kv.send_timed(batch, None, None).await)?;
-            if reply.value(0)?.ok_or_else(missing)? == known.record_bytes {
+            let record = reply.value(0)?.ok_or_else(missing)?;
+            if record == known.record_bytes {
                 if let Some(at) = at {
                     self.history.confirm(&known, at);
                 }
                 return Ok(known);
             }
+            if let Some(data) = self.read_changes(&known, record).await? {
+                return Ok(data);
+            }
         }
         let mut reply = sql(self.kv.send(CatalogData::batch(), None, None).await)?;
         CatalogData::decode(&mut reply)?.ok_or_else(missing)
+    }
+
+    /// Applies the changes up to the version `record`, or a later one, to `known`. Returns `None` if
+    /// the change log does not reach back to `known`.
+    async fn read_changes(
+        &self,
+        known: &CatalogData,
+        mut record: Bytes,
+    ) -> Result<Option<Arc<CatalogData>>> {
+        for _ in 0..self.limits.catalog_delta_reads {
+            let Some(changed) = VersionRecord::decode(&record)?.changed_since(known.version())
+            else {
+                break;
+            };
+            let mut reply =
+                sql(self.kv.send(CatalogData::changes_batch(&changed), None, None).await)?;
+            match reply.value(0)? {
+                Some(now) if now == record => {
+                    return known.with_changes(record, &changed, &mut reply).map(Some);
+                }
+                Some(now) => record = now,
+                None => break,
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the catalog as of a past timestamp.

@@ -12,11 +12,12 @@ use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 
 use super::lease::CatalogLease;
-use super::{DatabaseDesc, DescState, Descriptor, Retained, TableDesc, VersionRecord};
+use super::pins::{TablePin, TableUse, VersionPins};
+use super::{ChangedKeys, DatabaseDesc, DescState, Descriptor, Retained, TableDesc, VersionRecord};
 use crate::kv::{Batch, Reply};
 
 /// All descriptors at one catalog version.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct CatalogData {
     /// The record that the version was read from.
     pub record: VersionRecord,
@@ -24,7 +25,7 @@ pub struct CatalogData {
     pub(crate) record_bytes: Bytes,
     pub(super) databases: BTreeMap<String, Arc<DatabaseDesc>>,
     pub(super) tables: HashMap<u64, Arc<TableDesc>>,
-    pub(super) names: BTreeMap<(u64, String), u64>,
+    pub(super) names: BTreeMap<(u64, Arc<str>), u64>,
     /// The zone configurations of databases, tables and built-in zones.
     pub(crate) zones: ZoneConfigs,
     /// The keys that keep their zone configuration until they are collected, oldest first.
@@ -59,7 +60,7 @@ impl CatalogData {
     /// Finds a table by database and name, in any state.
     #[must_use]
     pub fn table(&self, database: u64, name: &str) -> Option<&Arc<TableDesc>> {
-        self.tables.get(self.names.get(&(database, name.to_owned()))?)
+        self.tables.get(self.names.get(&(database, name.into()))?)
     }
 
     /// Finds a table by id, in any state.
@@ -75,22 +76,28 @@ impl CatalogData {
 
     pub(crate) fn all_tables(&self, database: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
         self.names
-            .range((database, String::new())..)
+            .range((database, Arc::from(""))..)
             .take_while(move |((db, _), _)| *db == database)
             .filter_map(|(_, id)| self.tables.get(id))
     }
 
     /// Returns the batch that reads the whole catalog.
     pub(super) fn batch() -> Batch {
+        let mut batch = Self::changes_batch(&ChangedKeys { descriptors: Vec::new(), zones: true });
+        batch.scan(&layout::descriptor_span(), 0, 0, false);
+        batch
+    }
+
+    /// Returns the batch that reads the version record and the keys in `changed`.
+    pub(super) fn changes_batch(changed: &ChangedKeys) -> Batch {
         let mut batch = Batch::new();
         batch.get(layout::catalog_version_key());
-        for span in [
-            layout::descriptor_span(),
-            layout::namespace_span(),
-            layout::zone_config_span(),
-            layout::retained_span(),
-        ] {
-            batch.scan(&span, 0, 0, false);
+        for id in &changed.descriptors {
+            batch.get(layout::descriptor_key(*id));
+        }
+        if changed.zones {
+            batch.scan(&layout::zone_config_span(), 0, 0, false);
+            batch.scan(&layout::retained_span(), 0, 0, false);
         }
         batch
     }
@@ -108,49 +115,79 @@ impl CatalogData {
             retained: Vec::new(),
             dropped_databases: BTreeMap::new(),
         };
-        for row in reply.page(1)?.all_rows()? {
-            match Descriptor::decode(&row.value)? {
-                Descriptor::Database(db) => {
-                    data.databases.insert(db.name.clone(), db);
-                }
-                Descriptor::Table(table) => {
-                    data.tables.insert(table.id, table);
-                }
+        for row in reply.page(3)?.all_rows()? {
+            data.insert(Descriptor::decode(&row.value)?);
+        }
+        data.decode_zones(reply, 1)?;
+        Ok(Some(Arc::new(data.with_dropped_databases())))
+    }
+
+    /// Returns the version `record`, given the reply to [`Self::changes_batch`].
+    pub(super) fn with_changes(
+        &self,
+        record_bytes: Bytes,
+        changed: &ChangedKeys,
+        reply: &mut Reply,
+    ) -> Result<Arc<Self>> {
+        let mut data = self.clone();
+        (data.record, data.record_bytes) = (VersionRecord::decode(&record_bytes)?, record_bytes);
+        // Remove all first, because a new object may have the name of a dropped one.
+        changed.descriptors.iter().for_each(|id| data.remove(*id));
+        for at in 1..=changed.descriptors.len() {
+            if let Some(bytes) = reply.value(at)? {
+                data.insert(Descriptor::decode(&bytes)?);
             }
         }
-        for row in reply.page(2)?.all_rows()? {
-            if let Some((parent @ 1.., name)) = layout::parse_namespace_key(&row.key) {
-                let id = <[u8; 8]>::try_from(row.value.as_ref()).map(u64::from_be_bytes);
-                let id = id.map_err(|_| {
-                    SqlError::new(
-                        SqlState::DATA_CORRUPTED,
-                        format!("stored name {name} is damaged"),
-                    )
-                })?;
-                data.names.insert((parent, name.to_owned()), id);
+        if changed.zones {
+            data.decode_zones(reply, changed.descriptors.len() + 1)?;
+        }
+        Ok(Arc::new(data.with_dropped_databases()))
+    }
+
+    fn insert(&mut self, descriptor: Descriptor) {
+        match descriptor {
+            Descriptor::Database(database) => {
+                self.databases.insert(database.name.clone(), database);
+            }
+            Descriptor::Table(table) => {
+                self.names.insert((table.database, table.name.as_str().into()), table.id);
+                self.tables.insert(table.id, table);
             }
         }
+    }
+
+    fn remove(&mut self, id: u64) {
+        if let Some(table) = self.tables.remove(&id) {
+            self.names.remove(&(table.database, table.name.as_str().into()));
+        } else {
+            self.databases.retain(|_, database| database.id != id);
+        }
+    }
+
+    /// Decodes the zone configurations at position `at` of a reply, and the retained keys after it.
+    fn decode_zones(&mut self, reply: &mut Reply, at: usize) -> Result<()> {
         let zone = |row: KeyValue| -> Result<(u64, ZoneConfig)> {
             let id = layout::parse_zone_config_key(&row.key)
                 .ok_or_else(|| corrupt_zone_error("its key"));
             let config = ZoneConfig::decode(&row.value).map_err(corrupt_zone_error);
             Ok((id?, config?))
         };
-        data.zones = reply.page(3)?.all_rows()?.into_iter().map(zone).collect::<Result<_>>()?;
-        for row in reply.page(4)?.all_rows()? {
-            data.add_retained(Retained::decode(&row.value)?);
-        }
-        Ok(Some(Arc::new(data)))
+        self.zones = reply.page(at)?.all_rows()?.into_iter().map(zone).collect::<Result<_>>()?;
+        let retained = reply.page(at + 1)?.all_rows()?;
+        self.retained =
+            retained.iter().map(|row| Retained::decode(&row.value)).collect::<Result<_>>()?;
+        Ok(())
     }
 
-    fn add_retained(&mut self, record: Retained) {
-        let id = record.table.database;
-        if !self.has_database(id) {
-            let (name, state) = (record.database_name.clone(), DescState::Dropping);
-            let database = DatabaseDesc { id, name, state, modified: 0, modified_nanos: 0 };
-            self.dropped_databases.insert(id, Arc::new(database));
-        }
-        self.retained.push(record);
+    fn with_dropped_databases(mut self) -> Self {
+        let orphans = self.retained.iter().filter(|it| !self.has_database(it.table.database));
+        let databases = orphans.map(|record| {
+            let (id, name) = (record.table.database, record.database_name.clone());
+            let state = DescState::Dropping;
+            (id, Arc::new(DatabaseDesc { id, name, state, modified: 0, modified_nanos: 0 }))
+        });
+        self.dropped_databases = databases.collect();
+        self
     }
 
     /// Whether the database `id` has a descriptor, in any state.
@@ -185,24 +222,28 @@ fn corrupt_zone_error(why: impl std::fmt::Display) -> SqlError {
 #[derive(Debug)]
 pub struct Snapshot {
     pub(super) data: Arc<CatalogData>,
-    pub(super) lease: Arc<CatalogLease>,
+    pub(super) pins: Arc<VersionPins>,
 }
 
 impl Snapshot {
+    pub(super) fn new(data: Arc<CatalogData>, lease: &Arc<CatalogLease>) -> Self {
+        Self { pins: VersionPins::new(data.version(), Arc::clone(lease)), data }
+    }
+
+    /// Pins only some tables, so that the snapshot can be dropped.
+    pub(crate) fn pin_tables(&self, session: u128, tables: Arc<[TableUse]>) -> TablePin {
+        self.pins.pin(session, tables)
+    }
+
     /// Returns the descriptors without pinning their version.
     pub(crate) fn data(&self) -> Arc<CatalogData> {
         Arc::clone(&self.data)
     }
 
-    /// Returns the source of the snapshot's deadline, which advances with each liveness heartbeat.
-    pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
-        Arc::<CatalogLease>::clone(&self.lease)
-    }
-
     /// Returns the time after which the snapshot may not be used for reads or writes.
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
-        crdb_kv::TxnDeadline::until(&*self.lease)
+        crdb_kv::TxnDeadline::until(&*self.pins.lease)
     }
 }
 

@@ -16,7 +16,7 @@ use crdb_value::{Result, SqlType};
 pub(crate) use lookup::KeyLookup;
 pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
-pub(crate) use prepared::{CachedPlan, PlanSettings};
+pub(crate) use prepared::{CachedPlan, PlanSettings, PlanTables};
 pub use prepared::{Column, Prepared};
 pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};
 

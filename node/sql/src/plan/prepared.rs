@@ -1,5 +1,6 @@
 //! Prepared statements, and the description of their result columns.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_sqlfront::Parsed;
@@ -7,6 +8,7 @@ use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
 
 use super::StatementPlan;
+use crate::catalog::{CatalogData, DescState, TableUse};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,6 +52,30 @@ pub(crate) struct CachedPlan {
     pub(crate) version: u64,
     pub(crate) settings: Arc<PlanSettings>,
     pub(crate) statement: StatementPlan,
+    pub(crate) tables: PlanTables,
+}
+
+/// The tables that a plan uses.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PlanTables {
+    /// The uses, sorted.
+    pub(crate) uses: Arc<[TableUse]>,
+    /// The newest catalog version that changed one of the tables.
+    pub(crate) modified: u64,
+    /// For each table that is offline, the catalog version that took it offline.
+    pub(crate) offline: Vec<u64>,
+}
+
+impl PlanTables {
+    pub(crate) fn new(catalog: &CatalogData, uses: BTreeSet<TableUse>) -> Self {
+        let tables = || uses.iter().filter_map(|it| catalog.table_by_id(it.table));
+        let offline = tables().filter(|table| table.state == DescState::Offline);
+        Self {
+            modified: tables().map(|table| table.modified).max().unwrap_or(0),
+            offline: offline.map(|table| table.modified).collect(),
+            uses: uses.into_iter().collect(),
+        }
+    }
 }
 
 /// An analyzed statement, whose parameter types and result columns are known.

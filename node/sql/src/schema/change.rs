@@ -1,22 +1,19 @@
-//! One step of a schema change: its writes, their publication as a catalog version in one
-//! conditional batch, and the wait until all nodes use that version.
+//! One step of a schema change: its writes, and their publication as a catalog version in one
+//! conditional batch.
 
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdb_keys::{Key, NodeId, Timestamp, layout};
+use crdb_keys::{Key, layout};
 use crdb_kv::SendError;
-use crdb_liveness::LivenessRecord;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
-use futures::FutureExt as _;
-use futures::future::{BoxFuture, ready, select};
 
-use crate::catalog::{Catalog, DatabaseDesc, DescState, DroppedSpan, Snapshot, TableDesc};
-use crate::kv::{Batch, retry_error, sql, to_sql_error};
-use crate::node::SqlNode;
+use crate::catalog::{
+    Catalog, ChangedKeys, DatabaseDesc, DescState, DroppedSpan, Snapshot, TableDesc,
+};
+use crate::kv::{Batch, retry_error, to_sql_error};
 
 /// The writes of one catalog version, computed from one snapshot.
 pub(crate) struct Change {
@@ -39,6 +36,15 @@ pub(crate) enum Decision<T> {
 impl Change {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
         Self { writes: Vec::new(), next_id: snapshot.record.next_id }
+    }
+
+    fn changed_keys(&self) -> ChangedKeys {
+        let keys = || self.writes.iter().map(|(key, _)| key);
+        let spans = [layout::zone_config_span(), layout::retained_span()];
+        ChangedKeys {
+            descriptors: keys().filter_map(|key| layout::parse_descriptor_key(key)).collect(),
+            zones: keys().any(|key| spans.iter().any(|span| span.contains_key(key))),
+        }
     }
 
     pub(crate) fn take_id(&mut self) -> u64 {
@@ -85,22 +91,6 @@ pub(super) fn mark_table(
     now: u64,
 ) -> TableDesc {
     TableDesc { state, modified: snapshot.version() + 1, modified_nanos: now, ..table.clone() }
-}
-
-/// Returns the error for a schema change that timed out waiting for `nodes`.
-fn wait_timeout(version: u64, nodes: &[NodeId]) -> SqlError {
-    let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    SqlError::new(
-        SqlState::LOCK_NOT_AVAILABLE,
-        format!(
-            "schema change is waiting for {} to adopt catalog version {version}",
-            names.join(", ")
-        ),
-    )
-    .with_hint(
-        "A statement of that node still uses the previous version, or the node is slow. The schema \
-         change goes on in the background once the node has adopted the version.",
-    )
 }
 
 /// Returns the error for a schema change that timed out waiting for another one.
@@ -152,7 +142,8 @@ impl Catalog {
     /// result is resolved through the version record, which lists the marks of recent changes.
     async fn publish(&self, snapshot: Arc<Snapshot>, change: Change, mark: u64) -> Result<bool> {
         self.check_size(&change)?;
-        let record = snapshot.record.successor(mark, change.next_id).encode();
+        let record =
+            snapshot.record.successor(mark, change.next_id, change.changed_keys()).encode();
         let mut unknown = None;
         for _ in 0..self.limits.schema_change_sends {
             let mut batch = Batch::new();
@@ -228,50 +219,5 @@ impl Catalog {
     pub(super) async fn pause(&self, started: u64) {
         let pause = self.limits.schema_change_poll_interval.max(self.elapsed_since(started) / 16);
         self.timer.sleep(pause).await;
-    }
-
-    /// Waits until no node can use a catalog older than `version`. `adopted` completes when that is
-    /// likely, and triggers an early check. A node is ignored once its liveness record has been
-    /// expired for longer than the maximum clock offset.
-    pub(crate) async fn wait_for_version(
-        &self,
-        version: u64,
-        adopted: BoxFuture<'_, ()>,
-    ) -> Result<()> {
-        let started = self.clock.wall_nanos();
-        let mut adopted = adopted.fuse();
-        loop {
-            select(&mut adopted, pin!(self.pause(started))).await;
-            let mut batch = Batch::new();
-            batch.scan(&layout::liveness_record_span(), 0, 0, false);
-            let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
-            let now = self.clock.now();
-            let offset = crdb_keys::nanos(self.clock.max_offset());
-            let mut behind = Vec::new();
-            for row in rows {
-                let record = LivenessRecord::decode(&row.value).map_err(|error| {
-                    SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string())
-                })?;
-                let lapsed: Timestamp = record.expiration.add_nanos(offset);
-                if now <= lapsed && record.min_catalog_version_in_use < version {
-                    behind.push(record.node);
-                }
-            }
-            if behind.is_empty() {
-                return Ok(());
-            }
-            if self.elapsed_since(started) > self.limits.schema_change_wait {
-                return Err(wait_timeout(version, &behind));
-            }
-        }
-    }
-}
-
-impl SqlNode {
-    /// Asks all nodes to adopt `version`, and waits until none can use an older one.
-    pub(super) async fn wait_for_adoption(&self, version: u64) -> Result<()> {
-        let autocommit = || ready(()).boxed();
-        let adopted = self.peers().map_or_else(autocommit, |peers| peers.adopt_catalog(version));
-        self.catalog().wait_for_version(version, adopted).await
     }
 }

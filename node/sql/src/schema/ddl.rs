@@ -5,6 +5,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::change::{Change, Decision, mark_table};
 use super::rekey::implicit_notice;
+use super::wait::CatalogWait;
 use crate::catalog::{DatabaseDesc, DescState, NewTable, ROOT, TableName, undefined_table};
 use crate::node::SqlNode;
 
@@ -37,7 +38,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        self.wait_for_adoption(version).await?;
+        CatalogWait::new(version).run(self).await?;
         Ok(created)
     }
 
@@ -79,7 +80,10 @@ impl SqlNode {
                 Ok(Decision::Publish(change, Some(notices)))
             })
             .await?;
-        self.wait_for_adoption(version).await?;
+        if partitioned {
+            self.announce_zones(version).await;
+        }
+        CatalogWait::new(version).run(self).await?;
         Ok(created)
     }
 
@@ -219,7 +223,7 @@ impl SqlNode {
             tables.filter(|t| t.state != DescState::Public).map(|t| t.modified).max()
         };
         let Some(started) = started else { return Ok(()) };
-        self.wait_for_adoption(started).await?;
+        CatalogWait::new(started).users_of(ids.iter().copied()).run(self).await?;
         let retains = self.may_retain().await?;
         self.catalog()
             .change(self.env.random_u64(), |snapshot, now| {
@@ -271,7 +275,7 @@ impl SqlNode {
             snapshot.unfinished_databases().find(|d| d.id == id).map(|d| d.modified)
         };
         let Some(started) = started else { return Ok(()) };
-        self.wait_for_adoption(started).await?;
+        CatalogWait::new(started).run(self).await?;
         self.catalog()
             .change(self.env.random_u64(), |snapshot, _| {
                 let Some(database) = snapshot.unfinished_databases().find(|d| d.id == id) else {

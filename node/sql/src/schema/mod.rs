@@ -2,7 +2,7 @@
 //! dead gateway. Sessions decide what to change; this module makes it safe across nodes.
 //!
 //! A schema change is a sequence of catalog versions. The next version of a descriptor is published
-//! only when every live node uses the previous step's version or a later one:
+//! only when no transaction on a live node uses the table at an older version (`wait`):
 //!
 //! ```text
 //! CREATE    v+1 public, wait                        (visible everywhere when it returns)
@@ -24,6 +24,7 @@ mod migration;
 mod rekey;
 mod retention;
 mod topology;
+mod wait;
 mod zone_history;
 mod zones;
 

@@ -30,6 +30,7 @@ use crdb_zoneconfig::ZoneConfigs;
 
 use super::auto_zones::Placement;
 use super::change::{Change, Decision, mark_table};
+use super::wait::CatalogWait;
 use crate::activity::CancelFlag;
 use crate::catalog::{DescState, Retained, Snapshot, TableDesc, TableName, undefined_table};
 use crate::encoding::{
@@ -113,16 +114,23 @@ impl SqlNode {
                 Ok(Decision::Publish(change, FirstStep::Offline(Arc::new(offline))))
             })
             .await?;
+        if placement.is_some() {
+            self.announce_zones(version).await;
+        }
         let old = match begun {
             FirstStep::Done(notices) => {
-                return self.wait_for_adoption(version).await.map(|()| notices);
+                return CatalogWait::new(version).run(self).await.map(|()| notices);
             }
             FirstStep::Offline(old) => old,
         };
         let outcome = async {
             let hint =
                 "The table is unchanged; repeat the statement when long transactions have ended.";
-            self.wait_for_adoption(version).await.map_err(|error| error.with_hint(hint))?;
+            CatalogWait::new(version)
+                .users_of([old.id])
+                .run(self)
+                .await
+                .map_err(|error| error.with_hint(hint))?;
             let new = rekeyed_table(&old, new_key)?;
             if has_same_row_encoding(&old, &new) {
                 self.check_removed_values(&old, &new, cancel).await?;

@@ -110,9 +110,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        if let Some(peers) = self.peers() {
-            peers.adopt_catalog(version).await;
-        }
+        self.announce_zones(version).await;
         Ok(known)
     }
 

@@ -267,10 +267,7 @@ impl Session {
     async fn begin_statement_at(&mut self, as_of: Option<AsOf>) -> Result<Arc<Snapshot>> {
         let catalog = self.info.node.catalog();
         let snapshot = match as_of {
-            None => {
-                let newest = catalog.pin().await?;
-                self.txn.as_ref().and_then(|open| open.blocking_snapshot(&newest)).unwrap_or(newest)
-            }
+            None => catalog.pin().await?,
             Some(as_of) => catalog.at(as_of).await?,
         };
         self.use_catalog(&snapshot);

@@ -13,7 +13,7 @@ use crate::activity::StatementText;
 use crate::analyze;
 use crate::analyze::Analyzed;
 use crate::catalog::Snapshot;
-use crate::plan::{CachedPlan, Column, Prepared, StatementPlan};
+use crate::plan::{CachedPlan, Column, PlanTables, Prepared, StatementPlan};
 use crate::tables::show::show_columns;
 
 /// The version of a plan that does not depend on the catalog.
@@ -43,6 +43,7 @@ impl Session {
                 version: ANY_VERSION,
                 settings: Arc::clone(&self.plan_settings),
                 statement: StatementPlan::Utility,
+                tables: PlanTables::default(),
             };
             return Ok(Prepared {
                 parsed: Arc::clone(parsed),
@@ -84,7 +85,7 @@ impl Session {
         given: &[Option<SqlType>],
     ) -> Result<Prepared> {
         let placeholders = usize::from(parsed.placeholders);
-        let Analyzed { plan, columns, params } =
+        let Analyzed { plan, columns, params, tables } =
             analyze::analyze(&self.info, snapshot, &parsed.statement, placeholders, given)?;
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
@@ -100,6 +101,7 @@ impl Session {
             version: snapshot.version(),
             settings: Arc::clone(&self.plan_settings),
             statement: plan,
+            tables,
         };
         Ok(Prepared {
             parsed: Arc::clone(parsed),

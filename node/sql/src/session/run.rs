@@ -20,7 +20,7 @@ use crate::exec::{
     run_insert, run_update,
 };
 use crate::memory::{Account, HeldMemory};
-use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
+use crate::plan::{CachedPlan, PlanTables, Prepared, QueryPlan, StatementPlan};
 
 /// The inputs for running one plan.
 struct PlanRun<'a> {
@@ -65,8 +65,10 @@ impl Session {
             cancel.check()?;
             let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
             self.check_read_only(&plan.statement, modes.read_only)?;
+            let pin = snapshot.pin_tables(self.registration.id(), Arc::clone(&plan.tables.uses));
+            drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
-            kv.bind_deadline(snapshot.lease());
+            kv.bind_deadline(pin.lease());
             kv.set_lock_timeout(self.write_lock_timeout());
             self.registration
                 .set_autocommit_txn(modes.info(Some(&kv), self.info.env.statement_micros));
@@ -91,7 +93,7 @@ impl Session {
                     // The client is about to see rows, so no automatic retry is possible from here
                     // on.
                     self.open(modes, false);
-                    self.open_transaction()?.adopt_autocommit_txn(kv_slot, &snapshot);
+                    self.open_transaction()?.adopt_autocommit_txn(kv_slot, pin, &plan.tables.uses);
                     let rest = self.register_result(left, text_of(prepared))?;
                     return Ok(Execution::Partial(result, rest));
                 }
@@ -100,7 +102,7 @@ impl Session {
             if let Some(kv) = &mut kv_slot {
                 kv.rollback().await;
             }
-            drop(snapshot);
+            drop(pin);
             if !is_retryable(&error) {
                 return Err(error);
             }
@@ -152,11 +154,11 @@ impl Session {
         if moves || !reads {
             self.buffer_results(cancel).await?;
         }
+        self.pin_tables(snapshot, &plan.tables, cancel).await?;
         let client = self.info.node.txns.clone();
         let lock_timeout = self.write_lock_timeout();
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         open.used = true;
-        open.pin(&snapshot);
         let (read_only, committed) =
             (open.modes.read_only, open.modes.isolation == Isolation::ReadCommitted);
         let kv = open.txn(&client);
@@ -199,6 +201,34 @@ impl Session {
         }
     }
 
+    /// Exchanges a snapshot for the open transaction's pin on the tables of a statement.
+    ///
+    /// If one of them has changed since the transaction took its read timestamp, that moves to the
+    /// present: a new index has no entries at earlier times.
+    pub(super) async fn pin_tables(
+        &mut self,
+        snapshot: Arc<Snapshot>,
+        tables: &PlanTables,
+        cancel: &CancelFlag,
+    ) -> Result<()> {
+        let (session, version) = (self.registration.id(), snapshot.version());
+        let open = self.open_transaction()?;
+        open.pin(&snapshot, session, &tables.uses);
+        drop(snapshot);
+        let keeps_snapshot =
+            open.modes.isolation == Isolation::Serializable && open.modes.as_of.is_none();
+        if !keeps_snapshot || open.read_version >= Some(tables.modified) {
+            return Ok(());
+        }
+        self.buffer_results(cancel).await?;
+        let open = self.open_transaction()?;
+        if let Some(kv) = open.txn_if_begun() {
+            kv.refresh_to_present().await.map_err(crate::kv::txn_error)?;
+        }
+        open.read_version = Some(version);
+        Ok(())
+    }
+
     fn log_statement(&mut self, prepared: &Arc<Prepared>, params: &[Datum], result: &ExecResult) {
         let micros = self.info.env.statement_micros;
         let Some(open) = &mut self.txn else { return };
@@ -228,7 +258,15 @@ impl Session {
             let snapshot = self.begin_statement_at(as_of).await?;
             let plan = prepared.plan();
             if self.is_current(snapshot.version(), &plan) {
-                return Ok((snapshot, plan));
+                let is_blocked = |version: &u64| {
+                    self.txn.as_ref().is_some_and(|open| open.blocks_change(&snapshot, *version))
+                };
+                if plan.tables.offline.iter().all(is_blocked) {
+                    return Ok((snapshot, plan));
+                }
+                drop(snapshot);
+                self.wait_for_offline_table().await?;
+                continue;
             }
             let given: Vec<Option<SqlType>> =
                 prepared.param_types.iter().copied().map(Some).collect();
@@ -255,7 +293,9 @@ impl Session {
             let plan = again.plan.into_inner();
             // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
-            return Ok((snapshot, plan));
+            if plan.tables.offline.is_empty() {
+                return Ok((snapshot, plan));
+            }
         }
     }
 

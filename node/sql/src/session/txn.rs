@@ -20,11 +20,12 @@
 //! result differs, or the replay was interrupted.
 //!
 //! Invariants:
-//! 1. A transaction pins every catalog version that it used until it ends, and neither reads nor
-//!    commits after the deadline of any of them. It therefore cannot commit with a stale catalog.
+//! 1. A transaction pins every table that it used until it ends, and neither reads nor
+//!    commits after the deadline of any pin. It therefore cannot commit with a stale catalog.
 //! 2. The results that a client saw in a committed transaction are those of the attempt that
 //!    committed.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
@@ -33,7 +34,7 @@ use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
 
 use super::open_result::OpenResults;
 use crate::activity::TxnInfo;
-use crate::catalog::{DescState, Snapshot};
+use crate::catalog::{CatalogData, DescState, Snapshot, TablePin, TableUse};
 use crate::expr::Vars;
 use crate::plan::Prepared;
 
@@ -167,8 +168,12 @@ pub(super) struct OpenTxn {
     pub(super) used: bool,
     /// The start time in microseconds since the Unix epoch.
     pub(super) micros: i64,
-    /// The catalog versions that the transaction has used.
-    pins: Vec<Arc<Snapshot>>,
+    /// The pins on the tables that the transaction has used, oldest first.
+    pins: Vec<TablePin>,
+    /// The uses that `pins` cover.
+    pinned: BTreeSet<TableUse>,
+    /// A catalog version that was published before the transaction's read timestamp.
+    pub(super) read_version: Option<u64>,
     pub(super) savepoints: Vec<Savepoint>,
     /// The replay log, or `None` once the transaction cannot be retried automatically.
     pub(super) log: Option<ReplayLog>,
@@ -199,6 +204,8 @@ impl OpenTxn {
             used: false,
             micros,
             pins: Vec::new(),
+            pinned: BTreeSet::new(),
+            read_version: None,
             savepoints: Vec::new(),
             log: Some(ReplayLog::default()),
             log_limits,
@@ -221,33 +228,37 @@ impl OpenTxn {
         self.modes.info(self.kv.as_ref(), self.micros)
     }
 
-    /// Pins a catalog version until the transaction ends.
-    pub(super) fn pin(&mut self, snapshot: &Arc<Snapshot>) {
-        if !self.pins.last().is_some_and(|last| Arc::ptr_eq(last, snapshot)) {
-            self.pins.push(Arc::clone(snapshot));
+    /// Pins the tables of a statement until the transaction ends.
+    pub(super) fn pin(&mut self, snapshot: &Snapshot, session: u128, tables: &[TableUse]) {
+        let new: Arc<[TableUse]> =
+            tables.iter().copied().filter(|it| self.pinned.insert(*it)).collect();
+        let adds_nothing = new.is_empty();
+        let pin = snapshot.pin_tables(session, new);
+        self.read_version.get_or_insert(pin.version());
+        if !(adds_nothing && self.pins.last().is_some_and(|last| last.has_same_lease(&pin))) {
+            self.pins.push(pin);
         }
     }
 
-    /// Returns the transaction's last catalog version if a table has gone offline since. The schema
-    /// change waits for this transaction, so waiting for the table would deadlock. The old version
-    /// stays valid until the transaction ends.
-    pub(super) fn blocking_snapshot(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
-        let last = self.pins.last().filter(|last| last.version() < newest.version())?;
-        let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
-        let mut offline =
-            newest.unfinished_tables().filter(|table| table.state == DescState::Offline);
-        offline.any(|table| was_public(table.id)).then(|| Arc::clone(last))
+    /// Whether the schema change that took tables offline at `version` waits for this transaction.
+    /// Waiting for those tables would then deadlock, and their rows stay as they are until it ends.
+    pub(super) fn blocks_change(&self, catalog: &CatalogData, version: u64) -> bool {
+        let mut tables = self.pinned.iter().filter_map(|it| catalog.table_by_id(it.table));
+        tables.any(|table| table.state == DescState::Offline && table.modified == version)
     }
 
     /// Takes over the KV transaction of an autocommit query whose result is streamed.
     pub(super) fn adopt_autocommit_txn(
         &mut self,
         kv: Option<crdb_kv::Txn>,
-        snapshot: &Arc<Snapshot>,
+        pin: TablePin,
+        tables: &[TableUse],
     ) {
         self.kv = kv;
         self.used = true;
-        self.pin(snapshot);
+        self.read_version = Some(pin.version());
+        self.pinned.extend(tables);
+        self.pins.push(pin);
     }
 
     /// Returns the KV transaction, beginning it if needed, with the deadlines of all pinned catalog
@@ -276,6 +287,8 @@ impl OpenTxn {
             kv.rollback().await;
         }
         self.pins.clear();
+        self.pinned.clear();
+        self.read_version = None;
     }
 
     /// Rolls back all work and removes all savepoints, so that only ROLLBACK is possible.

@@ -19,7 +19,7 @@ use crdb_kv::{SendError, Sender, TxnClient, TxnClientConfig};
 use crdb_liveness::LivenessRecord;
 use crdb_proto::admin::{Liveness, NodeStatus};
 use crdb_proto::kv;
-use crdb_proto::peer::SqlSession;
+use crdb_proto::peer::{CatalogUsersQuery, SqlSession};
 use crdb_settings::Version;
 use crdb_sql::{
     CancelFlag, CancelTarget, Datum, ExecResult, Execution, Limits, Session, SessionArgs, Severity,
@@ -191,6 +191,19 @@ impl SqlPeers for Peers {
 
     fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<kv::RangeDescriptor>, String>> {
         self.call_peer(node, |_| Vec::new()).boxed()
+    }
+
+    fn catalog_users(
+        &self,
+        node: NodeId,
+        query: CatalogUsersQuery,
+    ) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        async move {
+            self.call_peer(node, |_| ()).await?;
+            let cluster = self.cluster.upgrade().ok_or("the test is over")?;
+            cluster.nodes[at(node)].catalog().users(&query).await.map_err(|error| error.message)
+        }
+        .boxed()
     }
 
     fn adopt_catalog(&self, _version: u64) -> BoxFuture<'_, ()> {

@@ -7,8 +7,9 @@ use crdb_liveness::Removed;
 use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Unavailable};
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
-    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    CatalogUsersQuery, GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse,
+    PromiseRequest, PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult,
+    SqlSession,
 };
 use crdb_raftstore::Input;
 use crdb_sql::CancelTarget;
@@ -125,6 +126,22 @@ impl PeerHandler for NodePeerHandler {
 
     fn cancel_backend(&self, process_id: i32, secret: &[u8]) -> bool {
         self.slot.member().is_some_and(|member| member.connections.cancel_local(process_id, secret))
+    }
+
+    fn catalog_users(
+        self: Arc<Self>,
+        query: CatalogUsersQuery,
+    ) -> BoxFuture<'static, Result<Vec<String>, Status>> {
+        Box::pin(async move {
+            let member =
+                self.slot.member().ok_or_else(|| Status::unavailable("the node is starting"))?;
+            member
+                .sql
+                .catalog()
+                .users(&query)
+                .await
+                .map_err(|error| Status::unavailable(error.message))
+        })
     }
 
     fn adopt_catalog(self: Arc<Self>, version: u64) -> BoxFuture<'static, ()> {

@@ -11,8 +11,8 @@ use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::peer_client::PeerClient;
 use crdb_proto::peer::{
-    AdoptCatalogRequest, BackendKey, CancelSqlRequest, Hello, ListReplicasRequest,
-    ListSqlSessionsRequest, SqlSession,
+    AdoptCatalogRequest, BackendKey, CancelSqlRequest, CatalogUsersQuery, Hello,
+    ListCatalogUsersRequest, ListReplicasRequest, ListSqlSessionsRequest, SqlSession,
 };
 use crdb_sql::{CancelTarget, SqlPeers};
 use futures::future::{BoxFuture, join, join_all};
@@ -131,6 +131,20 @@ impl SqlPeers for NodeSqlPeers {
                 client.list_replicas(ListReplicasRequest { hello: Some(hello) }).await
             });
             Ok(response.await?.ranges)
+        })
+    }
+
+    fn catalog_users(
+        &self,
+        node: NodeId,
+        query: CatalogUsersQuery,
+    ) -> BoxFuture<'_, Result<Vec<String>, String>> {
+        Box::pin(async move {
+            let response = self.call(node, |mut client, hello| async move {
+                let request = ListCatalogUsersRequest { hello: Some(hello), query: Some(query) };
+                client.list_catalog_users(request).await
+            });
+            Ok(response.await?.users)
         })
     }
 

@@ -1,0 +1,114 @@
+//! The wait between the steps of a schema change, for the transactions that use its tables at an
+//! older catalog version.
+//!
+//! A node is cleared if its liveness record shows no older version in use, if the record has
+//! expired, or if the node reports no such user. A node that cannot be asked, because it is
+//! unreachable or runs an old binary, is judged by its record alone.
+
+use std::collections::BTreeSet;
+
+use crdb_keys::{NodeId, layout};
+use crdb_liveness::LivenessRecord;
+use crdb_proto::peer::CatalogUsersQuery;
+use crdb_value::{Result, SqlError, SqlState};
+use futures::future::join_all;
+
+use crate::kv::{Batch, sql};
+use crate::node::SqlNode;
+
+/// A wait for the users of tables at catalog versions before a given one.
+pub(super) struct CatalogWait {
+    query: CatalogUsersQuery,
+    cleared: BTreeSet<NodeId>,
+}
+
+impl CatalogWait {
+    /// Creates a wait until every node knows `version`, which waits for no transaction.
+    pub(super) fn new(version: u64) -> Self {
+        Self {
+            query: CatalogUsersQuery { version, ..Default::default() },
+            cleared: BTreeSet::new(),
+        }
+    }
+
+    /// Also waits for the transactions that read or write `tables`.
+    pub(super) fn users_of(mut self, tables: impl IntoIterator<Item = u64>) -> Self {
+        self.query.used_tables.extend(tables);
+        self
+    }
+
+    /// Checks once, and describes those that the wait is still for.
+    pub(super) async fn blockers(&mut self, node: &SqlNode) -> Result<Vec<String>> {
+        let mut behind = node.nodes_behind(self.query.version).await?;
+        behind.retain(|id| !self.cleared.contains(id));
+        let query = &self.query;
+        let ask = async |id: NodeId| match node.peers() {
+            _ if id == node.node_id => node.catalog().users(query).await.ok(),
+            Some(peers) => peers.catalog_users(id, query.clone()).await.ok(),
+            None => None,
+        };
+        let responses = join_all(behind.iter().copied().map(ask)).await;
+        let mut blockers = Vec::new();
+        for (id, users) in behind.into_iter().zip(responses) {
+            match users {
+                Some(users) if users.is_empty() => drop(self.cleared.insert(id)),
+                Some(users) => blockers.extend(users.iter().map(|user| format!("{user} on {id}"))),
+                None => blockers.push(format!("{id} to adopt catalog version {}", query.version)),
+            }
+        }
+        Ok(blockers)
+    }
+
+    /// Waits, and fails with 55P03 after `schema_change_wait`.
+    pub(super) async fn run(mut self, node: &SqlNode) -> Result<()> {
+        let started = node.clock.wall_nanos();
+        loop {
+            let blockers = self.blockers(node).await?;
+            if blockers.is_empty() {
+                return Ok(());
+            }
+            if node.catalog().elapsed_since(started) > node.limits.schema_change_wait {
+                return Err(waiting_error(&blockers).with_hint(
+                    "The schema change goes on in the background once these transactions have ended. \
+                     SHOW SESSIONS lists their sessions, and CANCEL SESSION ends one.",
+                ));
+            }
+            node.catalog().pause(started).await;
+        }
+    }
+}
+
+/// Returns the error for a schema change that timed out waiting for `blockers`.
+pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
+    let message = format!("schema change is waiting for {}", blockers.join(", "));
+    SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
+}
+
+impl SqlNode {
+    /// Lists the nodes whose liveness records show a version before `version` in use. A node is
+    /// ignored once its record has been expired for longer than the maximum clock offset.
+    async fn nodes_behind(&self, version: u64) -> Result<Vec<NodeId>> {
+        let mut batch = Batch::new();
+        batch.scan(&layout::liveness_record_span(), 0, 0, false);
+        let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let (now, offset) = (self.clock.now(), crdb_keys::nanos(self.clock.max_offset()));
+        let mut behind = Vec::new();
+        for row in rows {
+            let record = LivenessRecord::decode(&row.value)
+                .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
+            if now <= record.expiration.add_nanos(offset)
+                && record.min_catalog_version_in_use < version
+            {
+                behind.push(record.node);
+            }
+        }
+        Ok(behind)
+    }
+
+    /// Makes all nodes apply the zone configurations of `version` without waiting for their poll.
+    pub(super) async fn announce_zones(&self, version: u64) {
+        if let Some(peers) = self.peers() {
+            peers.adopt_catalog(version).await;
+        }
+    }
+}
