@@ -31,6 +31,8 @@ pub enum ParseErrorKind {
     FeatureNotSupported,
     /// 22P02: a malformed literal.
     InvalidText,
+    /// 22003: a number that does not fit its type.
+    NumberOutOfRange,
     /// 22021: invalid UTF-8, or a NUL byte.
     InvalidEncoding,
     /// 42P02: a parameter number out of range.
@@ -46,6 +48,7 @@ impl ParseErrorKind {
             ParseErrorKind::TooLarge => "54000",
             ParseErrorKind::FeatureNotSupported => "0A000",
             ParseErrorKind::InvalidText => "22P02",
+            ParseErrorKind::NumberOutOfRange => "22003",
             ParseErrorKind::InvalidEncoding => "22021",
             ParseErrorKind::UndefinedParameter => "42P02",
         }

@@ -99,7 +99,7 @@ pub enum CancelKind {
     Session,
 }
 
-/// Ids of queries or sessions.
+/// Ids of queries, sessions or jobs.
 #[derive(Clone, Debug)]
 pub enum CancelIds {
     /// A single id.

@@ -19,7 +19,9 @@ impl Display for Ident {
         let plain = chars.next().is_some_and(|first| first.is_ascii_lowercase() || first == '_')
             && chars.all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '_')
             && !is_reserved(&self.value);
-        if plain && !(self.quoted && self.value == "char") {
+        // These words are not reserved, but in some places they mean something else without quotes.
+        let is_keyword = matches!(self.as_str(), "char" | "concurrently" | "verbose");
+        if plain && !(self.quoted && is_keyword) {
             return f.write_str(&self.value);
         }
         write!(f, "\"{}\"", self.value.replace('"', "\"\""))

@@ -2,11 +2,13 @@
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
+use super::display_schema::KeyExpr;
 use super::list::list;
 use super::{
-    Assignment, AssignmentTarget, BeginMode, ColumnDef, ConflictTarget, CreateTable, DataStatement,
-    Delete, DropBehavior, Explain, IndexColumn, Insert, InsertSource, IsolationLevel, OnConflict,
-    SelectItem, SetScope, SetValue, Statement, TableConstraint, TransactionModes, Update, With,
+    Assignment, AssignmentTarget, BeginMode, CancelIds, ConflictTarget, ControlJobs, DataStatement,
+    Delete, Explain, Ident, Insert, InsertSource, IsolationLevel, JobCommand, OnConflict,
+    Overriding, SelectItem, SetDatabaseDefault, SetScope, SetValue, Statement, TransactionModes,
+    Update, With,
 };
 
 impl Display for Statement {
@@ -38,6 +40,17 @@ impl Display for Statement {
                 }
                 truncate.behavior.fmt(f)
             }
+            Statement::CreateIndex(create) => create.fmt(f),
+            Statement::DropIndex(drop) => drop.fmt(f),
+            Statement::AlterTable(alter) => alter.fmt(f),
+            Statement::CreateSequence(create) => create.fmt(f),
+            Statement::AlterSequence(alter) => alter.fmt(f),
+            Statement::DropSequence(drop) => drop.fmt(f),
+            Statement::SetDatabaseDefault(set) => set.fmt(f),
+            Statement::Analyze(tables) => {
+                f.write_str(if tables.is_empty() { "ANALYZE" } else { "ANALYZE " })?;
+                list(f, tables)
+            }
             Statement::Explain(explain) => explain.fmt(f),
             other => other.fmt_session(f),
         }
@@ -55,17 +68,13 @@ impl Statement {
             Statement::Scatter(scatter) => scatter.fmt(f),
             Statement::ConfigureZone(configure) => configure.fmt(f),
             Statement::Cancel(cancel) => cancel.fmt(f),
+            Statement::ControlJobs(control) => control.fmt(f),
+            Statement::SetConstraints(set) => set.fmt(f),
             Statement::Copy(copy) => copy.fmt(f),
             Statement::Show(show) => show.fmt(f),
             Statement::SetVariable { scope, name, value, .. } => {
                 f.write_str(if *scope == SetScope::Local { "SET LOCAL " } else { "SET " })?;
-                match value {
-                    SetValue::Default => write!(f, "{name} = DEFAULT"),
-                    SetValue::Values(values) => {
-                        write!(f, "{name} = ")?;
-                        list(f, values)
-                    }
-                }
+                write!(f, "{name} = {value}")
             }
             Statement::ResetVariable { name, .. } => write!(f, "RESET {name}"),
             Statement::ResetAll => f.write_str("RESET ALL"),
@@ -113,13 +122,36 @@ impl Display for DataStatement {
     }
 }
 
-impl Display for DropBehavior {
+impl Display for SetValue {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            DropBehavior::Default => "",
-            DropBehavior::Cascade => " CASCADE",
-            DropBehavior::Restrict => " RESTRICT",
-        })
+        match self {
+            SetValue::Default => f.write_str("DEFAULT"),
+            SetValue::Values(values) => list(f, values),
+        }
+    }
+}
+
+impl Display for SetDatabaseDefault {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        write!(f, "ALTER DATABASE {} ", self.database)?;
+        match &self.name {
+            None => f.write_str("RESET ALL"),
+            Some(name) => write!(f, "SET {} = {}", Ident::synthetic(name), self.value),
+        }
+    }
+}
+
+impl Display for ControlJobs {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let verb = match self.command {
+            JobCommand::Pause => "PAUSE",
+            JobCommand::Resume => "RESUME",
+            JobCommand::Cancel => "CANCEL",
+        };
+        match &self.ids {
+            CancelIds::One(id) => write!(f, "{verb} JOB {id}"),
+            CancelIds::Query(ids) => write!(f, "{verb} JOBS {ids}"),
+        }
     }
 }
 
@@ -167,6 +199,11 @@ impl Display for Insert {
             list(f, &self.columns)?;
             f.write_char(')')?;
         }
+        f.write_str(match self.overriding {
+            None => "",
+            Some(Overriding::SystemValue) => " OVERRIDING SYSTEM VALUE",
+            Some(Overriding::UserValue) => " OVERRIDING USER VALUE",
+        })?;
         match &self.source {
             InsertSource::DefaultValues => f.write_str(" DEFAULT VALUES")?,
             InsertSource::Query(query) => write!(f, " {query}")?,
@@ -183,10 +220,13 @@ impl Display for OnConflict {
         f.write_str(" ON CONFLICT")?;
         match &self.target {
             None => {}
-            Some(ConflictTarget::Columns(columns)) => {
+            Some(ConflictTarget::Index { columns, predicate }) => {
                 f.write_str(" (")?;
-                list(f, columns)?;
+                list(f, columns.iter().map(KeyExpr))?;
                 f.write_char(')')?;
+                if let Some(predicate) = predicate {
+                    write!(f, " WHERE {predicate}")?;
+                }
             }
             Some(ConflictTarget::Constraint(name)) => write!(f, " ON CONSTRAINT {name}")?,
         }
@@ -262,112 +302,6 @@ impl Display for Delete {
         }
         tail(f, &self.order_by, self.limit.as_ref())?;
         returning(f, &self.returning)
-    }
-}
-
-impl Display for CreateTable {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let exists = if self.if_not_exists { "IF NOT EXISTS " } else { "" };
-        write!(f, "CREATE TABLE {exists}{} (", self.name)?;
-        list(f, &self.columns)?;
-        for (at, constraint) in self.constraints.iter().enumerate() {
-            let gap = if at > 0 || !self.columns.is_empty() { ", " } else { "" };
-            write!(f, "{gap}{constraint}")?;
-        }
-        f.write_char(')')?;
-        if let Some(by) = &self.partition_by {
-            write!(f, " {by}")?;
-        }
-        for clause in &self.unsupported {
-            write!(f, " /* unsupported: {} */", clause.feature)?;
-        }
-        Ok(())
-    }
-}
-
-impl Display for ColumnDef {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.name, self.ty)?;
-        if let Some(collation) = &self.collation {
-            write!(f, " COLLATE {collation}")?;
-        }
-        f.write_str(match self.nullable {
-            None => "",
-            Some(true) => " NULL",
-            Some(false) => " NOT NULL",
-        })?;
-        if let Some(default) = &self.default {
-            write!(f, " DEFAULT {default}")?;
-        }
-        match &self.primary_key {
-            None => {}
-            Some(None) => f.write_str(" PRIMARY KEY")?,
-            Some(Some(name)) => write!(f, " CONSTRAINT {name} PRIMARY KEY")?,
-        }
-        if self.hidden {
-            f.write_str(" NOT VISIBLE")?;
-        }
-        for constraint in &self.constraints {
-            write!(f, " {constraint}")?;
-        }
-        for clause in &self.unsupported {
-            write!(f, " /* unsupported: {} */", clause.feature)?;
-        }
-        Ok(())
-    }
-}
-
-impl Display for TableConstraint {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let named = |f: &mut Formatter<'_>, name: &Option<super::Ident>| match name {
-            None => Ok(()),
-            Some(name) => write!(f, "CONSTRAINT {name} "),
-        };
-        match self {
-            TableConstraint::PrimaryKey { name, columns, .. } => {
-                named(f, name)?;
-                f.write_str("PRIMARY KEY (")?;
-                list(f, columns)?;
-                f.write_char(')')
-            }
-            TableConstraint::Unique { name, columns, .. } => {
-                named(f, name)?;
-                f.write_str("UNIQUE (")?;
-                list(f, columns)?;
-                f.write_char(')')
-            }
-            TableConstraint::Check { name, expr, .. } => {
-                named(f, name)?;
-                write!(f, "CHECK ({expr})")
-            }
-            TableConstraint::ForeignKey(key) => {
-                named(f, &key.name)?;
-                f.write_str("FOREIGN KEY (")?;
-                list(f, &key.columns)?;
-                write!(f, ") REFERENCES {}", key.table)?;
-                if key.referenced.is_empty() {
-                    return Ok(());
-                }
-                f.write_str(" (")?;
-                list(f, &key.referenced)?;
-                f.write_char(')')
-            }
-            TableConstraint::Index { name, columns, inverted, .. } => {
-                f.write_str(if *inverted { "INVERTED INDEX " } else { "INDEX " })?;
-                if let Some(name) = name {
-                    write!(f, "{name} ")?;
-                }
-                f.write_char('(')?;
-                list(f, columns)?;
-                f.write_char(')')
-            }
-        }
-    }
-}
-
-impl Display for IndexColumn {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.expr, if self.descending { " DESC" } else { "" })
     }
 }
 

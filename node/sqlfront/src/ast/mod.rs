@@ -13,13 +13,17 @@
 //! 3. `Display` of an expression is SQL that parses to the same expression.
 
 mod admin;
+mod constraint;
 mod display;
+mod display_schema;
 mod display_statement;
+mod drop;
 mod expr;
 mod list;
 mod name;
 mod partition;
 mod query;
+mod sequence;
 mod show;
 mod statement;
 mod target;
@@ -29,6 +33,11 @@ pub use admin::{
     AddPrimaryKey, Cancel, CancelIds, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget,
     RangeIds, Relocate, Scatter, SplitAt, UnsplitAt,
 };
+pub use constraint::{
+    AlterTable, AlterTableAction, ConstraintTiming, CreateIndex, DropIndex, ForeignKey,
+    IndexColumn, IndexDef, IndexKind, ReferentialAction, SetConstraints, TableConstraint,
+};
+pub use drop::DropBehavior;
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
     Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
@@ -38,14 +47,15 @@ pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Rep
 pub use query::{
     Assignment, AssignmentTarget, ConflictTarget, Cte, DataStatement, Delete, Distinct, Insert,
     InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,
-    OrderBy, Query, QueryBody, Select, SelectItem, SetOp, Show, ShowSource, TableAlias, TableExpr,
-    TableFunction, TableRef, Update, Values, With,
+    OrderBy, Overriding, Query, QueryBody, Select, SelectItem, SetOp, Show, ShowSource, TableAlias,
+    TableExpr, TableFunction, TableRef, Update, Values, With,
 };
+pub use sequence::{AlterSequence, CreateSequence, DropSequence, Identity, SequenceOptions};
 pub use show::{Activity, RangesTarget, ShowStatement};
 pub use statement::{
-    BeginMode, ColumnDef, CreateDatabase, CreateTable, DiscardTarget, DropBehavior, DropDatabase,
-    DropTable, Explain, ForeignKey, IndexColumn, IsolationLevel, Maintenance, SetScope, SetValue,
-    Statement, TableConstraint, TransactionModes, Truncate, Unsupported,
+    BeginMode, ColumnDef, ControlJobs, CreateDatabase, CreateTable, DiscardTarget, DropDatabase,
+    DropTable, Explain, IsolationLevel, JobCommand, Maintenance, SetDatabaseDefault, SetScope,
+    SetValue, Statement, TransactionModes, Truncate, Unsupported,
 };
 pub use target::{TableOrIndex, ZoneTarget};
 pub use zone::{ConfigureZone, ZoneAction, ZoneField};

@@ -334,6 +334,8 @@ pub struct Insert {
     pub source: InsertSource,
     /// Whether it was spelled UPSERT.
     pub upsert: bool,
+    /// `OVERRIDING SYSTEM VALUE` or `OVERRIDING USER VALUE`.
+    pub overriding: Option<Overriding>,
     /// `ON CONFLICT`.
     pub on_conflict: Option<OnConflict>,
     /// `RETURNING`; empty when absent or `RETURNING NOTHING`.
@@ -367,8 +369,13 @@ pub struct OnConflict {
 /// The target of an ON CONFLICT.
 #[derive(Clone, Debug)]
 pub enum ConflictTarget {
-    /// `(a, b)`.
-    Columns(Vec<Ident>),
+    /// `(column or expression, ...) [WHERE predicate]`.
+    Index {
+        /// The key of the unique index.
+        columns: Vec<Expr>,
+        /// The condition that selects partial indexes.
+        predicate: Option<Box<Expr>>,
+    },
     /// `ON CONSTRAINT name`.
     Constraint(ObjectName),
 }
@@ -429,4 +436,13 @@ pub struct Delete {
     pub returning: Vec<SelectItem>,
     /// `WITH ...`.
     pub with: Option<With>,
+}
+
+/// The treatment of the values that an INSERT gives for identity columns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Overriding {
+    /// They are stored even in a column that is GENERATED ALWAYS.
+    SystemValue,
+    /// They are ignored.
+    UserValue,
 }

@@ -90,6 +90,12 @@ pub enum ShowStatement<E> {
     Partitions(TableOrIndex),
     /// `SHOW REGIONS FROM CLUSTER`.
     Regions,
+    /// `SHOW JOBS`, or `SHOW JOB id` with a number.
+    Jobs(Option<i64>),
+    /// `SHOW SEQUENCES`.
+    Sequences,
+    /// `SHOW STATISTICS FOR TABLE t`.
+    Statistics(ObjectName),
     /// `SHOW LOCALITY`.
     Locality,
     /// `SHOW USERS` and `SHOW ROLES`.
@@ -172,6 +178,10 @@ impl<E: Display> Display for ShowStatement<E> {
             Self::DatabasePartitions(name) => write!(f, "PARTITIONS FROM DATABASE {name}"),
             Self::Partitions(of) => write!(f, "PARTITIONS FROM {of}"),
             Self::Regions => f.write_str("REGIONS FROM CLUSTER"),
+            Self::Jobs(None) => f.write_str("JOBS"),
+            Self::Jobs(Some(id)) => write!(f, "JOB {id}"),
+            Self::Sequences => f.write_str("SEQUENCES"),
+            Self::Statistics(table) => write!(f, "STATISTICS FOR TABLE {table}"),
             Self::Locality => f.write_str("LOCALITY"),
             Self::Users => f.write_str("USERS"),
             Self::Activity { kind, local, all } => {

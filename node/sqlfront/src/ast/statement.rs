@@ -1,9 +1,10 @@
 //! The `Statement` enum, and the DDL and session statements.
 
 use super::{
-    AddPrimaryKey, Cancel, ConfigureZone, Copy, DataStatement, Delete, Expr, Ident, Insert,
-    ObjectName, PartitionBy, Pos, Query, Relocate, Repartition, Scatter, Show, SplitAt, TypeName,
-    UnsplitAt, Update,
+    AddPrimaryKey, AlterSequence, AlterTable, Cancel, CancelIds, ConfigureZone, Copy, CreateIndex,
+    CreateSequence, DataStatement, Delete, DropBehavior, DropIndex, DropSequence, Expr, Ident,
+    Identity, Insert, ObjectName, PartitionBy, Pos, Query, Relocate, Repartition, Scatter,
+    SetConstraints, Show, SplitAt, TableConstraint, TypeName, UnsplitAt, Update,
 };
 
 /// One statement.
@@ -27,6 +28,26 @@ pub enum Statement {
     DropTable(DropTable),
     /// TRUNCATE.
     Truncate(Truncate),
+    /// CREATE INDEX.
+    CreateIndex(Box<CreateIndex>),
+    /// DROP INDEX.
+    DropIndex(DropIndex),
+    /// `ALTER TABLE ... ADD | DROP | VALIDATE CONSTRAINT`.
+    AlterTable(AlterTable),
+    /// SET CONSTRAINTS.
+    SetConstraints(SetConstraints),
+    /// CREATE SEQUENCE.
+    CreateSequence(Box<CreateSequence>),
+    /// ALTER SEQUENCE.
+    AlterSequence(Box<AlterSequence>),
+    /// DROP SEQUENCE.
+    DropSequence(DropSequence),
+    /// `ALTER DATABASE ... SET` and `RESET`.
+    SetDatabaseDefault(SetDatabaseDefault),
+    /// `PAUSE`, `RESUME` or `CANCEL JOB`.
+    ControlJobs(ControlJobs),
+    /// `ANALYZE [table, ...]`; without tables, all those of the current database.
+    Analyze(Vec<ObjectName>),
     /// EXPLAIN.
     Explain(Explain),
     /// `ALTER TABLE ... ADD PRIMARY KEY`.
@@ -109,7 +130,7 @@ pub enum Statement {
     Discard(DiscardTarget),
     /// `DEALLOCATE name` or, with `None`, `DEALLOCATE ALL`.
     Deallocate(Option<Ident>),
-    /// VACUUM, ANALYZE, REINDEX, CLUSTER or CREATE EXTENSION: a no-op that sends a notice.
+    /// VACUUM, REINDEX, CLUSTER or CREATE EXTENSION: a no-op that sends a notice.
     Maintenance(Maintenance),
     /// A recognised but unimplemented statement, which fails with 0A000.
     Unsupported(Unsupported),
@@ -142,7 +163,6 @@ pub struct Unsupported {
 #[expect(missing_docs, reason = "each variant is the command of its name")]
 pub enum Maintenance {
     Vacuum,
-    Analyze,
     Reindex,
     Cluster,
     Checkpoint,
@@ -154,7 +174,6 @@ impl Maintenance {
     pub fn tag(self) -> &'static str {
         match self {
             Maintenance::Vacuum => "VACUUM",
-            Maintenance::Analyze => "ANALYZE",
             Maintenance::Reindex => "REINDEX",
             Maintenance::Cluster => "CLUSTER",
             Maintenance::Checkpoint => "CHECKPOINT",
@@ -172,6 +191,39 @@ pub struct CreateDatabase {
     pub if_not_exists: bool,
 }
 
+/// A change of a session variable's default in one database.
+#[derive(Clone, Debug)]
+pub struct SetDatabaseDefault {
+    /// The database.
+    pub database: Ident,
+    /// The variable, lower case; `None` for `RESET ALL`.
+    pub name: Option<String>,
+    /// The new value; [`SetValue::Default`] for `RESET`.
+    pub value: SetValue,
+    /// The position of the variable's name.
+    pub pos: Pos,
+}
+
+/// `PAUSE | RESUME | CANCEL JOB id`, or `JOBS query`.
+#[derive(Clone, Debug)]
+pub struct ControlJobs {
+    /// The command.
+    pub command: JobCommand,
+    /// The ids of the jobs.
+    pub ids: CancelIds,
+    /// The position of the ids.
+    pub pos: Pos,
+}
+
+/// A command for a job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each variant is the command of its name")]
+pub enum JobCommand {
+    Pause,
+    Resume,
+    Cancel,
+}
+
 /// DROP DATABASE.
 #[derive(Clone, Debug)]
 pub struct DropDatabase {
@@ -181,17 +233,6 @@ pub struct DropDatabase {
     pub if_exists: bool,
     /// `CASCADE` or `RESTRICT`.
     pub behavior: DropBehavior,
-}
-
-/// The treatment of dependent objects in a DROP or TRUNCATE.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DropBehavior {
-    /// Neither keyword was written.
-    Default,
-    /// `CASCADE`.
-    Cascade,
-    /// `RESTRICT`.
-    Restrict,
 }
 
 /// CREATE TABLE.
@@ -230,79 +271,12 @@ pub struct ColumnDef {
     pub collation: Option<ObjectName>,
     /// Other constraints written on the column (UNIQUE, CHECK, REFERENCES).
     pub constraints: Vec<TableConstraint>,
+    /// `GENERATED ... AS IDENTITY`.
+    pub identity: Option<Identity>,
     /// `NOT VISIBLE`.
     pub hidden: bool,
-    /// Recognised but unimplemented clauses: computed columns, identity, ON UPDATE.
+    /// Recognised but unimplemented clauses: computed columns, ON UPDATE.
     pub unsupported: Vec<Unsupported>,
-}
-
-/// A table constraint.
-#[derive(Clone, Debug)]
-pub enum TableConstraint {
-    /// `PRIMARY KEY (...)`.
-    PrimaryKey {
-        /// The constraint's name.
-        name: Option<Ident>,
-        /// The key columns.
-        columns: Vec<IndexColumn>,
-        /// The position in the source text.
-        pos: Pos,
-    },
-    /// `UNIQUE (...)` or `UNIQUE INDEX name (...)`.
-    Unique {
-        /// The constraint's name.
-        name: Option<Ident>,
-        /// The columns.
-        columns: Vec<IndexColumn>,
-        /// The position in the source text.
-        pos: Pos,
-    },
-    /// `CHECK (expr)`.
-    Check {
-        /// The constraint's name.
-        name: Option<Ident>,
-        /// The condition.
-        expr: Expr,
-        /// The position in the source text.
-        pos: Pos,
-    },
-    /// `FOREIGN KEY ... REFERENCES ...`.
-    ForeignKey(ForeignKey),
-    /// `INDEX name (...)`, also inverted.
-    Index {
-        /// The index's name.
-        name: Option<Ident>,
-        /// The columns.
-        columns: Vec<IndexColumn>,
-        /// Whether it is an inverted index.
-        inverted: bool,
-        /// The position in the source text.
-        pos: Pos,
-    },
-}
-
-/// A foreign key.
-#[derive(Clone, Debug)]
-pub struct ForeignKey {
-    /// The constraint's name.
-    pub name: Option<Ident>,
-    /// The referencing columns.
-    pub columns: Vec<Ident>,
-    /// The referenced table.
-    pub table: ObjectName,
-    /// The referenced columns; empty for its primary key.
-    pub referenced: Vec<Ident>,
-    /// The position in the source text.
-    pub pos: Pos,
-}
-
-/// One column of an index or key.
-#[derive(Clone, Debug)]
-pub struct IndexColumn {
-    /// A column, or an expression.
-    pub expr: Expr,
-    /// `DESC`.
-    pub descending: bool,
 }
 
 /// DROP TABLE.

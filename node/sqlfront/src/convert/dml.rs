@@ -4,8 +4,8 @@ use sqlparser::ast as sp;
 
 use super::{Converter, Result};
 use crate::ast::{
-    Assignment, AssignmentTarget, ConflictTarget, DataStatement, Delete, Insert, InsertSource,
-    OnConflict, Pos, SelectItem, TableExpr, TableRef, Update, With,
+    Assignment, AssignmentTarget, ColumnRef, ConflictTarget, DataStatement, Delete, Expr, Insert,
+    InsertSource, OnConflict, Pos, SelectItem, TableExpr, TableRef, Update, With,
 };
 
 impl Converter<'_> {
@@ -113,6 +113,7 @@ impl Converter<'_> {
             columns: names,
             source,
             upsert: false,
+            overriding: self.overriding.remove(&insert_token.0.span.start),
             on_conflict,
             returning,
             with,
@@ -123,9 +124,7 @@ impl Converter<'_> {
         let sp::OnConflict { conflict_target, action } = conflict;
         let target = match conflict_target {
             None => None,
-            Some(sp::ConflictTarget::Columns(columns)) => {
-                Some(ConflictTarget::Columns(self.idents(columns)?))
-            }
+            Some(sp::ConflictTarget::Columns(columns)) => Some(self.conflict_index(columns)?),
             Some(sp::ConflictTarget::OnConstraint(name)) => {
                 Some(ConflictTarget::Constraint(self.object_name(name)?))
             }
@@ -138,6 +137,18 @@ impl Converter<'_> {
             }
         };
         Ok(OnConflict { target, update, filter, pos })
+    }
+
+    /// Returns the target that `columns` stand in for, or else the plain columns: the subqueries of
+    /// an expression that our own parser reads do not go through the pre-pass.
+    fn conflict_index(&mut self, columns: Vec<sp::Ident>) -> Result<ConflictTarget> {
+        let stand_in = columns.first().map(|column| column.span.start);
+        if let Some(target) = stand_in.and_then(|at| self.conflict_targets.remove(&at)) {
+            return Ok(target);
+        }
+        let column = |name| Expr::Column(ColumnRef { parts: vec![name] });
+        let columns = self.idents(columns)?.into_iter().map(column).collect();
+        Ok(ConflictTarget::Index { columns, predicate: None })
     }
 
     fn assignments(&mut self, assignments: Vec<sp::Assignment>) -> Result<Vec<Assignment>> {
@@ -163,8 +174,7 @@ impl Converter<'_> {
     fn returning(&mut self, items: Option<Vec<sp::SelectItem>>) -> Result<Vec<SelectItem>> {
         let items = self.select_items(items.unwrap_or_default())?;
         // The library parses `RETURNING NOTHING` as a column, but it means an empty list.
-        if let [SelectItem::Expr { expr: crate::ast::Expr::Column(column), alias: None }] =
-            items.as_slice()
+        if let [SelectItem::Expr { expr: Expr::Column(column), alias: None }] = items.as_slice()
             && let [only] = column.parts.as_slice()
             && only.value == "nothing"
             && !only.quoted

@@ -24,7 +24,7 @@ use sqlparser::tokenizer::Location;
 pub(crate) use table::unsupported_feature;
 
 use crate::MAX_DEPTH;
-use crate::ast::{ColumnRef, Ident, Locking, ObjectName, Pos, Show};
+use crate::ast::{ColumnRef, ConflictTarget, Ident, Locking, ObjectName, Overriding, Pos, Show};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::Source;
 
@@ -41,6 +41,10 @@ pub(crate) struct Converter<'a> {
     pub(crate) locking: Vec<Locking>,
     /// The `[SHOW ...]` items that the pre-pass removed, by the location of their stand-in name.
     pub(crate) shows: HashMap<Location, Show>,
+    /// The OVERRIDING clauses that the pre-pass removed, by the location of their INSERT.
+    pub(crate) overriding: HashMap<Location, Overriding>,
+    /// The conflict targets that the pre-pass removed, by the location of their stand-in column.
+    pub(crate) conflict_targets: HashMap<Location, ConflictTarget>,
     /// The highest placeholder number so far.
     pub(crate) placeholders: u16,
     /// The depth of the current node.
@@ -56,6 +60,8 @@ impl<'a> Converter<'a> {
             index_hints: HashMap::new(),
             locking: Vec::new(),
             shows: HashMap::new(),
+            overriding: HashMap::new(),
+            conflict_targets: HashMap::new(),
             placeholders: 0,
             depth: 0,
             last_pos: Pos::UNKNOWN,

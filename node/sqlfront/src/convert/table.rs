@@ -3,7 +3,7 @@
 use sqlparser::ast as sp;
 
 use super::{Converter, Result};
-use crate::ast::{ColumnDef, ForeignKey, Ident, Pos, TableConstraint, Unsupported};
+use crate::ast::{ColumnDef, Identity, Pos, TableConstraint, Unsupported};
 
 impl Converter<'_> {
     /// Starts a column definition from its name and type.
@@ -17,16 +17,16 @@ impl Converter<'_> {
             primary_key: None,
             collation: None,
             constraints: Vec::new(),
+            identity: None,
             hidden: false,
             unsupported: Vec::new(),
         })
     }
 
-    /// Adds one column option.
+    /// Adds one column option that the library parsed.
     pub(crate) fn column_option(
         &mut self,
         column: &mut ColumnDef,
-        name: Option<Ident>,
         option: sp::ColumnOption,
         pos: Pos,
     ) -> Result<()> {
@@ -41,41 +41,8 @@ impl Converter<'_> {
                 column.default = Some(self.expr(expr)?);
                 Ok(())
             }
-            O::PrimaryKey(_) => {
-                if column.primary_key.is_some() {
-                    return self.conflict(column, "multiple primary keys specified", pos);
-                }
-                column.primary_key = Some(name);
-                Ok(())
-            }
-            O::Unique(_) => {
-                let columns = vec![self_column(column)];
-                column.constraints.push(TableConstraint::Unique { name, columns, pos });
-                Ok(())
-            }
-            O::Check(check) => {
-                let expr = self.expr(*check.expr)?;
-                column.constraints.push(TableConstraint::Check { name, expr, pos });
-                Ok(())
-            }
-            O::ForeignKey(key) => {
-                let columns = vec![column.name.clone()];
-                let table = self.object_name(key.foreign_table)?;
-                let referenced = self.idents(key.referred_columns)?;
-                let key = ForeignKey { name, columns, table, referenced, pos };
-                column.constraints.push(TableConstraint::ForeignKey(key));
-                Ok(())
-            }
             O::Collation(collation) => {
                 column.collation = Some(self.object_name(collation)?);
-                Ok(())
-            }
-            O::Generated { generation_expr: Some(_), .. } => {
-                column.unsupported.push(unsupported_feature("computed columns", pos));
-                Ok(())
-            }
-            O::Generated { .. } | O::Identity(_) => {
-                column.unsupported.push(unsupported_feature("identity columns", pos));
                 Ok(())
             }
             O::OnUpdate(_) => {
@@ -83,6 +50,45 @@ impl Converter<'_> {
                 Ok(())
             }
             other => self.syntax(&other.to_string(), pos),
+        }
+    }
+
+    /// Adds a constraint that was written on the column.
+    pub(crate) fn column_constraint(
+        &self,
+        column: &mut ColumnDef,
+        constraint: TableConstraint,
+        pos: Pos,
+    ) -> Result<()> {
+        match constraint {
+            TableConstraint::PrimaryKey { .. } if column.primary_key.is_some() => {
+                return self.conflict(column, "multiple primary keys specified", pos);
+            }
+            TableConstraint::PrimaryKey { name, .. } => column.primary_key = Some(name),
+            other => column.constraints.push(other),
+        }
+        Ok(())
+    }
+
+    /// Makes the column an identity column.
+    pub(crate) fn column_identity(&self, column: &mut ColumnDef, identity: Identity) -> Result<()> {
+        if column.identity.is_some() {
+            return self.conflict(column, "multiple identity specifications", identity.pos);
+        }
+        column.identity = Some(identity);
+        Ok(())
+    }
+
+    /// Rejects the options that contradict an identity, whether they come before or after it.
+    pub(crate) fn column_end(&self, column: &ColumnDef) -> Result<()> {
+        match &column.identity {
+            Some(identity) if column.default.is_some() => {
+                self.conflict(column, "both default and identity specified", identity.pos)
+            }
+            Some(identity) if column.nullable == Some(true) => {
+                self.conflict(column, "conflicting NULL/NOT NULL declarations", identity.pos)
+            }
+            _ => Ok(()),
         }
     }
 
@@ -101,13 +107,6 @@ impl Converter<'_> {
             pos,
         ))
     }
-}
-
-/// Returns an index column that references `column`.
-fn self_column(column: &ColumnDef) -> crate::ast::IndexColumn {
-    let parts = vec![column.name.clone()];
-    let expr = crate::ast::Expr::Column(crate::ast::ColumnRef { parts });
-    crate::ast::IndexColumn { expr, descending: false }
 }
 
 /// Records a recognised but unimplemented clause.

@@ -1,14 +1,13 @@
-//! Parsing of CANCEL, and of the supported forms of ALTER TABLE, INDEX, RANGE, DATABASE and
-//! PARTITION.
+//! Parsing of CANCEL, PAUSE and RESUME, and of the supported forms of ALTER TABLE, INDEX, RANGE,
+//! DATABASE and PARTITION.
 
 use sqlparser::tokenizer::TokenWithSpan;
 
 use super::cursor::Cursor;
-use super::{create, partition, prepass, unsupported, zone};
+use super::{alter_table, partition, prepass, sequence, session, unsupported, zone};
 use crate::ast::{
-    AddPrimaryKey, Cancel, CancelIds, CancelKind, Expr, Pos, Query, RangeIds, Relocate,
-    Repartition, Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
-    Unsupported,
+    Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos, Query, RangeIds, Relocate,
+    Repartition, Scatter, SplitAt, Statement, UnsplitAt, Unsupported,
 };
 use crate::convert::Result;
 use crate::error::ParseError;
@@ -29,8 +28,19 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("PARTITION") => configure_zone(cursor, start),
         Some("DATABASE") if zone::is_configure_at(cursor, 3) => configure_zone(cursor, start),
         Some("DATABASE") if changes_regions(cursor) => Ok(multi_region(cursor, start)),
+        Some("DATABASE") if changes_default(cursor) => session::database_default(cursor),
+        Some("SEQUENCE") => {
+            cursor.eat_words(&["ALTER", "SEQUENCE"]);
+            sequence::alter_sequence(cursor)
+        }
         _ => unsupported::unsupported(cursor),
     }
+}
+
+/// Whether `ALTER DATABASE name` is followed by the SET or RESET of a variable.
+fn changes_default(cursor: &Cursor<'_>) -> bool {
+    matches!(cursor.peek_nth_word(3).as_deref(), Some("SET" | "RESET"))
+        && cursor.peek_nth_word(4).as_deref() != Some("TABLESPACE")
 }
 
 /// Whether `ALTER DATABASE name` is followed by a multi-region clause.
@@ -96,39 +106,11 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     if zone::is_configure_at(cursor, 0) && !if_exists {
         return zone::configure(cursor, zone::table_or_index(of, is_table), start);
     }
-    if is_table && of.index.is_none() && adds_primary_key(cursor) {
-        return add_primary_key(cursor, of, if_exists);
+    if is_table && of.index.is_none() {
+        return alter_table::actions(cursor, of.table, if_exists, start);
     }
     cursor.skip_rest();
     Ok(unsupported::alter_statement(if is_table { "TABLE" } else { "INDEX" }, start))
-}
-
-/// Whether `ADD [CONSTRAINT name] PRIMARY KEY` follows.
-fn adds_primary_key(cursor: &Cursor<'_>) -> bool {
-    let key_at = |at: usize| {
-        cursor.peek_nth_word(at).as_deref() == Some("PRIMARY")
-            && cursor.peek_nth_word(at + 1).as_deref() == Some("KEY")
-    };
-    let constraint = cursor.peek_nth_word(1).as_deref() == Some("CONSTRAINT");
-    cursor.peek_word().as_deref() == Some("ADD") && key_at(if constraint { 3 } else { 1 })
-}
-
-fn add_primary_key(
-    cursor: &mut Cursor<'_>,
-    of: TableOrIndex,
-    if_exists: bool,
-) -> Result<Statement> {
-    cursor.expect_word("ADD")?;
-    let name = if cursor.eat_word("CONSTRAINT") { Some(cursor.ident()?) } else { None };
-    let TableConstraint::PrimaryKey { name, columns, pos } = create::constraint(cursor, name)?
-    else {
-        return cursor.syntax_here();
-    };
-    if cursor.peek_word().is_some() || cursor.eat_comma() {
-        return Err(ParseError::unsupported("ALTER TABLE with several changes", cursor.pos()));
-    }
-    let add = AddPrimaryKey { table: of.table, if_exists, name, columns, pos };
-    Ok(Statement::AddPrimaryKey(add))
 }
 
 fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
@@ -167,18 +149,14 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     Ok(Statement::Relocate(Relocate { from, to, ranges, pos: start }))
 }
 
-/// Parses CANCEL of queries or sessions.
+/// Parses CANCEL of queries, sessions or jobs.
 pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    let start = cursor.pos();
     let (kind, many) = match cursor.peek_nth_word(1).as_deref() {
         Some("QUERY") => (CancelKind::Query, false),
         Some("QUERIES") => (CancelKind::Query, true),
         Some("SESSION") => (CancelKind::Session, false),
         Some("SESSIONS") => (CancelKind::Session, true),
-        _ => {
-            cursor.skip_rest();
-            return Err(ParseError::unsupported("CANCEL", start));
-        }
+        _ => return control_jobs(cursor, JobCommand::Cancel),
     };
     cursor.next();
     cursor.next();
@@ -186,6 +164,31 @@ pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     let ids = if many { CancelIds::Query(rows(cursor)?) } else { CancelIds::One(cursor.expr()?) };
     Ok(Statement::Cancel(Cancel { kind, if_exists, ids, pos }))
+}
+
+/// Parses PAUSE, RESUME or CANCEL of jobs. Any other kind of object is unsupported.
+pub(super) fn control_jobs(cursor: &mut Cursor<'_>, command: JobCommand) -> Result<Statement> {
+    let start = cursor.pos();
+    let verb = cursor.peek_word().unwrap_or_default();
+    cursor.next();
+    let many = cursor.eat_word("JOBS");
+    if !many && !cursor.eat_word("JOB") {
+        let Some(object) = cursor.peek_word() else { return cursor.syntax_here() };
+        return Err(ParseError::unsupported(format!("{verb} {object}"), start));
+    }
+    let pos = cursor.pos();
+    if many && cursor.eat_word("FOR") {
+        return Err(ParseError::unsupported(format!("{verb} JOBS FOR SCHEDULES"), pos));
+    }
+    let ids = if many {
+        CancelIds::Query(rows(cursor)?)
+    } else {
+        CancelIds::One(prepass::expression(cursor)?)
+    };
+    if command == JobCommand::Pause && cursor.eat_words(&["WITH", "REASON"]) {
+        return Err(ParseError::unsupported("PAUSE JOB ... WITH REASON", start));
+    }
+    Ok(Statement::ControlJobs(ControlJobs { command, ids, pos }))
 }
 
 /// Parses the remaining tokens as a query.

@@ -1,14 +1,10 @@
 //! Parsing of CREATE statements.
 
-use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use super::{partition, unsupported};
-use crate::ast::{
-    ColumnDef, CreateDatabase, CreateTable, ForeignKey, Ident, IndexColumn, Maintenance, Pos,
-    Statement, TableConstraint,
-};
+use super::{column, constraint, index, partition, sequence, unsupported};
+use crate::ast::{CreateDatabase, CreateTable, IndexKind, Maintenance, Statement, TableConstraint};
 use crate::convert::{Result, unsupported_feature};
 use crate::error::ParseError;
 
@@ -26,9 +22,21 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
         cursor.skip_rest();
         return Ok(Statement::Maintenance(Maintenance::CreateExtension));
     }
-    for words in [&["TEMP", "TABLE"], &["TEMPORARY", "TABLE"]] {
-        if cursor.eat_words(words) {
+    if cursor.eat_word("INDEX") {
+        return index::create_index(cursor, IndexKind::NonUnique, start);
+    }
+    if cursor.eat_words(&["UNIQUE", "INDEX"]) {
+        return index::create_index(cursor, IndexKind::Unique, start);
+    }
+    if cursor.eat_word("SEQUENCE") || cursor.eat_words(&["UNLOGGED", "SEQUENCE"]) {
+        return sequence::create_sequence(cursor);
+    }
+    for temporary in ["TEMP", "TEMPORARY"] {
+        if cursor.eat_words(&[temporary, "TABLE"]) {
             return Err(ParseError::unsupported("temporary tables", start));
+        }
+        if cursor.eat_words(&[temporary, "SEQUENCE"]) {
+            return Err(ParseError::unsupported("temporary sequences", start));
         }
     }
     if cursor.eat_words(&["UNLOGGED", "TABLE"]) {
@@ -76,28 +84,20 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
     // kind of element only if no type follows.
     let second = cursor.peek_nth_word(1);
     match cursor.peek_word().as_deref() {
-        Some("CONSTRAINT") => {
-            cursor.next();
-            let name = cursor.ident()?;
-            let constraint = constraint(cursor, Some(name))?;
-            table.constraints.push(constraint);
-            return Ok(());
-        }
-        Some("PRIMARY" | "UNIQUE" | "CHECK" | "FOREIGN") => {
-            let constraint = constraint(cursor, None)?;
+        Some("CONSTRAINT" | "PRIMARY" | "UNIQUE" | "CHECK" | "FOREIGN") => {
+            // NOT VALID has no effect, because a new table has no rows to validate.
+            let (constraint, _) = constraint::table_constraint(cursor)?;
             table.constraints.push(constraint);
             return Ok(());
         }
         Some("INDEX") if index_follows(cursor) => {
-            let constraint = index(cursor, false, pos)?;
-            table.constraints.push(constraint);
+            cursor.next();
+            let index = index::inline_index(cursor, IndexKind::NonUnique, pos)?;
+            table.constraints.push(TableConstraint::Index(index));
             return Ok(());
         }
         Some("INVERTED") if second.as_deref() == Some("INDEX") => {
-            cursor.next();
-            let constraint = index(cursor, true, pos)?;
-            table.constraints.push(constraint);
-            return Ok(());
+            return Err(ParseError::unsupported("inverted indexes", pos));
         }
         Some("FAMILY") if index_follows(cursor) => {
             cursor.next();
@@ -112,228 +112,18 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
         Some("EXCLUDE") => return Err(ParseError::unsupported("exclusion constraints", pos)),
         _ => {}
     }
-    let column = column(cursor)?;
+    let column = column::column(cursor)?;
     table.columns.push(column);
     Ok(())
 }
 
-/// Whether `INDEX (` or `INDEX name (` is next, where `name` is not a type that takes a length.
+/// Whether `INDEX (` or `INDEX name (` is next, and not a column with a type such as `char(3)`.
 fn index_follows(cursor: &Cursor<'_>) -> bool {
-    const TYPES_WITH_LENGTH: [&str; 9] =
-        ["VARCHAR", "CHAR", "CHARACTER", "STRING", "DECIMAL", "NUMERIC", "DEC", "BIT", "VARBIT"];
-    match cursor.peek_nth(1) {
-        Token::LParen => true,
-        Token::Word(word) => {
-            *cursor.peek_nth(2) == Token::LParen
-                && !TYPES_WITH_LENGTH.iter().any(|name| word.value.eq_ignore_ascii_case(name))
-        }
+    match (cursor.peek_nth(1), cursor.peek_nth(2)) {
+        (Token::LParen, _) => true,
+        (Token::Word(_), Token::LParen) => !matches!(cursor.peek_nth(3), Token::Number(..)),
         _ => false,
     }
-}
-
-fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
-    cursor.check_name()?;
-    let name = cursor.library(Parser::parse_identifier)?;
-    if matches!(cursor.peek_nth(0), Token::Comma | Token::RParen | Token::EOF) {
-        return cursor.syntax_here();
-    }
-    let ty = cursor.library(Parser::parse_data_type)?;
-    let mut column = cursor.converter.column_start(name, ty)?;
-    loop {
-        let pos = cursor.pos();
-        let constraint = if cursor.eat_word("CONSTRAINT") { Some(cursor.ident()?) } else { None };
-        if cursor.eat_words(&["NOT", "VISIBLE"]) {
-            column.hidden = true;
-            continue;
-        }
-        if cursor.peek_word().as_deref() == Some("AS") {
-            computed(cursor)?;
-            column.unsupported.push(unsupported_feature("computed columns", pos));
-            continue;
-        }
-        if cursor.eat_words(&["PRIMARY", "KEY"]) {
-            if cursor.eat_words(&["USING", "HASH"]) {
-                return Err(ParseError::unsupported("hash-sharded indexes", pos));
-            }
-            deferrable(cursor)?;
-            if column.primary_key.is_some() {
-                return cursor.syntax_here();
-            }
-            column.primary_key = Some(constraint);
-            continue;
-        }
-        for words in
-            [&["CREATE", "FAMILY"][..], &["CREATE", "IF", "NOT", "EXISTS", "FAMILY"], &["FAMILY"]]
-        {
-            if cursor.eat_words(words) {
-                return Err(ParseError::unsupported("column families", pos));
-            }
-        }
-        // The library would accept these options of other dialects.
-        if matches!(
-            cursor.peek_word().as_deref(),
-            Some("COMMENT" | "AUTO_INCREMENT" | "AUTOINCREMENT")
-        ) {
-            return cursor.syntax_here();
-        }
-        match cursor.library(Parser::parse_optional_column_option)? {
-            Some(option) => {
-                cursor.converter.column_option(&mut column, constraint, option, pos)?;
-            }
-            None if constraint.is_some() => return cursor.syntax_here(),
-            None => return Ok(column),
-        }
-    }
-}
-
-/// Parses `AS (expr) STORED | VIRTUAL`.
-fn computed(cursor: &mut Cursor<'_>) -> Result<()> {
-    cursor.expect_word("AS")?;
-    cursor.expect_open_paren()?;
-    cursor.expr()?;
-    cursor.expect_close_paren()?;
-    if cursor.eat_word("STORED") || cursor.eat_word("VIRTUAL") {
-        Ok(())
-    } else {
-        cursor.syntax_here()
-    }
-}
-
-/// Parses `[NOT] DEFERRABLE` and `INITIALLY ...`. Only immediate constraints are supported.
-fn deferrable(cursor: &mut Cursor<'_>) -> Result<()> {
-    let pos = cursor.pos();
-    if cursor.eat_word("DEFERRABLE") {
-        return Err(ParseError::unsupported("deferrable constraints", pos));
-    }
-    cursor.eat_words(&["NOT", "DEFERRABLE"]);
-    cursor.eat_words(&["INITIALLY", "IMMEDIATE"]);
-    Ok(())
-}
-
-/// Parses a table constraint, in CREATE TABLE or after ALTER TABLE ADD.
-pub(super) fn constraint(cursor: &mut Cursor<'_>, name: Option<Ident>) -> Result<TableConstraint> {
-    let pos = cursor.pos();
-    if cursor.eat_words(&["PRIMARY", "KEY"]) {
-        let columns = index_columns(cursor)?;
-        index_options(cursor)?;
-        deferrable(cursor)?;
-        return Ok(TableConstraint::PrimaryKey { name, columns, pos });
-    }
-    if cursor.eat_word("UNIQUE") {
-        let mut name = name;
-        if cursor.eat_word("INDEX") && !cursor.at_open_paren() {
-            name = Some(cursor.ident()?);
-        }
-        let columns = index_columns(cursor)?;
-        index_options(cursor)?;
-        deferrable(cursor)?;
-        return Ok(TableConstraint::Unique { name, columns, pos });
-    }
-    if cursor.eat_word("CHECK") {
-        cursor.expect_open_paren()?;
-        let expr = cursor.expr()?;
-        cursor.expect_close_paren()?;
-        return Ok(TableConstraint::Check { name, expr, pos });
-    }
-    if cursor.eat_words(&["FOREIGN", "KEY"]) {
-        let columns = cursor.paren_idents()?;
-        cursor.expect_word("REFERENCES")?;
-        let table = cursor.object_name()?;
-        let referenced = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
-        foreign_key_options(cursor)?;
-        let key = ForeignKey { name, columns, table, referenced, pos };
-        return Ok(TableConstraint::ForeignKey(key));
-    }
-    if cursor.eat_word("EXCLUDE") {
-        return Err(ParseError::unsupported("exclusion constraints", pos));
-    }
-    cursor.syntax_here()
-}
-
-/// Skips `MATCH ...`, `ON DELETE ...`, `ON UPDATE ...` and `[NOT] DEFERRABLE`.
-fn foreign_key_options(cursor: &mut Cursor<'_>) -> Result<()> {
-    loop {
-        if cursor.eat_word("MATCH") {
-            cursor.any_ident()?;
-        } else if cursor.eat_words(&["ON", "DELETE"]) || cursor.eat_words(&["ON", "UPDATE"]) {
-            let known = cursor.eat_word("CASCADE")
-                || cursor.eat_word("RESTRICT")
-                || cursor.eat_words(&["NO", "ACTION"])
-                || cursor.eat_words(&["SET", "NULL"])
-                || cursor.eat_words(&["SET", "DEFAULT"]);
-            if !known {
-                return cursor.syntax_here();
-            }
-        } else {
-            return deferrable(cursor);
-        }
-    }
-}
-
-fn index(cursor: &mut Cursor<'_>, inverted: bool, pos: Pos) -> Result<TableConstraint> {
-    cursor.expect_word("INDEX")?;
-    let name = if cursor.at_open_paren() { None } else { Some(cursor.ident()?) };
-    let columns = index_columns(cursor)?;
-    index_options(cursor)?;
-    Ok(TableConstraint::Index { name, columns, inverted, pos })
-}
-
-fn index_columns(cursor: &mut Cursor<'_>) -> Result<Vec<IndexColumn>> {
-    cursor.expect_open_paren()?;
-    let mut columns = Vec::new();
-    loop {
-        let expr = cursor.expr()?;
-        let descending = cursor.eat_word("DESC");
-        if !descending {
-            cursor.eat_word("ASC");
-        }
-        columns.push(IndexColumn { expr, descending });
-        if !cursor.eat_comma() {
-            break;
-        }
-    }
-    cursor.expect_close_paren()?;
-    Ok(columns)
-}
-
-/// Parses the options of a key or index, and rejects those that would change its meaning.
-fn index_options(cursor: &mut Cursor<'_>) -> Result<()> {
-    loop {
-        let pos = cursor.pos();
-        if cursor.eat_words(&["USING", "HASH"]) {
-            return Err(ParseError::unsupported("hash-sharded indexes", pos));
-        } else if cursor.eat_word("STORING")
-            || cursor.eat_word("COVERING")
-            || cursor.eat_word("INCLUDE")
-        {
-            return Err(ParseError::unsupported("indexes that store columns", pos));
-        } else if cursor.peek_word().as_deref() == Some("PARTITION") {
-            return Err(ParseError::unsupported("PARTITION BY", pos));
-        } else if cursor.eat_words(&["NOT", "VISIBLE"]) || cursor.eat_word("VISIBLE") {
-            continue;
-        } else if cursor.eat_word("WITH") {
-            storage_parameters(cursor)?;
-        } else if cursor.eat_word("WHERE") {
-            return Err(ParseError::unsupported("partial indexes", pos));
-        } else {
-            return Ok(());
-        }
-    }
-}
-
-/// Parses and discards `(name = value, ...)`. Storage parameters do not affect semantics.
-fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<()> {
-    cursor.expect_open_paren()?;
-    loop {
-        cursor.dotted_name()?;
-        if cursor.eat_equals() {
-            cursor.expr()?;
-        }
-        if !cursor.eat_comma() {
-            break;
-        }
-    }
-    cursor.expect_close_paren()
 }
 
 /// Parses the clauses after the closing parenthesis of a CREATE TABLE.
@@ -344,7 +134,7 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
             None => return cursor.expect_end(),
             Some("WITH") => {
                 cursor.next();
-                storage_parameters(cursor)?;
+                index::storage_parameters(cursor)?;
             }
             Some("PARTITION") if table.partition_by.is_none() => {
                 table.partition_by = partition::partition_by(cursor)?;

@@ -1,11 +1,13 @@
 //! A cursor over one statement's tokens, shared by our own parsers and the library's.
 
+use std::num::IntErrorKind;
+
 use sqlparser::ast as sp;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::library_error;
-use crate::ast::{Expr, Ident, ObjectName, Pos, TableOrIndex};
+use crate::ast::{DropBehavior, Expr, Ident, ObjectName, Pos, TableOrIndex};
 use crate::convert::{Converter, Result, is_reserved};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{DIALECT, Source, bare_word, is_word};
@@ -183,12 +185,10 @@ impl<'a> Cursor<'a> {
         Err(library_error::syntax_at(self.source, self.token()))
     }
 
-    /// Fails unless the next token is a name other than a reserved word.
-    pub(crate) fn check_name(&self) -> Result<()> {
-        match &self.token().token {
-            Token::Word(word) if word.quote_style.is_some() || !is_reserved(&word.value) => Ok(()),
-            _ => self.syntax_here(),
-        }
+    /// Whether a name other than a reserved word is next.
+    pub(crate) fn at_name(&self) -> bool {
+        matches!(&self.token().token, Token::Word(word)
+            if word.quote_style.is_some() || !is_reserved(&word.value))
     }
 
     /// Parses one name that may not be a reserved word.
@@ -227,24 +227,37 @@ impl<'a> Cursor<'a> {
         Ok(ObjectName { parts })
     }
 
+    /// Parses one or more items separated by commas.
+    pub(crate) fn comma_separated<T>(
+        &mut self,
+        item: impl Fn(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        let mut items = vec![item(self)?];
+        while self.eat_comma() {
+            items.push(item(self)?);
+        }
+        Ok(items)
+    }
+
+    /// Parses `(item, ...)`.
+    pub(crate) fn parenthesized<T>(
+        &mut self,
+        item: impl Fn(&mut Self) -> Result<T>,
+    ) -> Result<Vec<T>> {
+        self.expect_open_paren()?;
+        let items = self.comma_separated(item)?;
+        self.expect_close_paren()?;
+        Ok(items)
+    }
+
     /// Parses names separated by commas.
     pub(crate) fn object_names(&mut self) -> Result<Vec<ObjectName>> {
-        let mut names = vec![self.object_name()?];
-        while self.eat_comma() {
-            names.push(self.object_name()?);
-        }
-        Ok(names)
+        self.comma_separated(Self::object_name)
     }
 
     /// Parses `(a, b, ...)`.
     pub(crate) fn paren_idents(&mut self) -> Result<Vec<Ident>> {
-        self.expect_open_paren()?;
-        let mut idents = vec![self.ident()?];
-        while self.eat_comma() {
-            idents.push(self.ident()?);
-        }
-        self.expect_close_paren()?;
-        Ok(idents)
+        self.parenthesized(Self::ident)
     }
 
     /// Parses `t` or `t@i`.
@@ -256,13 +269,38 @@ impl<'a> Cursor<'a> {
 
     /// Parses `(value, ...)`.
     pub(crate) fn paren_exprs(&mut self) -> Result<Vec<Expr>> {
-        self.expect_open_paren()?;
-        let mut values = vec![self.expr()?];
-        while self.eat_comma() {
-            values.push(self.expr()?);
+        self.parenthesized(Self::expr)
+    }
+
+    /// Parses an optional `CASCADE` or `RESTRICT`.
+    pub(crate) fn drop_behavior(&mut self) -> DropBehavior {
+        if self.eat_word("CASCADE") {
+            DropBehavior::Cascade
+        } else if self.eat_word("RESTRICT") {
+            DropBehavior::Restrict
+        } else {
+            DropBehavior::Default
         }
-        self.expect_close_paren()?;
-        Ok(values)
+    }
+
+    /// Parses a 64-bit integer with an optional sign.
+    pub(crate) fn integer(&mut self) -> Result<i64> {
+        let pos = self.pos();
+        let negative = !self.eat(&Token::Plus) && self.eat(&Token::Minus);
+        let Token::Number(digits, false) = &self.token().token else { return self.syntax_here() };
+        // The sign is parsed with the digits, because the magnitude of `i64::MIN` does not fit.
+        let text = format!("{}{digits}", if negative { "-" } else { "" });
+        self.next();
+        text.parse::<i64>().map_err(|error| match error.kind() {
+            IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => {
+                let message = format!("value \"{text}\" is out of range for type bigint");
+                ParseError::new(ParseErrorKind::NumberOutOfRange, message, pos)
+            }
+            _ => {
+                let message = format!("invalid input syntax for type bigint: \"{text}\"");
+                ParseError::new(ParseErrorKind::InvalidText, message, pos)
+            }
+        })
     }
 
     /// Parses one expression.

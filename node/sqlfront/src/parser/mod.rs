@@ -1,23 +1,30 @@
 //! The statement parser, which dispatches on the first keywords of each statement.
 
 mod alter;
+mod alter_table;
+mod column;
+mod constraint;
 mod copy;
 mod create;
 mod cursor;
+mod index;
+mod insert;
 mod library_error;
 mod partition;
 mod prepass;
 pub(crate) mod scanner;
 mod select_list;
+mod sequence;
 mod session;
 mod show;
 mod unsupported;
 mod zone;
 
 use cursor::Cursor;
+use sqlparser::tokenizer::Token;
 
 use crate::ast::{
-    DropBehavior, DropDatabase, DropTable, Explain, Expr, Maintenance, Statement, Truncate,
+    DropDatabase, DropTable, Explain, Expr, JobCommand, Maintenance, Statement, Truncate,
     Unsupported,
 };
 use crate::convert::Result;
@@ -125,6 +132,8 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
         None if cursor.at_open_paren() => return prepass::delegate(cursor),
         Some("ALTER") => alter::alter(cursor)?,
         Some("CANCEL") => alter::cancel(cursor)?,
+        Some("PAUSE") => alter::control_jobs(cursor, JobCommand::Pause)?,
+        Some("RESUME") => alter::control_jobs(cursor, JobCommand::Resume)?,
         Some("COPY") => copy::copy(cursor)?,
         Some("CREATE") => create::create(cursor)?,
         Some("DROP") => drop_object(cursor)?,
@@ -135,7 +144,8 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
             "SET" | "RESET" | "USE" | "BEGIN" | "START" | "COMMIT" | "END" | "ROLLBACK" | "ABORT"
             | "SAVEPOINT" | "RELEASE" | "DISCARD" | "DEALLOCATE",
         ) => session::session(cursor)?,
-        Some("VACUUM" | "ANALYZE" | "ANALYSE" | "REINDEX" | "CLUSTER" | "CHECKPOINT") => {
+        Some("ANALYZE" | "ANALYSE") => analyze(cursor)?,
+        Some("VACUUM" | "REINDEX" | "CLUSTER" | "CHECKPOINT") => {
             return Ok(maintenance(cursor));
         }
         _ => return unsupported::unsupported(cursor),
@@ -150,11 +160,36 @@ fn maintenance(cursor: &mut Cursor<'_>) -> Statement {
         Some("VACUUM") => Maintenance::Vacuum,
         Some("REINDEX") => Maintenance::Reindex,
         Some("CLUSTER") => Maintenance::Cluster,
-        Some("CHECKPOINT") => Maintenance::Checkpoint,
-        _ => Maintenance::Analyze,
+        _ => Maintenance::Checkpoint,
     };
     cursor.skip_rest();
     Statement::Maintenance(command)
+}
+
+/// Parses ANALYZE, and ignores its options and column lists.
+fn analyze(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.next();
+    cursor.eat_word("VERBOSE");
+    if cursor.at_open_paren() {
+        cursor.parenthesized(|cursor| {
+            cursor.any_ident()?;
+            if !matches!(cursor.peek_nth(0), Token::Comma | Token::RParen) {
+                cursor.setting_text()?;
+            }
+            Ok(())
+        })?;
+    }
+    if cursor.at_end() {
+        return Ok(Statement::Analyze(Vec::new()));
+    }
+    let tables = cursor.comma_separated(|cursor| {
+        let table = cursor.object_name()?;
+        if cursor.at_open_paren() {
+            cursor.paren_idents()?;
+        }
+        Ok(table)
+    })?;
+    Ok(Statement::Analyze(tables))
 }
 
 fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -163,26 +198,22 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_word("DATABASE") {
         let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
         let name = cursor.ident()?;
-        let behavior = drop_behavior(cursor);
+        let behavior = cursor.drop_behavior();
         return Ok(Statement::DropDatabase(DropDatabase { name, if_exists, behavior }));
     }
     if cursor.eat_word("TABLE") {
         let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
         let names = cursor.object_names()?;
-        let behavior = drop_behavior(cursor);
+        let behavior = cursor.drop_behavior();
         return Ok(Statement::DropTable(DropTable { names, if_exists, behavior }));
     }
-    unsupported::object_command(cursor, "DROP", start)
-}
-
-fn drop_behavior(cursor: &mut Cursor<'_>) -> DropBehavior {
-    if cursor.eat_word("CASCADE") {
-        DropBehavior::Cascade
-    } else if cursor.eat_word("RESTRICT") {
-        DropBehavior::Restrict
-    } else {
-        DropBehavior::Default
+    if cursor.eat_word("INDEX") {
+        return index::drop_index(cursor);
     }
+    if cursor.eat_word("SEQUENCE") {
+        return sequence::drop_sequence(cursor);
+    }
+    unsupported::object_command(cursor, "DROP", start)
 }
 
 fn truncate(cursor: &mut Cursor<'_>) -> Result<Statement> {
@@ -194,7 +225,7 @@ fn truncate(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if !restart_identity {
         cursor.eat_words(&["CONTINUE", "IDENTITY"]);
     }
-    let behavior = drop_behavior(cursor);
+    let behavior = cursor.drop_behavior();
     Ok(Statement::Truncate(Truncate { names, restart_identity, behavior }))
 }
 

@@ -11,7 +11,7 @@ use crate::error::ParseError;
 /// Parses the clause from `PARTITION` on; `None` for `PARTITION BY NOTHING`.
 pub(super) fn partition_by(cursor: &mut Cursor<'_>) -> Result<Option<PartitionBy>> {
     cursor.expect_word("PARTITION")?;
-    // ALL extends the clause to every index, and the primary index is the only one.
+    // ALL extends the clause to every index, but only the primary index can be partitioned.
     cursor.eat_word("ALL");
     level(cursor, 0)
 }
@@ -37,7 +37,7 @@ fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
         // PostgreSQL's form, in which each partition is a table.
         return Err(ParseError::unsupported("PARTITION BY without a list of partitions", pos));
     }
-    let partitions = parenthesized(cursor, |cursor| {
+    let partitions = cursor.parenthesized(|cursor| {
         cursor.expect_word("PARTITION")?;
         let name = cursor.any_ident()?;
         cursor.expect_word("VALUES")?;
@@ -51,8 +51,8 @@ fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
 
 fn list(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
     cursor.expect_word("IN")?;
-    let tuples = parenthesized(cursor, |cursor| {
-        if tuple_follows(cursor) { parenthesized(cursor, value) } else { Ok(vec![value(cursor)?]) }
+    let tuples = cursor.parenthesized(|cursor| {
+        if tuple_follows(cursor) { cursor.parenthesized(value) } else { Ok(vec![value(cursor)?]) }
     })?;
     Ok(PartitionValues::List(tuples))
 }
@@ -79,9 +79,9 @@ fn tuple_follows(cursor: &Cursor<'_>) -> bool {
 
 fn range(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
     cursor.expect_word("FROM")?;
-    let from = parenthesized(cursor, value)?;
+    let from = cursor.parenthesized(value)?;
     cursor.expect_word("TO")?;
-    Ok(PartitionValues::Range([from, parenthesized(cursor, value)?]))
+    Ok(PartitionValues::Range([from, cursor.parenthesized(value)?]))
 }
 
 fn value(cursor: &mut Cursor<'_>) -> Result<PartitionValue> {
@@ -93,18 +93,4 @@ fn value(cursor: &mut Cursor<'_>) -> Result<PartitionValue> {
     };
     cursor.next();
     Ok(keyword)
-}
-
-/// Parses `(item, ...)`.
-fn parenthesized<T>(
-    cursor: &mut Cursor<'_>,
-    item: impl Fn(&mut Cursor<'_>) -> Result<T>,
-) -> Result<Vec<T>> {
-    cursor.expect_open_paren()?;
-    let mut items = vec![item(cursor)?];
-    while cursor.eat_comma() {
-        items.push(item(cursor)?);
-    }
-    cursor.expect_close_paren()?;
-    Ok(items)
 }

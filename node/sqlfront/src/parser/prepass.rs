@@ -1,4 +1,4 @@
-//! The pre-pass: removes CockroachDB's syntax from the tokens, so that the library can parse them.
+//! The pre-pass: removes the syntax that the library does not know, mostly CockroachDB's.
 //!
 //! | written | becomes | recorded as |
 //! |---|---|---|
@@ -9,6 +9,8 @@
 //! | `[SHOW ...]` in FROM | `"show"` | `TableExpr::Show` |
 //! | `AS OF SYSTEM TIME e` | nothing | `Query::as_of` |
 //! | `FOR NO KEY UPDATE OF t NOWAIT` and similar | `FOR UPDATE OF "n"` | `Query::locking[n]` |
+//! | `OVERRIDING SYSTEM VALUE`, `OVERRIDING USER VALUE` | nothing | `Insert::overriding` |
+//! | `ON CONFLICT (e, ...) WHERE p` | `ON CONFLICT ("target")` | `OnConflict::target` |
 
 use std::collections::HashMap;
 
@@ -16,7 +18,10 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use crate::ast::{Expr, Ident, LockStrength, LockWait, Locking, Show, Statement};
+use super::insert;
+use crate::ast::{
+    ConflictTarget, Expr, Ident, LockStrength, LockWait, Locking, Overriding, Show, Statement,
+};
 use crate::convert::{Result, too_deep};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{Source, is_word};
@@ -76,9 +81,9 @@ pub(crate) fn check_depth(source: &Source<'_>, tokens: &[TokenWithSpan]) -> Resu
 
 /// Rewrites and parses the statement at the cursor.
 pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
-    let rewrite = Rewrite::run(cursor.source(), cursor.take_rest())?;
+    let mut rewrite = Rewrite::run(cursor.source(), cursor.take_rest())?;
     let head = rewrite.tokens.first().map(|token| token.token.clone());
-    let as_of = match rewrite.as_of {
+    let as_of = match rewrite.as_of.take() {
         None => None,
         Some(tokens) => {
             cursor.replace(tokens);
@@ -87,11 +92,8 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
             Some(expr)
         }
     };
-    cursor.replace(super::select_list::insert_end_markers(rewrite.tokens));
-    cursor.converter.placeholders = cursor.converter.placeholders.max(rewrite.placeholders);
-    cursor.converter.index_hints = rewrite.index_hints;
-    cursor.converter.locking = rewrite.locking;
-    cursor.converter.shows = rewrite.shows;
+    let upsert = rewrite.upsert;
+    rewrite.install(cursor);
     let is = |word| head.as_ref().is_some_and(|head| is_word(head, word));
     let statement = if is("INSERT") || is("UPDATE") || is("DELETE") {
         cursor.library(Parser::parse_statement)?
@@ -100,6 +102,26 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
     };
     cursor.expect_end()?;
     let mut statement = Statement::from(cursor.converter.statement(statement)?);
+    check_sources_consumed(cursor)?;
+    finish(&mut statement, upsert, as_of)?;
+    Ok(statement)
+}
+
+/// Rewrites the remaining tokens and parses one expression, whose subqueries may read `[SHOW ...]`.
+pub(super) fn expression(cursor: &mut Cursor<'_>) -> Result<Expr> {
+    let pos = cursor.pos();
+    let rewrite = Rewrite::run(cursor.source(), cursor.take_rest())?;
+    if rewrite.as_of.is_some() {
+        return Err(ParseError::unsupported("AS OF SYSTEM TIME in an expression", pos));
+    }
+    rewrite.install(cursor);
+    let expr = cursor.expr()?;
+    check_sources_consumed(cursor)?;
+    Ok(expr)
+}
+
+/// Fails if an index hint or a `[SHOW ...]` was written where no table belongs.
+fn check_sources_consumed(cursor: &Cursor<'_>) -> Result<()> {
     if let Some(hint) = cursor.converter.index_hints.values().next() {
         return Err(ParseError::new(
             ParseErrorKind::Syntax,
@@ -113,8 +135,7 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
             crate::ast::Pos::UNKNOWN,
         ));
     }
-    finish(&mut statement, rewrite.upsert, as_of)?;
-    Ok(statement)
+    Ok(())
 }
 
 /// Adds the clauses that the pre-pass removed to the converted tree.
@@ -149,7 +170,9 @@ struct Rewrite {
     index_hints: HashMap<Location, Ident>,
     locking: Vec<Locking>,
     shows: HashMap<Location, Show>,
-    /// The highest placeholder in `shows`.
+    overriding: HashMap<Location, Overriding>,
+    conflict_targets: HashMap<Location, ConflictTarget>,
+    /// The highest placeholder in `shows` and `conflict_targets`.
     placeholders: u16,
     as_of: Option<Vec<TokenWithSpan>>,
 }
@@ -162,6 +185,8 @@ impl Rewrite {
             index_hints: HashMap::new(),
             locking: Vec::new(),
             shows: HashMap::new(),
+            overriding: HashMap::new(),
+            conflict_targets: HashMap::new(),
             placeholders: 0,
             as_of: None,
         };
@@ -171,6 +196,17 @@ impl Rewrite {
             at += rewrite.step(source, token, rest)?;
         }
         Ok(rewrite)
+    }
+
+    /// Gives the tokens to the cursor, and the removed clauses to its converter.
+    fn install(self, cursor: &mut Cursor<'_>) {
+        cursor.replace(super::select_list::insert_end_markers(self.tokens));
+        cursor.converter.placeholders = cursor.converter.placeholders.max(self.placeholders);
+        cursor.converter.index_hints = self.index_hints;
+        cursor.converter.locking = self.locking;
+        cursor.converter.shows = self.shows;
+        cursor.converter.overriding = self.overriding;
+        cursor.converter.conflict_targets = self.conflict_targets;
     }
 
     /// Rewrites the start of `rest`, and returns the number of tokens consumed.
@@ -204,6 +240,17 @@ impl Rewrite {
             && let Some((strength, used)) = lock_strength(&words)
         {
             return self.locking(source, rest, strength, used);
+        }
+        if words(&["OVERRIDING", "SYSTEM", "VALUE"]) {
+            return self.overriding(source, token, rest, Overriding::SystemValue);
+        }
+        if words(&["OVERRIDING", "USER", "VALUE"]) {
+            return self.overriding(source, token, rest, Overriding::UserValue);
+        }
+        if words(&["ON", "CONFLICT"])
+            && let Some(used) = self.conflict_target(source, rest)?
+        {
+            return Ok(used);
         }
         if words(&["BETWEEN", "SYMMETRIC"]) {
             return Err(ParseError::unsupported("BETWEEN SYMMETRIC", pos));
@@ -252,10 +299,11 @@ impl Rewrite {
         })
     }
 
-    /// Whether the tokens so far end with FROM or JOIN.
+    /// Whether the tokens so far end with FROM or JOIN, apart from the parentheses of a join.
     fn table_expected(&self) -> bool {
         self.tokens
-            .last()
+            .iter()
+            .rfind(|token| token.token != Token::LParen)
             .is_some_and(|last| is_word(&last.token, "FROM") || is_word(&last.token, "JOIN"))
     }
 
@@ -374,6 +422,48 @@ impl Rewrite {
         self.tokens.push(TokenWithSpan { token: number, span: first.span });
         self.locking.push(Locking { strength, of, wait, pos: source.span_pos(first.span) });
         Ok(used)
+    }
+
+    /// Removes and records an OVERRIDING clause, which belongs between an INSERT's columns and its
+    /// query.
+    fn overriding(
+        &mut self,
+        source: &Source<'_>,
+        first: &TokenWithSpan,
+        rest: &[TokenWithSpan],
+        overriding: Overriding,
+    ) -> Result<usize> {
+        const LENGTH: usize = 3;
+        let Some(insert) = insert::head_location(&self.tokens) else {
+            return Err(super::library_error::syntax_at(source, first));
+        };
+        let after = rest.get(LENGTH..).unwrap_or_default();
+        if !insert::starts_query(after) {
+            return Cursor::new(source, after.to_vec()).syntax_here();
+        }
+        self.overriding.insert(insert, overriding);
+        Ok(LENGTH)
+    }
+
+    /// Records the parenthesised target of an ON CONFLICT with its predicate, and replaces them
+    /// with a stand-in column. Returns the number of tokens consumed, if there is such a target.
+    fn conflict_target(
+        &mut self,
+        source: &Source<'_>,
+        rest: &[TokenWithSpan],
+    ) -> Result<Option<usize>> {
+        let Some((keywords, after)) = rest.split_first_chunk::<2>() else { return Ok(None) };
+        let Some(open) = after.first().filter(|token| token.token == Token::LParen) else {
+            return Ok(None);
+        };
+        let Some(end) = insert::conflict_target_end(after) else { return Ok(None) };
+        let mut cursor = Cursor::new(source, after.get(..=end).unwrap_or_default().to_vec());
+        self.conflict_targets.insert(open.span.start, insert::conflict_target(&mut cursor)?);
+        self.placeholders = self.placeholders.max(cursor.placeholders());
+        self.tokens.extend_from_slice(keywords);
+        let stand_in = [Token::LParen, Token::make_word("target", Some('"')), Token::RParen];
+        self.tokens.extend(stand_in.map(|token| TokenWithSpan { token, span: open.span }));
+        Ok(Some(keywords.len() + end))
     }
 
     /// Removes and records `AS OF SYSTEM TIME expr`. A trial parse finds the expression's end.

@@ -2,10 +2,11 @@
 
 use sqlparser::tokenizer::Token;
 
+use super::constraint;
 use super::cursor::Cursor;
 use crate::ast::{
-    BeginMode, DiscardTarget, Expr, IsolationLevel, Literal, Pos, SetScope, SetValue, Statement,
-    TransactionModes,
+    BeginMode, DiscardTarget, Expr, IsolationLevel, Literal, Pos, SetConstraints,
+    SetDatabaseDefault, SetScope, SetValue, Statement, TransactionModes,
 };
 use crate::convert::Result;
 use crate::error::ParseError;
@@ -165,6 +166,11 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.eat_words(&["SESSION", "CHARACTERISTICS", "AS", "TRANSACTION"]) {
         return Ok(Statement::SetSessionCharacteristics(modes(cursor)?));
     }
+    if !assignment_at(cursor, 1) && cursor.eat_word("CONSTRAINTS") {
+        let names = if cursor.eat_word("ALL") { Vec::new() } else { cursor.object_names()? };
+        let deferred = constraint::is_deferred(cursor)?;
+        return Ok(Statement::SetConstraints(SetConstraints { names, deferred }));
+    }
     let mut scope = SetScope::Session;
     // Before = or TO, the words LOCAL and SESSION are names of variables.
     let after_scope = cursor.peek_nth(1);
@@ -184,11 +190,37 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
         }
         return Ok(Statement::SetTransaction(modes(cursor)?));
     }
-    if cursor.eat_words(&["CONSTRAINTS"]) {
-        return Err(ParseError::unsupported("SET CONSTRAINTS", cursor.pos()));
+    let pos = cursor.pos();
+    let (name, value) = assignment(cursor)?;
+    Ok(Statement::SetVariable { scope, name, value, pos })
+}
+
+/// Parses `ALTER DATABASE name SET ...` or `ALTER DATABASE name RESET ...`.
+pub(super) fn database_default(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.expect_word("ALTER")?;
+    cursor.expect_word("DATABASE")?;
+    let database = cursor.ident()?;
+    let is_set = cursor.eat_word("SET");
+    if !is_set {
+        cursor.expect_word("RESET")?;
     }
     let pos = cursor.pos();
-    let (name, value) = if cursor.eat_words(&["TIME", "ZONE"]) {
+    let (name, value) = if is_set {
+        let (name, value) = assignment(cursor)?;
+        (Some(name), value)
+    } else if cursor.eat_word("ALL") {
+        (None, SetValue::Default)
+    } else {
+        (Some(reset_name(cursor)?), SetValue::Default)
+    };
+    // pg_dump quotes names such as "TimeZone", but variables are not case-sensitive.
+    let name = name.map(|name| name.to_lowercase());
+    Ok(Statement::SetDatabaseDefault(SetDatabaseDefault { database, name, value, pos }))
+}
+
+/// Parses `name = value` or a special form such as `TIME ZONE value`.
+fn assignment(cursor: &mut Cursor<'_>) -> Result<(String, SetValue)> {
+    Ok(if cursor.eat_words(&["TIME", "ZONE"]) {
         let value = if cursor.eat_word("LOCAL") { SetValue::Default } else { set_value(cursor)? };
         ("timezone".to_owned(), value)
     } else if cursor.peek_word().as_deref() == Some("NAMES") && !assignment_at(cursor, 1) {
@@ -205,12 +237,15 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
         ("search_path".to_owned(), set_value(cursor)?)
     } else {
         let name = cursor.dotted_name()?;
+        let pos = cursor.pos();
+        if cursor.eat_words(&["FROM", "CURRENT"]) {
+            return Err(ParseError::unsupported("SET ... FROM CURRENT", pos));
+        }
         if !cursor.eat_equals() {
             cursor.expect_word("TO")?;
         }
         (name, set_value(cursor)?)
-    };
-    Ok(Statement::SetVariable { scope, name, value, pos })
+    })
 }
 
 fn assignment_at(cursor: &Cursor<'_>, offset: usize) -> bool {
@@ -258,7 +293,12 @@ fn reset(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     cursor.eat_word("SESSION");
     let pos: Pos = cursor.pos();
-    let name = if cursor.eat_words(&["TIME", "ZONE"]) {
+    Ok(Statement::ResetVariable { name: reset_name(cursor)?, pos })
+}
+
+/// Parses the variable of a RESET, which may have a special form such as `TIME ZONE`.
+fn reset_name(cursor: &mut Cursor<'_>) -> Result<String> {
+    Ok(if cursor.eat_words(&["TIME", "ZONE"]) {
         "timezone".to_owned()
     } else if cursor.eat_words(&["TRANSACTION", "ISOLATION", "LEVEL"]) {
         "transaction_isolation".to_owned()
@@ -266,6 +306,5 @@ fn reset(cursor: &mut Cursor<'_>) -> Result<Statement> {
         "session_authorization".to_owned()
     } else {
         cursor.dotted_name()?
-    };
-    Ok(Statement::ResetVariable { name, pos })
+    })
 }

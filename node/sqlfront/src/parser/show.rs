@@ -1,5 +1,7 @@
 //! Parsing of SHOW statements.
 
+use sqlparser::tokenizer::Token;
+
 use super::cursor::Cursor;
 use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
 use crate::convert::Result;
@@ -73,6 +75,9 @@ fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
         "ZONE" => zone(cursor),
         "PARTITIONS" => partitions(cursor),
         "REGIONS" => regions(cursor, pos),
+        "JOB" | "JOBS" => jobs(cursor, pos),
+        "SEQUENCES" => sequences(cursor, pos),
+        "STATISTICS" => statistics(cursor, pos),
         "LOCALITY" => {
             cursor.next();
             Ok(Show::Locality)
@@ -117,7 +122,7 @@ fn create(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     }
     // `SHOW CREATE ALL TABLES` and the other kinds of object.
     let kind = cursor.peek_word().unwrap_or_default();
-    let named = cursor.peek_nth(1) != &sqlparser::tokenizer::Token::EOF;
+    let named = cursor.peek_nth(1) != &Token::EOF;
     if named
         && matches!(
             kind.as_str(),
@@ -216,6 +221,47 @@ fn regions(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     Err(ParseError { hint, ..ParseError::unsupported("regions of databases", pos) })
 }
 
+/// Parses `JOBS` or `JOB number`.
+fn jobs(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
+    let many = cursor.eat_word("JOBS");
+    if !many {
+        cursor.expect_word("JOB")?;
+    }
+    let clause = match cursor.peek_word().as_deref() {
+        Some("WHEN") => "WHEN COMPLETE",
+        Some("FOR") if many => "FOR SCHEDULES",
+        _ if cursor.subquery_follows() => "with a query",
+        _ if many => return Ok(Show::Jobs(None)),
+        _ if matches!(cursor.peek_nth(0), Token::Placeholder(_)) => "with a parameter",
+        _ => return Ok(Show::Jobs(Some(cursor.integer()?))),
+    };
+    let object = if many { "JOBS" } else { "JOB" };
+    Err(ParseError::unsupported(format!("SHOW {object} {clause}"), pos))
+}
+
+fn sequences(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
+    cursor.expect_word("SEQUENCES")?;
+    if from(cursor) {
+        return Err(ParseError::unsupported("SHOW SEQUENCES FROM", pos));
+    }
+    Ok(Show::Sequences)
+}
+
+/// Parses `STATISTICS FOR TABLE t`.
+fn statistics(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
+    cursor.expect_word("STATISTICS")?;
+    if cursor.eat_words(&["USING", "JSON"]) {
+        return Err(ParseError::unsupported("SHOW STATISTICS USING JSON", pos));
+    }
+    cursor.expect_word("FOR")?;
+    cursor.expect_word("TABLE")?;
+    let table = cursor.object_name()?;
+    if cursor.eat_word("WITH") {
+        return Err(ParseError::unsupported("SHOW STATISTICS with options", pos));
+    }
+    Ok(Show::Statistics(table))
+}
+
 fn range_options(cursor: &mut Cursor<'_>) -> Result<Vec<String>> {
     const OPTIONS: [&str; 6] = ["DETAILS", "TABLES", "INDEXES", "KEYS", "EXPLAIN", "ZONE"];
     let mut options = Vec::new();
@@ -266,19 +312,15 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
 
 /// Parses SHOW of a session variable, and rejects CockroachDB's unimplemented SHOW forms.
 fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
-    const UNIMPLEMENTED: [&str; 17] = [
+    const UNIMPLEMENTED: [&str; 13] = [
         "SURVIVAL",
-        "JOB",
-        "JOBS",
         "CHANGEFEED",
         "BACKUP",
         "BACKUPS",
         "SCHEDULE",
         "SCHEDULES",
-        "STATISTICS",
         "HISTOGRAM",
         "GRANTS",
-        "SEQUENCES",
         "ENUMS",
         "FUNCTIONS",
         "TRACE",

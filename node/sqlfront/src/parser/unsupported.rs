@@ -5,7 +5,7 @@ use crate::ast::{Pos, Statement, Unsupported};
 use crate::convert::Result;
 
 /// The first keywords of unimplemented PostgreSQL and CockroachDB statements, with optional hints.
-const HEADS: [(&str, Option<&str>); 36] = [
+const HEADS: [(&str, Option<&str>); 34] = [
     ("ALTER", None),
     ("BACKUP", None),
     ("CALL", None),
@@ -26,12 +26,10 @@ const HEADS: [(&str, Option<&str>); 36] = [
     ("MERGE", Some("Use INSERT, UPDATE and DELETE.")),
     ("MOVE", None),
     ("NOTIFY", None),
-    ("PAUSE", None),
     ("PREPARE", Some("Use the extended protocol of your driver to prepare statements.")),
     ("REASSIGN", None),
     ("REFRESH", None),
     ("RESTORE", None),
-    ("RESUME", None),
     ("REVOKE", None),
     ("SCRUB", None),
     ("SECURITY", None),
@@ -149,14 +147,7 @@ pub(super) fn object_command(cursor: &mut Cursor<'_>, verb: &str, pos: Pos) -> R
                 return Ok(alter_statement(object, pos));
             }
             let feature = format!("{verb} {object}");
-            let hint = match (verb, object) {
-                ("CREATE", "INDEX" | "INVERTED INDEX") => Some(
-                    "Tables are read by their primary key; put the columns you search by first."
-                        .to_owned(),
-                ),
-                _ => None,
-            };
-            return Ok(Statement::Unsupported(Unsupported { feature, hint, pos }));
+            return Ok(Statement::Unsupported(Unsupported { feature, hint: None, pos }));
         }
     }
     cursor.syntax_here()

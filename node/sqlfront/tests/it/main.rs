@@ -4,7 +4,7 @@ use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crdb_sqlfront::ast::Statement;
+use crdb_sqlfront::ast::{Expr, Statement};
 use crdb_sqlfront::{ParseErrorKind, parse, parse_expression};
 use test_each_file::test_each_path;
 
@@ -59,6 +59,16 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::Update(_)
         | Statement::Delete(_)
         | Statement::DropTable(_)
+        | Statement::CreateIndex(_)
+        | Statement::DropIndex(_)
+        | Statement::AlterTable(_)
+        | Statement::SetConstraints(_)
+        | Statement::CreateSequence(_)
+        | Statement::AlterSequence(_)
+        | Statement::DropSequence(_)
+        | Statement::SetDatabaseDefault(_)
+        | Statement::ControlJobs(_)
+        | Statement::Analyze(_)
         | Statement::SetVariable { .. }
         | Statement::ResetVariable { .. }
         | Statement::SetClusterSetting { .. }
@@ -82,10 +92,7 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::RollbackToSavepoint(_) => true,
         Statement::CreateTable(create) => {
             create.unsupported.is_empty()
-                && create
-                    .columns
-                    .iter()
-                    .all(|column| column.unsupported.is_empty() && column.constraints.is_empty())
+                && create.columns.iter().all(|column| column.unsupported.is_empty())
         }
         _ => false,
     }
@@ -147,6 +154,11 @@ fn deep_nesting_is_an_error_not_a_crash() {
         around("EXISTS (SELECT ", "1", ")"),
         around("CAST(", "1", " AS int)"),
         "EXPLAIN ".repeat(deep),
+        format!("CREATE INDEX ON t ({}a{})", "f(".repeat(deep), ")".repeat(deep)),
+        format!(
+            "INSERT INTO t VALUES (1) ON CONFLICT (a) WHERE {}b DO NOTHING",
+            "NOT ".repeat(deep)
+        ),
         format!("CREATE TABLE t (a int DEFAULT {}1{})", "(".repeat(deep), ")".repeat(deep)),
     ];
     for sql in statements {
@@ -186,6 +198,25 @@ fn statements_keep_their_text_and_count_parameters() {
 }
 
 #[test]
+fn parameters_in_conflict_targets_and_job_ids_are_counted() {
+    for sql in [
+        "INSERT INTO t VALUES ($1) ON CONFLICT (a) WHERE b > $3 DO UPDATE SET b = $2",
+        "INSERT INTO t VALUES ($1) ON CONFLICT ((a + $3)) DO NOTHING",
+        "PAUSE JOB $3",
+        "CANCEL JOBS VALUES ($3)",
+    ] {
+        assert_eq!(parse(sql).expect(sql)[0].placeholders, 3, "{sql}");
+    }
+}
+
+#[test]
+fn a_parenthesised_column_in_an_index_is_a_column() {
+    let mut parsed = parse("CREATE INDEX ON t ((a), ((b)), (c COLLATE \"C\"))").expect("parses");
+    let Statement::CreateIndex(create) = parsed.remove(0).statement else { panic!("no index") };
+    assert!(create.index.columns.iter().all(|column| matches!(column.expr, Expr::Column(_))));
+}
+
+#[test]
 fn stored_expressions_parse_alone() {
     let expr = parse_expression("unique_rowid() + 1").expect("parses");
     assert_eq!(expr.to_string(), "unique_rowid() + 1");
@@ -202,6 +233,15 @@ proptest::proptest! {
         drop(parse(&sql.join(" ")));
         drop(parse(&sql.concat()));
         drop(parse_expression(&sql.join(" ")));
+        for head in [
+            "CREATE INDEX ON t (",
+            "ALTER TABLE t ADD UNIQUE",
+            "CREATE SEQUENCE s AS",
+            "INSERT INTO t VALUES (1) ON CONFLICT (",
+        ] {
+            drop(parse(&format!("{head} {}", sql.join(" "))));
+        }
+        drop(parse(&format!("{} OVERRIDING USER VALUE VALUES (1)", sql.join(" "))));
     }
 
     /// Any text at all is parsed or refused, never a panic.

@@ -1,0 +1,140 @@
+//! Parsing of CREATE, ALTER and DROP SEQUENCE, and of the options of identity columns.
+
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::Token;
+
+use super::cursor::Cursor;
+use crate::ast::{
+    AlterSequence, ColumnRef, CreateSequence, DropSequence, Identity, Pos, SequenceOptions,
+    Statement,
+};
+use crate::convert::Result;
+use crate::error::{ParseError, ParseErrorKind};
+
+/// The first words of each unimplemented form of ALTER SEQUENCE.
+const UNSUPPORTED_ACTIONS: [&[&str]; 5] =
+    [&["RENAME"], &["OWNER", "TO"], &["SET", "SCHEMA"], &["SET", "LOGGED"], &["SET", "UNLOGGED"]];
+
+/// Parses the rest of a statement after `CREATE SEQUENCE`.
+pub(super) fn create_sequence(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
+    let name = cursor.object_name()?;
+    let mut options = SequenceOptions::default();
+    while !cursor.at_end() {
+        option(cursor, &mut options)?;
+    }
+    Ok(Statement::CreateSequence(Box::new(CreateSequence { name, if_not_exists, options })))
+}
+
+/// Parses the rest of a statement after `ALTER SEQUENCE`.
+pub(super) fn alter_sequence(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
+    let name = cursor.object_name()?;
+    let pos = cursor.pos();
+    if let Some(words) = UNSUPPORTED_ACTIONS.iter().find(|words| cursor.eat_words(words)) {
+        let feature = format!("ALTER SEQUENCE ... {}", words.join(" "));
+        return Err(ParseError::unsupported(feature, pos));
+    }
+    let mut options = SequenceOptions::default();
+    loop {
+        option(cursor, &mut options)?;
+        if cursor.at_end() {
+            return Ok(Statement::AlterSequence(Box::new(AlterSequence {
+                name,
+                if_exists,
+                options,
+            })));
+        }
+    }
+}
+
+/// Parses the rest of a statement after `DROP SEQUENCE`.
+pub(super) fn drop_sequence(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
+    let names = cursor.object_names()?;
+    Ok(Statement::DropSequence(DropSequence { names, if_exists, behavior: cursor.drop_behavior() }))
+}
+
+/// Parses the optional `(options)` after `AS IDENTITY`.
+pub(super) fn identity(cursor: &mut Cursor<'_>, always: bool, pos: Pos) -> Result<Identity> {
+    let mut identity =
+        Identity { always, sequence_name: None, options: SequenceOptions::default(), pos };
+    if !cursor.eat(&Token::LParen) {
+        return Ok(identity);
+    }
+    loop {
+        let pos = cursor.pos();
+        if cursor.eat_words(&["SEQUENCE", "NAME"]) {
+            set_once(&mut identity.sequence_name, cursor.object_name()?, pos)?;
+        } else {
+            option(cursor, &mut identity.options)?;
+        }
+        if cursor.eat(&Token::RParen) {
+            return Ok(identity);
+        }
+    }
+}
+
+/// Parses one option into `options`.
+fn option(cursor: &mut Cursor<'_>, options: &mut SequenceOptions) -> Result<()> {
+    let pos = cursor.pos();
+    if cursor.eat_word("AS") {
+        let ty = cursor.library(Parser::parse_data_type)?;
+        set_once(&mut options.ty, cursor.converter.type_name(ty)?, pos)
+    } else if cursor.eat_word("INCREMENT") {
+        cursor.eat_word("BY");
+        set_once(&mut options.increment, cursor.integer()?, pos)
+    } else if cursor.eat_word("MINVALUE") {
+        set_once(&mut options.min, Some(cursor.integer()?), pos)
+    } else if cursor.eat_words(&["NO", "MINVALUE"]) {
+        set_once(&mut options.min, None, pos)
+    } else if cursor.eat_word("MAXVALUE") {
+        set_once(&mut options.max, Some(cursor.integer()?), pos)
+    } else if cursor.eat_words(&["NO", "MAXVALUE"]) {
+        set_once(&mut options.max, None, pos)
+    } else if cursor.eat_word("START") {
+        cursor.eat_word("WITH");
+        set_once(&mut options.start, cursor.integer()?, pos)
+    } else if cursor.eat_word("RESTART") {
+        let has_value = cursor.eat_word("WITH")
+            || matches!(cursor.peek_nth(0), Token::Number(..) | Token::Plus | Token::Minus);
+        let value = if has_value { Some(cursor.integer()?) } else { None };
+        set_once(&mut options.restart, value, pos)
+    } else if cursor.eat_word("CACHE") {
+        set_once(&mut options.cache, cursor.integer()?, pos)
+    } else if cursor.eat_word("CYCLE") {
+        set_once(&mut options.cycle, true, pos)
+    } else if cursor.eat_words(&["NO", "CYCLE"]) {
+        set_once(&mut options.cycle, false, pos)
+    } else if cursor.eat_words(&["OWNED", "BY"]) {
+        set_once(&mut options.owned_by, owner(cursor)?, pos)
+    } else {
+        cursor.syntax_here()
+    }
+}
+
+fn set_once<T>(option: &mut Option<T>, value: T, pos: Pos) -> Result<()> {
+    if option.replace(value).is_some() {
+        let message = "conflicting or redundant options";
+        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+    }
+    Ok(())
+}
+
+/// Parses `table.column` or `NONE`.
+fn owner(cursor: &mut Cursor<'_>) -> Result<Option<ColumnRef>> {
+    let pos = cursor.pos();
+    let mut parts = vec![cursor.ident()?];
+    while cursor.eat(&Token::Period) {
+        parts.push(cursor.any_ident()?);
+    }
+    match parts.as_slice() {
+        [only] if only.value == "none" => Ok(None),
+        _ if (2..=4).contains(&parts.len()) => Ok(Some(ColumnRef { parts })),
+        _ => {
+            let hint = Some("Specify OWNED BY table.column or OWNED BY NONE.".to_owned());
+            let error = ParseError::new(ParseErrorKind::Syntax, "invalid OWNED BY option", pos);
+            Err(ParseError { hint, ..error })
+        }
+    }
+}
