@@ -115,6 +115,10 @@ const DESCRIPTORS: &[u8] = b"catalog/descriptor/";
 const DROPPED_SPANS: &[u8] = b"catalog/dropped/";
 /// Written from `Version::CLEANUP` on.
 const RETAINED: &[u8] = b"catalog/retained/";
+/// Written from `Version::INDEXES` on.
+const ACTIVE_JOBS: &[u8] = b"job/active/";
+/// Written from `Version::INDEXES` on.
+const FINISHED_JOBS: &[u8] = b"job/finished/";
 const ZONE_CONFIGS: &[u8] = b"catalog/zone/";
 const CLUSTER: &[u8] = b"cluster/";
 const ZONE_CHANGES: &[u8] = b"catalog/zone-change/";
@@ -265,6 +269,30 @@ pub fn retained_key(id: u64) -> Key {
 #[must_use]
 pub fn retained_span() -> Span {
     system_prefix_span(RETAINED)
+}
+
+/// The key of the record of the job `id` until it finishes.
+#[must_use]
+pub fn active_job_key(id: i64) -> Key {
+    system(&[ACTIVE_JOBS, &id.to_be_bytes()])
+}
+
+/// All jobs that have not finished, oldest first.
+#[must_use]
+pub fn active_job_span() -> Span {
+    system_prefix_span(ACTIVE_JOBS)
+}
+
+/// The key of the record of the finished job `id`.
+#[must_use]
+pub fn finished_job_key(id: i64) -> Key {
+    system(&[FINISHED_JOBS, &id.to_be_bytes()])
+}
+
+/// All finished jobs, oldest first.
+#[must_use]
+pub fn finished_job_span() -> Span {
+    system_prefix_span(FINISHED_JOBS)
 }
 
 /// The key of the zone configuration of the object `id`: a database, a table or a built-in zone.

@@ -213,6 +213,10 @@ crdb_settings::limits! {
             Duration::from_millis(10), min Duration::from_millis(1);
         /// Interval between checks for schema changes whose gateway has died.
         pub catalog_upkeep: Duration = Duration::from_secs(5), min Duration::from_millis(250);
+        /// The interval at which a node looks for SQL jobs that no node runs.
+        pub job_adoption: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        /// The maximum number of adopted SQL jobs that a node runs at once.
+        pub adopted_jobs: usize = 8, min 2;
         /// Interval between gossip rounds.
         pub gossip_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Timeout of one gossip exchange.

@@ -62,6 +62,36 @@ impl Value for AutoZones {
     }
 }
 
+/// The database whose behaviour SQL follows where PostgreSQL and CockroachDB differ.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Dialect {
+    /// CockroachDB.
+    #[default]
+    CockroachDb,
+    /// PostgreSQL.
+    PostgreSql,
+}
+
+impl Dialect {
+    /// The names of the dialects, in the order of their declaration.
+    pub const NAMES: &[&str] = &["cockroachdb", "postgresql"];
+
+    /// Returns the name in settings and session variables.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::CockroachDb => "cockroachdb",
+            Self::PostgreSql => "postgresql",
+        }
+    }
+}
+
+impl Value for Dialect {
+    fn from_bits(bits: u64) -> Self {
+        if bits == 0 { Self::CockroachDb } else { Self::PostgreSql }
+    }
+}
+
 settings! {
     /// Whether a node may be decommissioned even if that leaves ranges under-replicated.
     DECOMMISSION_ALLOW_DEGRADED: bool = public(
@@ -180,6 +210,13 @@ settings! {
         "the time after which an unresponsive node is considered dead and its replicas are \
          replaced",
     );
+    /// The dialect of new sessions.
+    DEFAULT_DIALECT: Dialect = public(
+        "sql.defaults.dialect",
+        Kind::Enum(Dialect::NAMES),
+        "cockroachdb",
+        "the SQL dialect of new sessions, unless their database or the client sets another",
+    );
     /// The size limit of the results that are buffered, so that a conflict can be retried
     /// transparently.
     RESULTS_BUFFER_SIZE: ByteSize = public(
@@ -205,6 +242,13 @@ settings! {
         "auto",
         "constrain partitions whose values name regions to those regions; auto: only if all nodes \
          inferred their locality from their host names",
+    );
+    /// Whether table statistics are refreshed automatically.
+    AUTOMATIC_STATISTICS: bool = public(
+        "sql.stats.automatic_collection.enabled",
+        Kind::Bool,
+        "true",
+        "refresh the statistics of a table with secondary indexes when many of its rows have changed",
     );
     /// Whether READ COMMITTED may be chosen.
     READ_COMMITTED_ENABLED: bool = public(

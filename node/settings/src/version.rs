@@ -57,11 +57,14 @@ impl Version {
     /// Rows that a schema change left behind keep their zone configuration until they are
     /// collected.
     pub const CLEANUP: Self = Self::new(0, 1, 5);
+    /// Tables may have secondary indexes, constraints and statistics. There are sequences, jobs,
+    /// shared advisory locks, and defaults of session variables for a database.
+    pub const INDEXES: Self = Self::new(0, 1, 6);
 
     /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest version that this binary supports. New clusters start at it.
-    pub const NEWEST: Self = Self::CLEANUP;
+    pub const NEWEST: Self = Self::INDEXES;
 
     /// Creates the version `major.minor-step`.
     #[must_use]

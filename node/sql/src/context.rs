@@ -1,16 +1,19 @@
 //! The context that a session passes down to the analyzer and the executor.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdb_sqlfront::ast::Show;
-use crdb_value::{Datum, Result, Row, SqlType};
+use crdb_value::{Datum, Result, Row, SqlError, SqlType};
 use futures::future::BoxFuture;
 
-use crate::catalog::VirtualDesc;
+use crate::advisory::AdvisoryLocks;
+use crate::catalog::{CatalogData, VirtualDesc};
 use crate::expr::Env;
 use crate::memory::SessionMemory;
 use crate::node::SqlNode;
 use crate::plan::Column;
+use crate::sequences::SessionSequences;
 
 /// The session state that statements can read.
 #[derive(Clone)]
@@ -20,6 +23,59 @@ pub(crate) struct SessionInfo {
     /// The memory pool from which the session's statements reserve.
     pub(crate) memory: Arc<SessionMemory>,
     pub(crate) tables: &'static SystemTables,
+    pub(crate) effects: Arc<SessionEffects>,
+}
+
+/// The session state that statements change outside their transaction.
+#[derive(Default)]
+pub(crate) struct SessionEffects {
+    pub(crate) sequences: SessionSequences,
+    pub(crate) locks: AdvisoryLocks,
+    /// Whether the running statement did something that must not be repeated by an automatic retry.
+    irreversible: AtomicBool,
+}
+
+impl SessionEffects {
+    pub(crate) fn mark_irreversible(&self) {
+        self.irreversible.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the running statement can be repeated.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        !self.irreversible.load(Ordering::Relaxed)
+    }
+
+    /// Starts a statement. `continues` says that earlier statements may still be replayed.
+    pub(crate) fn begin_statement(&self, continues: bool) {
+        self.irreversible.store(false, Ordering::Relaxed);
+        self.sequences.begin_statement(continues);
+    }
+}
+
+impl SessionInfo {
+    /// Creates the state for a job, which has no session and reads no virtual table.
+    pub(crate) fn of_job(node: &Arc<SqlNode>, catalog: Arc<CatalogData>) -> Self {
+        fn unavailable() -> SqlError {
+            SqlError::internal("a job read a virtual table")
+        }
+        static NO_TABLES: SystemTables = SystemTables {
+            find: |_, _, _| None,
+            rows: |_, _| Box::pin(async { Err(unavailable()) }),
+            show_columns: |_| Err(unavailable()),
+            show_rows: |_, _, _| Box::pin(async { Err(unavailable()) }),
+        };
+        let mut env = node.neutral_env.clone();
+        env.catalog = Some(catalog);
+        env.statement_micros = i64::try_from(node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX);
+        env.format.now_micros = env.statement_micros;
+        Self {
+            node: Arc::clone(node),
+            env,
+            memory: node.background_memory(),
+            tables: &NO_TABLES,
+            effects: Arc::default(),
+        }
+    }
 }
 
 /// A future of rows that may have to be fetched from ranges or other nodes.

@@ -94,6 +94,11 @@ impl Batch {
         }));
     }
 
+    /// Adds `delta` to the counter at `key`.
+    pub(crate) fn increment(&mut self, key: Bytes, delta: i64) {
+        self.push(kv::request::Kind::Increment(kv::IncrementRequest { key, delta }));
+    }
+
     pub(crate) fn delete(&mut self, key: Bytes) {
         self.push(kv::request::Kind::Delete(kv::DeleteRequest { key }));
     }
@@ -165,6 +170,11 @@ pub(crate) struct Page {
 }
 
 impl Page {
+    /// Whether the response covers the whole span.
+    pub(crate) fn is_complete(&self) -> bool {
+        matches!(self.rest, ResumeSpan::Nothing)
+    }
+
     /// Returns the rows, and pushes the resume span, if any, onto the stack of spans to read.
     pub(crate) fn into_rows(self, spans: &mut Vec<Span>) -> Vec<kv::KeyValue> {
         self.rest.push_onto(spans);
@@ -191,6 +201,14 @@ impl Reply {
     pub(crate) fn value(&mut self, index: usize) -> Result<Option<Bytes>> {
         match self.take(index) {
             Some(kv::response::Kind::Get(get)) => Ok(get.value),
+            _ => Err(wrong_response_error()),
+        }
+    }
+
+    /// Takes the new value of the counter that was incremented at `index`.
+    pub(crate) fn counter(&mut self, index: usize) -> Result<i64> {
+        match self.take(index) {
+            Some(kv::response::Kind::Increment(counter)) => Ok(counter.value),
             _ => Err(wrong_response_error()),
         }
     }

@@ -29,13 +29,14 @@
 //! | `exec` | operators that pull rows, and writes |
 //! | `analyze` | from a syntax tree to a plan |
 //! | `context`, `ranges`, `yield_budget` | services for a running statement |
+//! | `advisory`, `sequences`, `jobs` | advisory locks, sequence values, job records |
 //! | `node` | state that the sessions of a node share |
 //! | `activity` | the registry of sessions, cancellation |
 //! | `plan` | plans as data |
 //! | `expr`, `func` | expressions, operators and functions |
 //! | `catalog`, `encoding` | descriptors, and rows as keys and values |
 //! | `kv`, `memory` | KV batches and errors, memory accounting |
-//! | `limits`, `timer` | limits and sleeping; values and errors are in `crdb-value` |
+//! | `limits`, `timer`, `planted` | limits and sleeping; values and errors are in `crdb-value` |
 //!
 //! Invariants:
 //! 1. A statement uses one catalog version from its first lookup to its last batch. Its transaction
@@ -48,6 +49,7 @@
 //! 5. Every loop over rows yields to other tasks after a time slice (`yield_budget`).
 
 mod activity;
+mod advisory;
 mod analyze;
 pub mod catalog;
 mod context;
@@ -55,13 +57,16 @@ mod encoding;
 mod exec;
 mod expr;
 mod func;
+mod jobs;
 mod kv;
 mod limits;
 mod memory;
 mod node;
 mod plan;
+mod planted;
 mod ranges;
 mod schema;
+mod sequences;
 mod session;
 mod tables;
 mod timer;
@@ -72,10 +77,12 @@ pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
     RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
 };
+pub use jobs::{JobCommand, JobInfo};
 pub use limits::Limits;
 pub use memory::HeldMemory;
 pub use node::{SqlNode, SqlNodeConfig};
 pub use plan::{Column, Prepared};
+pub use planted::PlantedSqlBug;
 pub use ranges::RangeInfo;
 pub use schema::{ConformanceReport, ZoneAuthor, ZoneReport};
 pub use session::{

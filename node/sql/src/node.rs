@@ -1,5 +1,6 @@
 //! The node-wide state of the SQL layer, shared by all sessions.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
@@ -13,11 +14,12 @@ use parking_lot::Mutex;
 
 use crate::activity::{CancelTarget, Registry, SqlPeers};
 use crate::catalog::Catalog;
-use crate::expr::{NodeEnv, RandomState};
+use crate::expr::{Env, NodeEnv, RandomState, Vars};
 use crate::kv::Kv;
 use crate::limits::Limits;
-use crate::memory::{NodeMemory, statement_limit};
+use crate::memory::{NodeMemory, SessionMemory, statement_limit};
 use crate::plan::cache::PlanCache;
+use crate::planted::PlantedSqlBug;
 use crate::timer::Timer;
 
 /// The configuration and dependencies of a node's SQL layer.
@@ -59,6 +61,11 @@ pub struct SqlNode {
     pub(crate) activity: Arc<Registry>,
     peers: OnceLock<Arc<dyn SqlPeers>>,
     catalog: Catalog,
+    /// The environment for the expressions of indexes, whose values must not depend on a session.
+    pub(crate) neutral_env: Env,
+    /// The rows that this node has written since the last refresh of statistics, by table.
+    pub(crate) changed_rows: Mutex<BTreeMap<u64, u64>>,
+    planted: OnceLock<PlantedSqlBug>,
 }
 
 impl SqlNode {
@@ -69,16 +76,20 @@ impl SqlNode {
         let kv = Kv::new(config.txns.clone());
         let memory = NodeMemory::new(config.memory_bytes);
         let memory_bytes = statement_limit(config.memory_bytes, &config.limits);
+        let env = Arc::new(NodeEnv {
+            node_id: config.node_id,
+            cluster_id: config.cluster_id,
+            clock: clock.clone(),
+            build_tag: config.build_tag,
+            limits: config.limits,
+            random: Mutex::new(RandomState::new(config.seed)),
+        });
         Arc::new(Self {
             node_id: config.node_id,
-            env: Arc::new(NodeEnv {
-                node_id: config.node_id,
-                cluster_id: config.cluster_id,
-                clock: clock.clone(),
-                build_tag: config.build_tag,
-                limits: config.limits,
-                random: Mutex::new(RandomState::new(config.seed)),
-            }),
+            neutral_env: Env::new(Arc::clone(&env), "node".to_owned(), 0, Vars::default()),
+            env,
+            changed_rows: Mutex::default(),
+            planted: OnceLock::new(),
             catalog: Catalog::new(
                 kv.clone(),
                 clock.clone(),
@@ -116,6 +127,21 @@ impl SqlNode {
     #[must_use]
     pub fn memory_used(&self) -> usize {
         self.memory.used()
+    }
+
+    /// Turns on a deliberate bug. Only the first call has an effect.
+    #[cfg(feature = "planted-bugs")]
+    pub fn plant(&self, bug: PlantedSqlBug) {
+        self.planted.get_or_init(|| bug);
+    }
+
+    pub(crate) fn has_bug(&self, bug: PlantedSqlBug) -> bool {
+        cfg!(feature = "planted-bugs") && self.planted.get() == Some(&bug)
+    }
+
+    /// Creates a memory pool for work that has no session.
+    pub(crate) fn background_memory(&self) -> Arc<SessionMemory> {
+        SessionMemory::new(&self.memory)
     }
 
     pub(crate) fn count_auto_retry(&self) {

@@ -34,6 +34,12 @@ macro_rules! states {
     ($($name:ident = $code:literal, $doc:literal;)*) => {
         impl SqlState {
             $(#[doc = $doc] pub const $name: Self = Self($code);)*
+
+            /// Finds a named state by its code.
+            #[must_use]
+            pub fn find(code: &str) -> Option<Self> {
+                [$(Self::$name),*].into_iter().find(|state| state.0 == code)
+            }
         }
     };
 }
@@ -42,6 +48,7 @@ states! {
     CONNECTION_DOES_NOT_EXIST = "08003", "The connection is closed.";
     FEATURE_NOT_SUPPORTED = "0A000", "The statement is recognised but not implemented.";
     CARDINALITY = "21000", "An operation got more rows than it allows.";
+    DATA_EXCEPTION = "22000", "A value is not acceptable.";
     STRING_TRUNCATION = "22001", "A value is longer than its column.";
     NUMERIC_OUT_OF_RANGE = "22003", "A number does not fit its type.";
     NULL_NOT_ALLOWED = "22004", "NULL where a value is needed.";
@@ -65,6 +72,12 @@ states! {
     NOT_NULL_VIOLATION = "23502", "NULL in a NOT NULL column.";
     CHECK_VIOLATION = "23514", "A check constraint is violated.";
     UNIQUE_VIOLATION = "23505", "A key exists already.";
+    FOREIGN_KEY_VIOLATION = "23503", "A row references a key that does not exist.";
+    SEQUENCE_LIMIT = "2200H", "A sequence has no more values.";
+    DEPENDENT_OBJECTS = "2BP01", "Other objects depend on the one to be dropped.";
+    INVALID_FOREIGN_KEY = "42830", "A foreign key does not match a unique key.";
+    INVALID_OBJECT_DEFINITION = "42P17", "The definition of an object is not allowed.";
+    GENERATED_ALWAYS = "428C9", "A value was given for a column that is always generated.";
     INVALID_TRANSACTION_STATE = "25000", "The statement does not fit the transaction's state.";
     NO_ACTIVE_TRANSACTION = "25P01", "No transaction is open.";
     ACTIVE_TRANSACTION = "25001", "A transaction is open already.";

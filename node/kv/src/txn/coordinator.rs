@@ -83,7 +83,7 @@ pub struct Txn {
     pub(super) exact: bool,
     pub(super) state: TxnState,
     /// Protects the versions that the transaction may read from garbage collection.
-    _open: OpenRead,
+    open_read: Option<OpenRead>,
 }
 
 impl TxnClient {
@@ -140,7 +140,9 @@ impl Txn {
             committing: false,
             exact: false,
             state: TxnState::Active,
-            _open: client.open_read(options.as_of.map_or(now, |as_of| now.min(as_of.timestamp))),
+            open_read: Some(
+                client.open_read(options.as_of.map_or(now, |as_of| now.min(as_of.timestamp))),
+            ),
             options,
             client,
         }
@@ -222,6 +224,18 @@ impl Txn {
             self.observed = now;
             self.refresher.begin_statement();
         }
+    }
+
+    /// Lets garbage collection pass the transaction's snapshot. Call it when a long transaction will
+    /// only hold its intents and then roll back.
+    pub fn release_snapshot(&mut self) {
+        self.open_read = None;
+    }
+
+    /// Whether the transaction is known to have lost its intents, or to have failed.
+    #[must_use]
+    pub fn is_aborted(&self) -> bool {
+        self.check_active().is_err()
     }
 
     pub(super) fn check_active(&self) -> Result<(), TxnError> {

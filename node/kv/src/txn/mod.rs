@@ -33,7 +33,8 @@
 //! do the I/O, and `prefetch` sends the next read of a long statement early.
 //!
 //! Isolation: under SERIALIZABLE, all reads are validated up to the commit timestamp. Under READ
-//! COMMITTED each statement has its own snapshot. Only locked reads are validated at commit, from
+//! COMMITTED each statement has its own snapshot. Only locked reads, and those that ask for it, are
+//! validated at commit, from
 //! the statement that locked them, so that no update is lost even if an unreplicated lock is.
 //!
 //! Invariants:

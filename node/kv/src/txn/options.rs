@@ -40,6 +40,8 @@ pub struct ReadOptions {
     /// The total size of values above which gets fail with [`crate::TxnError::OverBudget`], or zero
     /// for no limit. A single value never fails, nor does a response that completes the read.
     pub budget_bytes: u64,
+    /// Whether the commit validates the read even under READ COMMITTED.
+    pub validate: bool,
 }
 
 /// A savepoint for [`super::Txn::rollback_to`].

@@ -58,12 +58,7 @@ impl Txn {
                 Some(value) => response::Kind::Get(GetResponse { value, own_intent: true }),
                 None => {
                     condensed |= self.is_condensed(&request);
-                    self.overlay(
-                        request,
-                        answers.next(),
-                        at,
-                        options.wait_policy == WaitPolicy::WaitSkip,
-                    )?
+                    self.overlay(request, answers.next(), at, options)?
                 }
             };
             responses.push(Response { kind: Some(response) });
@@ -121,7 +116,7 @@ impl Txn {
 
     /// Overlays the buffered writes on a response and records the span that was read.
     ///
-    /// A read that `skips` locked rows makes no claim about the rows that it omits, so only the
+    /// A read that skips locked rows makes no claim about the rows that it omits, so only the
     /// rows that it locks are validated. Otherwise the workers of a job queue would invalidate each
     /// other.
     fn overlay(
@@ -129,8 +124,9 @@ impl Txn {
         request: Request,
         answer: Option<Response>,
         at: Timestamp,
-        skips: bool,
+        options: ReadOptions,
     ) -> Result<response::Kind, TxnError> {
+        let skips = options.wait_policy == WaitPolicy::WaitSkip;
         self.unread = false;
         match (request.kind, answer.and_then(|answer| answer.kind)) {
             (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
@@ -139,7 +135,7 @@ impl Txn {
                 }
                 let locked = get.lock() != LockStrength::LockNone;
                 if !skips || locked && (value.value.is_some() || get.lock_absent) {
-                    self.record_read(get.key, Bytes::new(), at, locked);
+                    self.record_read(get.key, Bytes::new(), at, locked || options.validate);
                 }
                 Ok(response::Kind::Get(value))
             }
@@ -162,8 +158,12 @@ impl Txn {
 
                 let (start, end) = covered_span(&scan, &read);
                 if start < end && !skips {
-                    self.record_read(start.clone(), end.clone(), at, locked);
-                    self.refresher.add_size(read.count, row_bytes(&read), locked);
+                    self.record_read(start.clone(), end.clone(), at, locked || options.validate);
+                    self.refresher.add_size(
+                        read.count,
+                        row_bytes(&read),
+                        locked || options.validate,
+                    );
                 }
                 Ok(response::Kind::Scan(read))
             }

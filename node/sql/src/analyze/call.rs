@@ -11,7 +11,7 @@ use super::types::common_type;
 use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
-use crate::plan::{BlockingFn, LockWait};
+use crate::plan::{AdvisoryMode, BlockingFn, LockWait, SizedPart};
 
 /// The functions that require an OVER clause.
 const WINDOW_ONLY: &[&str] = &[
@@ -123,11 +123,22 @@ impl Analyzer<'_> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         if let Some((function, takes, result)) = blocking_function(name, args.len()) {
             self.volatile = true;
-            self.locks |= matches!(function, BlockingFn::AdvisoryLock(_));
-            let args = args
+            self.locks |= matches!(
+                function,
+                BlockingFn::AdvisoryLock(AdvisoryMode { transactional: true, shared: false }, _)
+            );
+            let mut args: Vec<Raw> = args
                 .into_iter()
-                .map(|arg| self.coerce_implicit(arg, takes))
+                .zip(takes)
+                .map(|(arg, ty)| self.blocking_argument(arg, *ty))
                 .collect::<Result<_>>()?;
+            if let (
+                BlockingFn::NextValue | BlockingFn::CurrentValue | BlockingFn::SetValue,
+                Some(name),
+            ) = (function, args.first_mut())
+            {
+                self.resolve_sequence(name)?;
+            }
             return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
         }
         let resolved = resolve(name, &types)?;
@@ -138,6 +149,16 @@ impl Analyzer<'_> {
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
             .collect::<Result<_>>()?;
         Ok(Typed::new(Raw::Call(FuncRef(resolved.entry), args), resolved.result))
+    }
+
+    /// Coerces an argument of a blocking function. As in PostgreSQL, text converts to `regclass`.
+    fn blocking_argument(&mut self, arg: Typed, ty: SqlType) -> Result<Raw> {
+        let is_name = ty == SqlType::Regclass && arg.ty().is_string();
+        self.coerce(
+            arg,
+            TypeSpec::plain(ty),
+            if is_name { CastContext::Explicit } else { CastContext::Implicit },
+        )
     }
 
     fn coalesce(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
@@ -260,7 +281,7 @@ impl Analyzer<'_> {
                 .with_position(key.expr.pos().0));
             }
             args.push(typed.expr);
-            aggregate.order.push((key.descending, key.nulls_first.unwrap_or(!key.descending)));
+            aggregate.order.push((key.descending, self.nulls_first(key)));
         }
         Ok(aggregate_call(aggregate, args, filter))
     }
@@ -330,18 +351,40 @@ fn rebase_to_outer(mut e: Raw, levels: usize) -> Result<Raw> {
     Ok(e)
 }
 
-/// Looks up a blocking function. Returns it with its argument type and result type.
-fn blocking_function(name: &str, arguments: usize) -> Option<(BlockingFn, SqlType, SqlType)> {
+/// Looks up a blocking function. Returns it with its argument types and result type.
+fn blocking_function(
+    name: &str,
+    arguments: usize,
+) -> Option<(BlockingFn, &'static [SqlType], SqlType)> {
     use SqlType::{Bool, Float8, Int8, Regclass, Void};
     Some(match (name, arguments) {
-        ("pg_sleep", 1) => (BlockingFn::Sleep, Float8, Void),
-        ("pg_table_size" | "pg_relation_size" | "pg_total_relation_size", 1) => {
-            (BlockingFn::TableSize, Regclass, Int8)
+        ("pg_sleep", 1) => (BlockingFn::Sleep, &[Float8], Void),
+        ("pg_table_size" | "pg_relation_size", 1) => {
+            (BlockingFn::Size(SizedPart::Rows), &[Regclass], Int8)
         }
-        ("pg_database_size", 1) => (BlockingFn::DatabaseSize, SqlType::Name, Int8),
-        ("pg_advisory_xact_lock", 1 | 2) => (BlockingFn::AdvisoryLock(LockWait::Block), Int8, Void),
-        ("pg_try_advisory_xact_lock", 1 | 2) => {
-            (BlockingFn::AdvisoryLock(LockWait::Fail), Int8, Bool)
+        ("pg_indexes_size", 1) => (BlockingFn::Size(SizedPart::Indexes), &[Regclass], Int8),
+        ("pg_total_relation_size", 1) => (BlockingFn::Size(SizedPart::All), &[Regclass], Int8),
+        ("pg_database_size", 1) => (BlockingFn::DatabaseSize, &[SqlType::Name], Int8),
+        ("nextval", 1) => (BlockingFn::NextValue, &[Regclass], Int8),
+        ("currval", 1) => (BlockingFn::CurrentValue, &[Regclass], Int8),
+        ("lastval", 0) => (BlockingFn::LastValue, &[], Int8),
+        ("setval", 2 | 3) => (BlockingFn::SetValue, &[Regclass, Int8, Bool], Int8),
+        ("pg_advisory_unlock_all", 0) => (BlockingFn::AdvisoryUnlockAll, &[], Void),
+        (_, 1 | 2) => {
+            let (name, shared) =
+                name.strip_suffix("_shared").map_or((name, false), |name| (name, true));
+            let lock = |transactional, wait| {
+                BlockingFn::AdvisoryLock(AdvisoryMode { shared, transactional }, wait)
+            };
+            let (function, result) = match name {
+                "pg_advisory_lock" => (lock(false, LockWait::Block), Void),
+                "pg_try_advisory_lock" => (lock(false, LockWait::Fail), Bool),
+                "pg_advisory_xact_lock" => (lock(true, LockWait::Block), Void),
+                "pg_try_advisory_xact_lock" => (lock(true, LockWait::Fail), Bool),
+                "pg_advisory_unlock" => (BlockingFn::AdvisoryUnlock { shared }, Bool),
+                _ => return None,
+            };
+            (function, &[Int8, Int8], result)
         }
         _ => return None,
     })

@@ -228,7 +228,7 @@ impl Analyzer<'_> {
                 Interval::parse_down_to(text, fields.rsplit(' ').next().unwrap_or(fields))?;
             return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
         }
-        let spec = type_spec(ty)?;
+        let spec = type_spec(ty, self.info.env.dialect)?;
         let typed = self.expr(scope, e, clause)?;
         Ok(Typed { expr: self.coerce(typed, spec, CastContext::Explicit)?, spec })
     }

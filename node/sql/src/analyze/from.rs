@@ -8,13 +8,15 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
 use super::call::function_name;
+use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::raw::{Raw, Typed, lower, lower_all};
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
 use super::select::plan_srfs;
+use super::sequence::sequence_relation;
 use crate::catalog::TableDesc;
 use crate::expr::CmpOp;
-use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, ShowPlan, with_condition};
+use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
 
 impl Analyzer<'_> {
     /// Plans the cross product of the items of a FROM clause.
@@ -68,12 +70,8 @@ impl Analyzer<'_> {
     fn table_expr_inner(&mut self, e: &ast::TableExpr) -> Result<(Plan, Scope)> {
         match e {
             ast::TableExpr::Table(table) => {
-                if table.index_hint.is_some() {
-                    return Err(SqlError::unsupported("index hints")
-                        .with_position(table.name.pos().0)
-                        .with_hint("Only the primary index exists; leave the hint out."));
-                }
-                let (plan, scope) = self.named_table(&table.name, table.alias.as_ref())?;
+                let (mut plan, scope) = self.named_table(&table.name, table.alias.as_ref())?;
+                apply_hint(&mut plan, table.index_hint.as_ref())?;
                 Ok(with_ordinality(plan, scope, table.ordinality, table.alias.as_ref()))
             }
             ast::TableExpr::Subquery { query, alias, ordinality, .. } => {
@@ -100,7 +98,10 @@ impl Analyzer<'_> {
     ) -> Result<(Plan, Scope)> {
         let (mut plan, mut scope) = match self.lookup(name)? {
             NamedRelation::Table(table, database) => {
-                table_scan(self.info.node.limits.points, &table, &database)
+                (Plan::Scan(Box::new(self.table_scan(&table)?)), table_scope(&table, &database))
+            }
+            NamedRelation::Sequence(sequence) => {
+                relation_scope(sequence_relation(&sequence), Some(sequence.name.clone()))
             }
             NamedRelation::Virtual(table) => {
                 let columns = table.columns.iter().map(|(column, ty)| {
@@ -229,16 +230,7 @@ impl Analyzer<'_> {
         let right_width = right_scope.columns.len();
         let mut scope = Scope::of(left_scope.columns);
         scope.columns.extend(right_scope.columns);
-        let node = Join {
-            kind,
-            left,
-            right,
-            left_width,
-            right_width,
-            keys: Vec::new(),
-            condition: None,
-            subquery_filter: None,
-        };
+        let node = Join::new(kind, (left, left_width), (right, right_width));
         if let Some(shared) = shared {
             return self.join_using(node, scope, &shared, join.pos);
         }
@@ -377,9 +369,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Returns a full scan of a table, and its scope. `points` limits the keys that its constraint may
-/// list.
-pub(super) fn table_scan(points: usize, table: &Arc<TableDesc>, database: &str) -> (Plan, Scope) {
+/// Returns the scope of a table's columns.
+pub(super) fn table_scope(table: &Arc<TableDesc>, database: &str) -> Scope {
     let columns = table.columns.iter().enumerate().map(|(i, column)| {
         let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
         c.schema = Some((database.to_owned(), PUBLIC.to_owned()));
@@ -387,18 +378,7 @@ pub(super) fn table_scan(points: usize, table: &Arc<TableDesc>, database: &str) 
         c.origin = Some((Arc::clone(table), i));
         c
     });
-    let scan = Scan {
-        table: Arc::clone(table),
-        alias: table.name.clone(),
-        points,
-        lock: None,
-        needed: vec![false; table.columns.len()],
-        constraint: Constraint::default(),
-        filter: None,
-        reverse: false,
-        limit: None,
-    };
-    (Plan::Scan(Box::new(scan)), Scope::of(columns.collect()))
+    Scope::of(columns.collect())
 }
 
 fn relation_scope(relation: Relation, table: Option<String>) -> (Plan, Scope) {
@@ -498,16 +478,11 @@ fn cross_join(left: Plan, left_scope: Scope, right: JoinRight) -> (Plan, Scope) 
             condition: None,
         }))
     } else {
-        Plan::Join(Box::new(Join {
-            kind: JoinKind::Inner,
-            left,
-            right: right.plan,
-            left_width,
-            right_width,
-            keys: Vec::new(),
-            condition: None,
-            subquery_filter: None,
-        }))
+        Plan::Join(Box::new(Join::new(
+            JoinKind::Inner,
+            (left, left_width),
+            (right.plan, right_width),
+        )))
     };
     let mut scope = left_scope;
     scope.columns.extend(right.scope.columns);

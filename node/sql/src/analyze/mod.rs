@@ -6,16 +6,21 @@
 
 mod call;
 mod composite;
+mod conflict;
+mod constraint;
 mod expr;
 mod from;
 mod group;
+mod index;
 mod locking;
 mod names;
 mod partition;
 mod query;
 mod raw;
+mod rules;
 mod scope;
 mod select;
+mod sequence;
 mod srf;
 mod subquery;
 mod table;
@@ -28,10 +33,15 @@ mod write;
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+pub(crate) use constraint::{add_constraint, dependent_keys};
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+pub(crate) use index::add_index;
 pub(crate) use names::{display_name, table_name, user_table};
 pub(crate) use partition::apply_partitioning;
+pub(crate) use rules::job_rules;
+pub(crate) use sequence::{apply_options, new_sequence};
 pub(crate) use table::{new_table, with_primary_key};
 pub(crate) use utility::zone_field_type;
 
@@ -41,7 +51,7 @@ use self::scope::{Clause, Cte, OuterQuery, Scope, find_column, undefined_column}
 use self::types::coerce;
 use crate::catalog::{CatalogData, TableDesc, TableUse};
 use crate::context::{Params, SessionInfo};
-use crate::expr::EvalCtx;
+use crate::expr::{EvalCtx, Expr, SortKey};
 use crate::plan::{Column, Plan, PlanTables, SlotPlan, StatementPlan};
 
 /// An analyzed statement.
@@ -72,6 +82,8 @@ pub(crate) struct Analyzer<'a> {
     locks: bool,
     /// The tables and sequences that the statement uses.
     uses: BTreeSet<TableUse>,
+    /// The sequences of the default that is being analyzed, which may be in another database.
+    default_sequences: Vec<u64>,
 }
 
 impl<'a> Analyzer<'a> {
@@ -89,6 +101,7 @@ impl<'a> Analyzer<'a> {
             in_aggregate: false,
             locks: false,
             uses: BTreeSet::new(),
+            default_sequences: Vec::new(),
         }
     }
 }
@@ -121,7 +134,8 @@ pub(crate) fn analyze(
             })
         })
         .collect::<Result<_>>()?;
-    Ok(Analyzed { plan, columns, params, tables: PlanTables::new(snapshot, analyzer.uses) })
+    let tables = PlanTables::new(snapshot, analyzer.uses, &plan);
+    Ok(Analyzed { plan, columns, params, tables })
 }
 
 /// Evaluates an expression without columns or subqueries, with an assignment cast to `spec`.
@@ -180,13 +194,19 @@ impl Analyzer<'_> {
             ast::Statement::Update(update) => self.update(update),
             ast::Statement::Delete(delete) => self.delete(delete),
             ast::Statement::Explain(explain) => {
-                if explain.analyze {
-                    return Err(SqlError::unsupported("EXPLAIN ANALYZE")
-                        .with_hint("Use EXPLAIN without ANALYZE."));
-                }
                 let (plan, _) = self.statement(&explain.statement)?;
                 let columns = vec![Column::new("info", SqlType::Text)];
-                Ok((StatementPlan::Explain(plan.explain()), Some(columns)))
+                let plan = match plan {
+                    plan if !explain.analyze => StatementPlan::Explain(plan.explain(None)),
+                    StatementPlan::Utility
+                    | StatementPlan::Explain(_)
+                    | StatementPlan::ExplainAnalyze(_) => {
+                        return Err(SqlError::unsupported("EXPLAIN ANALYZE of this statement")
+                            .with_hint("It takes a query, INSERT, UPSERT, UPDATE or DELETE."));
+                    }
+                    plan => StatementPlan::ExplainAnalyze(Box::new(plan)),
+                };
+                Ok((plan, Some(columns)))
             }
             _ => Ok((StatementPlan::Utility, None)),
         }
@@ -208,6 +228,10 @@ impl Analyzer<'_> {
                 SqlState::WRONG_OBJECT_TYPE,
                 format!("\"{}\" is a virtual table and cannot be changed", table.name),
             )),
+            NamedRelation::Sequence(sequence) => Err(SqlError::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                format!("cannot change sequence \"{}\"", sequence.name),
+            )),
             NamedRelation::Cte(_) => Err(SqlError::new(
                 SqlState::UNDEFINED_TABLE,
                 format!(
@@ -225,9 +249,12 @@ impl Analyzer<'_> {
             return Ok(NamedRelation::Cte(relation));
         }
         let relation = lookup_table(self.info, self.snapshot, name)?;
-        if let NamedRelation::Table(table, _) = &relation {
-            self.uses.insert(TableUse { table: table.id, writes: false });
-        }
+        let used = match &relation {
+            NamedRelation::Table(table, _) => Some(table.id),
+            NamedRelation::Sequence(sequence) => Some(sequence.id),
+            NamedRelation::Virtual(_) | NamedRelation::Cte(_) => None,
+        };
+        self.uses.extend(used.map(|table| TableUse { table, writes: false }));
         Ok(relation)
     }
 
@@ -279,6 +306,16 @@ impl Analyzer<'_> {
         context: crdb_value::cast::CastContext,
     ) -> Result<Raw> {
         coerce(&mut self.params, &self.info.env.format, typed, to, context)
+    }
+
+    /// Returns the position of NULL in a sort key. By default it is the smallest value in CockroachDB's
+    /// dialect, and the largest in PostgreSQL's.
+    fn nulls_first(&self, key: &ast::OrderBy) -> bool {
+        key.nulls_first.unwrap_or(key.descending == (self.info.env.dialect == Dialect::PostgreSql))
+    }
+
+    fn sort_key(&self, key: &ast::OrderBy, expr: Expr) -> SortKey {
+        SortKey { expr, descending: key.descending, nulls_first: self.nulls_first(key) }
     }
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {

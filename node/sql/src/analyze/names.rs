@@ -7,12 +7,15 @@ use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PU
 use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::scope::Relation;
-use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
+use crate::catalog::{
+    CatalogData, DescState, SequenceDesc, TableDesc, TableName, VirtualDesc, undefined_table,
+};
 use crate::context::SessionInfo;
 
 /// The relation that a name in FROM resolves to.
 pub(super) enum NamedRelation {
     Table(Arc<TableDesc>, String),
+    Sequence(Arc<SequenceDesc>),
     Virtual(VirtualDesc),
     Cte(Relation),
 }
@@ -99,10 +102,16 @@ pub(super) fn lookup_table(
     if schema.is_none() && !info.env.search_path().any(|s| s == PUBLIC) {
         return Err(missing());
     }
-    let table = snapshot.table(found.id, object).ok_or_else(missing)?;
+    let Some(table) = snapshot.table(found.id, object) else {
+        return snapshot
+            .sequence(found.id, object)
+            .cloned()
+            .map(NamedRelation::Sequence)
+            .ok_or_else(missing);
+    };
     match table.state {
         // The session waits for an offline table before it runs the plan.
-        DescState::Public | DescState::Offline => {
+        DescState::Public | DescState::Offline | DescState::Creating => {
             Ok(NamedRelation::Table(Arc::clone(table), database))
         }
         DescState::Dropping => Err(missing()),
@@ -125,4 +134,16 @@ pub(crate) fn user_table(
             format!("\"{}\" is not a table", display_name(name)),
         )),
     }
+}
+
+/// Returns the name `<table>_<parts>_<suffix>`, with a number appended if that name `is_taken`.
+pub(super) fn generated_name<'a>(
+    table: &'a str,
+    parts: impl IntoIterator<Item = &'a str>,
+    suffix: &'a str,
+    is_taken: impl Fn(&str) -> bool,
+) -> String {
+    let base = [table].into_iter().chain(parts).chain([suffix]).collect::<Vec<_>>().join("_");
+    let numbered = (1..).map(|number| format!("{base}{number}"));
+    [base.clone()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
 }

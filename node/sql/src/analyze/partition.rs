@@ -13,6 +13,7 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
+use super::index::sync_primary_key_index;
 use super::raw::{Raw, lower};
 use super::scope::{Clause, Scope};
 use super::table::{key_column, make_key};
@@ -37,7 +38,10 @@ pub(crate) fn apply_partitioning(
     new.primary.key = table.declared_key().to_vec();
     new.primary.partitioning =
         Partitioning { last_id: table.primary.partitioning.last_id, ..Partitioning::default() };
-    let Some(by) = by else { return Ok(new) };
+    let Some(by) = by else {
+        sync_primary_key_index(&mut new);
+        return Ok(new);
+    };
     if !info.node.settings.get(STRICT_PARTITION_PREFIX)
         || info.env.variable(ALLOW_IMPLICIT)? == "on"
     {
@@ -47,9 +51,10 @@ pub(crate) fn apply_partitioning(
         Builder { info, catalog, old: &table.primary.partitioning, table: new, spans: 0 };
     builder.add_partition_level(by, Parent { id: None, columns: 0, spans: 1, key_bytes: 0 })?;
     let mut new = builder.table;
-    if new.is_implicitly_partitioned() {
-        new.primary.partitioning.prefixes = listed_prefixes(&new)?;
+    if !new.implicit_key().is_empty() {
+        new.primary.partitioning.prefixes = listed_prefixes(&new);
     }
+    sync_primary_key_index(&mut new);
     Ok(new)
 }
 
@@ -74,26 +79,19 @@ fn add_implicit_columns(table: &mut TableDesc, by: &ast::PartitionBy) -> Result<
     Ok(())
 }
 
-/// Returns the encoded values of the implicit columns. They must be enumerable, because uniqueness
-/// checks probe each one.
-fn listed_prefixes(table: &TableDesc) -> Result<Vec<Bytes>> {
-    let refused = |what: &str| {
-        let columns = table.column_names(table.implicit_key());
-        SqlError::unsupported(format!("{what} on implicit partition columns"))
-            .with_detail("Keeping the primary key unique would take a unique secondary index.")
-            .with_hint(format!("List every value, or begin the primary key with ({columns})."))
-    };
+/// Returns the encoded values of the implicit columns, or none if they cannot be listed.
+fn listed_prefixes(table: &TableDesc) -> Vec<Bytes> {
     let mut prefixes = BTreeSet::new();
     for partition in table.primary.partitioning.children(None) {
-        if partition.is_range {
-            return Err(refused("PARTITION BY RANGE"));
-        }
         for tuple in &partition.tuples {
-            let values = tuple.constants.get(..table.implicit_key().len());
-            prefixes.insert(values.ok_or_else(|| refused("a DEFAULT partition"))?.concat().into());
+            match tuple.constants.get(..table.implicit_key().len()).filter(|_| !partition.is_range)
+            {
+                Some(values) => prefixes.insert(values.concat().into()),
+                None => return Vec::new(),
+            };
         }
     }
-    Ok(prefixes.into_iter().collect())
+    prefixes.into_iter().collect()
 }
 
 /// The key columns, spans and key bytes that the enclosing partitions already use.

@@ -8,7 +8,7 @@ use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
 use super::scope::{Clause, Relation, Scope};
 use super::types::common_type;
-use crate::expr::{Expr, SortKey};
+use crate::expr::Expr;
 use crate::plan::{Column, Plan, SetKind};
 
 /// Resolves output columns and parameters of unknown type to text. A column that returns a
@@ -118,7 +118,9 @@ impl Analyzer<'_> {
 
     fn query_inner(&mut self, query: &ast::Query) -> Result<Relation> {
         let mut relation = match &query.body {
-            ast::QueryBody::Select(select) => self.select(select, &query.order_by)?,
+            ast::QueryBody::Select(select) => {
+                self.select(select, &query.order_by, query.limit.as_ref())?
+            }
             body => {
                 let relation = self.body(body)?;
                 self.order_output(relation, &query.order_by)?
@@ -135,7 +137,7 @@ impl Analyzer<'_> {
 
     fn body_inner(&mut self, body: &ast::QueryBody) -> Result<Relation> {
         match body {
-            ast::QueryBody::Select(select) => self.select(select, &[]),
+            ast::QueryBody::Select(select) => self.select(select, &[], None),
             ast::QueryBody::Query(query) => self.query(query),
             ast::QueryBody::Values(values) => self.values(values),
             ast::QueryBody::SetOp { op, all, left, right, pos } => {
@@ -172,7 +174,7 @@ impl Analyzer<'_> {
                     ty => self.coerce_implicit(typed, ty)?,
                 });
             }
-            exprs.push(self.lower_all_uncorrelated(out, "VALUES")?);
+            exprs.push(self.lower_values(out)?);
         }
         Ok(Relation { plan: Plan::Values(exprs), columns })
     }
@@ -246,7 +248,7 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             };
-            keys.push(sort_key(key, Expr::Column(at)));
+            keys.push(self.sort_key(key, Expr::Column(at)));
         }
         let plan = Plan::Sort { input: Box::new(relation.plan), keys };
         Ok(Relation { plan, columns: relation.columns })
@@ -320,15 +322,5 @@ pub(super) fn output_position(e: &ast::Expr, columns: &[Column]) -> Result<Optio
             Ok(hits.next().map(|(at, _)| at))
         }
         _ => Ok(None),
-    }
-}
-
-/// Builds a sort key. As in CockroachDB, NULL defaults to first when ascending and last when
-/// descending.
-pub(super) fn sort_key(key: &ast::OrderBy, expr: Expr) -> SortKey {
-    SortKey {
-        expr,
-        descending: key.descending,
-        nulls_first: key.nulls_first.unwrap_or(!key.descending),
     }
 }

@@ -1,16 +1,18 @@
 //! Analysis of SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
 
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
 use super::call::function_name;
-use super::query::{output_position, sort_key};
+use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
 use super::scope::{Clause, Relation, Scope, ScopeColumn};
 use super::window::plan_windows;
 use crate::expr::{Expr, SortKey};
-use crate::plan::{Column, Plan, optimize_min_max, push_filter, use_columns};
+use crate::plan::{
+    Column, Plan, WantedOrder, optimize_from, optimize_min_max, push_filter, use_columns,
+};
 
 /// One column of the select list.
 struct OutputItem {
@@ -31,6 +33,7 @@ impl Analyzer<'_> {
         &mut self,
         select: &ast::Select,
         order_by: &[ast::OrderBy],
+        limit: Option<&ast::Expr>,
     ) -> Result<Relation> {
         if !select.windows.is_empty() {
             return Err(SqlError::unsupported("WINDOW").with_position(select.pos.0));
@@ -58,6 +61,7 @@ impl Analyzer<'_> {
         // All clauses are analyzed, so the set of used columns is complete.
         let used: Vec<bool> = scope.columns.iter().map(|c| c.used).collect();
         mark_used(&mut stage.plan, &used);
+        optimize_from(&mut stage.plan)?;
         let mut exprs: Vec<&mut Raw> = items.iter_mut().map(|i| &mut i.typed.expr).collect();
         exprs.extend(having.iter_mut().chain(&mut sort).chain(on.iter_mut().flatten()));
         if !groups.is_empty()
@@ -73,8 +77,38 @@ impl Analyzer<'_> {
             stage.plan = drop_appended(plan.filter(Some(lower(condition)?)), stage.width, grown);
         }
         optimize_min_max(&mut stage.plan);
-        let sort = order_by.iter().zip(sort).collect();
+        let sort: Vec<_> = order_by.iter().zip(sort).collect();
+        self.choose_sorted_index(&mut stage.plan, &sort, limit)?;
         self.project(stage, items, sort, on, matches!(select.distinct, ast::Distinct::Distinct))
+    }
+
+    /// Chooses the index of a single scan again, now that its rows are known to be sorted.
+    fn choose_sorted_index(
+        &self,
+        plan: &mut Plan,
+        sort: &[(&ast::OrderBy, Raw)],
+        limit: Option<&ast::Expr>,
+    ) -> Result<()> {
+        let key = |(key, e): &(&ast::OrderBy, Raw)| match e {
+            Raw::Column(at) => Some(self.sort_key(key, Expr::Column(*at))),
+            _ => None,
+        };
+        let (Plan::Scan(scan), Some(keys)) =
+            (plan, sort.iter().map(key).collect::<Option<Vec<_>>>())
+        else {
+            return Ok(());
+        };
+        if keys.is_empty() {
+            return Ok(());
+        }
+        // The LIMIT is analyzed later. Only a literal tells the planner more than that there is one.
+        let limit = limit.map(|limit| match limit {
+            ast::Expr::Literal(ast::Literal::Number(digits), _) => {
+                digits.parse().map_or(Datum::Null, Datum::Int)
+            }
+            _ => Datum::Null,
+        });
+        scan.choose_index(Some(WantedOrder { keys: &keys, limit: limit.map(Expr::Const).as_ref() }))
     }
 
     /// Adds a filter to a plan whose rows have `width` columns.
@@ -292,8 +326,10 @@ impl Analyzer<'_> {
                 exprs.len() - 1
             })
         };
-        let keys: Vec<SortKey> =
-            sort.into_iter().map(|(key, e)| sort_key(key, Expr::Column(column_of(e)))).collect();
+        let keys: Vec<SortKey> = sort
+            .into_iter()
+            .map(|(key, e)| self.sort_key(key, Expr::Column(column_of(e))))
+            .collect();
         let on =
             on.map(|on| on.into_iter().map(|e| Expr::Column(column_of(e))).collect::<Vec<_>>());
         let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
@@ -402,40 +438,15 @@ fn mark_used(plan: &mut Plan, used: &[bool]) {
     }
 }
 
-/// Returns whether a scan can provide the order of `keys`, and reverses the scan if needed. The
-/// keys must be the primary key columns that follow those with a fixed value.
+/// Returns whether a scan can provide the order of `keys`, and reverses the scan if needed.
 fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
-    if keys.is_empty() {
-        return false;
-    }
     let Plan::Scan(scan) = plan else { return false };
-    let mut columns = Vec::new();
-    for key in keys {
-        let Expr::Column(at) = key.expr else { return false };
-        let Some(Expr::Column(column)) = exprs.get(at) else { return false };
-        columns.push((*column, key.descending, key.nulls_first));
-    }
-    let fixed = scan.constraint.equal_columns();
-    let is_fixed =
-        |column: usize| scan.table.primary.key.iter().take(fixed).any(|k| k.column == column);
-    let mut parts = scan.table.primary.key.iter().skip(fixed);
-    let mut reverse = None;
-    for (column, descending, nulls_first) in columns {
-        if is_fixed(column) {
-            continue;
-        }
-        // The full primary key is unique, so later sort keys have no effect.
-        let Some(part) = parts.next() else { break };
-        if part.column != column || nulls_first == descending {
-            return false;
-        }
-        let reversed = part.descending != descending;
-        if *reverse.get_or_insert(reversed) != reversed {
-            return false;
-        }
-    }
-    scan.reverse = reverse.unwrap_or(false);
-    true
+    let over_row = |key: &SortKey| match key.expr {
+        Expr::Column(at) => Some(SortKey { expr: exprs.get(at)?.clone(), ..key.clone() }),
+        _ => None,
+    };
+    let keys: Option<Vec<SortKey>> = keys.iter().map(over_row).collect();
+    keys.is_some_and(|keys| !keys.is_empty() && scan.sort_by(&keys))
 }
 
 fn make_item(scope: &Scope, typed: Typed, name: String) -> OutputItem {

@@ -236,6 +236,21 @@ impl Analyzer<'_> {
         lower(e)
     }
 
+    /// Plans a row of a VALUES list. Outside a subquery it is computed once, so an item that calls a
+    /// blocking function can be a slot.
+    pub(super) fn lower_values(&mut self, row: Vec<Raw>) -> Result<Vec<Expr>> {
+        let lower_item = |mut e: Raw| {
+            if !self.outer_queries.is_empty() || !e.needs_apply() {
+                return self.lower_uncorrelated(e, "VALUES");
+            }
+            let (input, _) = self.plan_subqueries(Plan::one_row(), 0, &mut [&mut e])?;
+            let plan = Arc::new(Plan::Project { input: Box::new(input), exprs: vec![lower(e)?] });
+            self.slots.push(SlotPlan { kind: SlotKind::Scalar, plan });
+            Ok(Expr::Slot(self.slots.len() - 1))
+        };
+        row.into_iter().map(lower_item).collect()
+    }
+
     pub(super) fn lower_all_uncorrelated(
         &mut self,
         list: Vec<Raw>,

@@ -1,16 +1,22 @@
 //! Analysis of CREATE TABLE and ADD PRIMARY KEY, which yields a table descriptor.
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
+use crdb_value::names::{quote_ident, quote_literal};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use super::names::table_name;
-use super::raw::Raw;
+use super::constraint::{add_constraint, column_id};
+use super::names::{generated_name, table_name};
+use super::raw::Unplanned;
 use super::scope::{Clause, Scope};
+use super::sequence::new_sequence;
 use super::types::type_spec;
 use super::{Analyzer, apply_partitioning};
+use crate::catalog::elements::{Elements, IndexState, SecondaryIndex, Validity};
 use crate::catalog::{
-    CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning, TableDesc,
+    CatalogData, ColumnDesc, DescState, IdentityKind, IndexDesc, KeyColumn, NewTable, Partitioning,
+    SequenceDesc, SequenceOwner, TableDesc, TableName, duplicate_relation,
 };
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
@@ -29,19 +35,6 @@ fn unsupported(what: &ast::Unsupported) -> SqlError {
         Some(hint) => error.with_hint(hint),
         None => error,
     }
-}
-
-fn unsupported_constraint_error(constraint: &ast::TableConstraint) -> SqlError {
-    let (what, pos) = match constraint {
-        ast::TableConstraint::Unique { pos, .. } => ("UNIQUE constraints", pos),
-        ast::TableConstraint::Check { pos, .. } => ("CHECK constraints", pos),
-        ast::TableConstraint::ForeignKey(fk) => ("FOREIGN KEY constraints", &fk.pos),
-        ast::TableConstraint::Index { pos, .. } => ("secondary indexes", pos),
-        ast::TableConstraint::PrimaryKey { pos, .. } => ("a second PRIMARY KEY", pos),
-    };
-    SqlError::unsupported(what)
-        .with_position(pos.0)
-        .with_hint("Only the primary key is available for now; create the table without it.")
 }
 
 /// Builds the descriptor for a CREATE TABLE, without its ids.
@@ -65,9 +58,12 @@ pub(crate) fn new_table(
         ));
     }
     let name = table_name(info, snapshot, &create.name)?;
-    let mut columns: Vec<ColumnDesc> = Vec::new();
+    let (mut columns, mut sequences): (Vec<ColumnDesc>, _) = (Vec::new(), Vec::new());
     for def in &create.columns {
-        let column = new_column(info, snapshot, def, columns.len())?;
+        let mut column = new_column(info, snapshot, def, columns.len(), name.database)?;
+        if def.identity.is_some() || is_serial(def) && info.env.dialect == Dialect::PostgreSql {
+            sequences.push(attach_sequence(info, snapshot, (&name, &sequences), def, &mut column)?);
+        }
         if columns.iter().any(|c| c.name == column.name) {
             return Err(SqlError::new(
                 SqlState::DUPLICATE_COLUMN,
@@ -79,7 +75,8 @@ pub(crate) fn new_table(
     }
     let (key, key_name) = primary_key(create, &mut columns, &name.name)?;
     let desc = TableDesc {
-        id: 0,
+        id: NewTable::OWN_ID,
+        elements: Elements::default(),
         database: name.database,
         name: name.name,
         columns,
@@ -90,8 +87,98 @@ pub(crate) fn new_table(
         modified: 0,
         modified_nanos: 0,
     };
-    let desc = apply_partitioning(info, snapshot, &desc, create.partition_by.as_ref())?;
-    Ok(NewTable { database: name.database, if_not_exists: create.if_not_exists, desc })
+    let mut desc = apply_partitioning(info, snapshot, &desc, create.partition_by.as_ref())?;
+    let constraints =
+        create.columns.iter().flat_map(|def| &def.constraints).chain(&create.constraints);
+    // A foreign key may reference a unique constraint that is declared after it.
+    let (keys, others): (Vec<_>, Vec<_>) =
+        constraints.partition(|it| matches!(it, ast::TableConstraint::ForeignKey(_)));
+    for constraint in others.into_iter().chain(keys) {
+        if !is_redundant(&desc, constraint) {
+            add_constraint(
+                info,
+                snapshot,
+                &mut desc,
+                constraint,
+                (IndexState::Public, Validity::Valid),
+            )?;
+        }
+    }
+    Ok(NewTable { desc, sequences })
+}
+
+/// Whether a constraint is a UNIQUE without a name that repeats the primary key or an earlier one.
+fn is_redundant(table: &TableDesc, constraint: &ast::TableConstraint) -> bool {
+    let ast::TableConstraint::Index(
+        def @ ast::IndexDef {
+            name: None,
+            kind: ast::IndexKind::UniqueConstraint,
+            predicate: None,
+            ..
+        },
+    ) = constraint
+    else {
+        return false;
+    };
+    let id = |part: &ast::IndexColumn| match &part.expr {
+        ast::Expr::Column(name) => column_id(table, name.column(), "").ok(),
+        _ => None,
+    };
+    let Some(ids) =
+        def.columns.iter().map(id).collect::<Option<Vec<_>>>().filter(|_| def.stored.is_empty())
+    else {
+        return false;
+    };
+    let repeats = |index: &SecondaryIndex| {
+        index.is_constraint && index.key.iter().map(|part| part.column).eq(ids.iter().copied())
+    };
+    table.declared_key().iter().map(|part| part.column).eq(table.positions(&ids))
+        || table.elements.indexes.iter().any(repeats)
+}
+
+fn is_serial(def: &ast::ColumnDef) -> bool {
+    def.ty.name.last().value.contains("serial")
+}
+
+/// Returns the sequence for a SERIAL or identity column, and makes the column's default call it.
+/// `earlier` are the sequences of the table's other columns.
+fn attach_sequence(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    (table, earlier): (&TableName, &[SequenceDesc]),
+    def: &ast::ColumnDef,
+    column: &mut ColumnDesc,
+) -> Result<SequenceDesc> {
+    if !column.spec.ty.is_int() {
+        let message = "identity column type must be smallint, integer, or bigint";
+        return Err(
+            SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message).with_position(def.name.pos.0)
+        );
+    }
+    let is_taken = |name: &str| {
+        name == table.name
+            || snapshot.has_relation(table.database, name)
+            || earlier.iter().any(|it| it.name == name)
+    };
+    let name = match def.identity.as_ref().and_then(|identity| identity.sequence_name.as_ref()) {
+        Some(name) if is_taken(&name.last().value) => {
+            return Err(duplicate_relation(&name.last().value));
+        }
+        Some(name) => name.last().value.clone(),
+        None => generated_name(&table.name, [column.name.as_str()], "seq", is_taken),
+    };
+    let options =
+        def.identity.as_ref().map(|identity| identity.options.clone()).unwrap_or_default();
+    let sequence = new_sequence(info, snapshot, (table.database, &name), column.spec.ty, &options)?;
+    column.default = Some(format!("nextval({}::regclass)", quote_literal(&quote_ident(&name))));
+    column.identity = def
+        .identity
+        .as_ref()
+        .map(|it| if it.always { IdentityKind::Always } else { IdentityKind::ByDefault });
+    Ok(SequenceDesc {
+        owner: Some(SequenceOwner { table: NewTable::OWN_ID, column: column.id }),
+        ..sequence
+    })
 }
 
 fn new_column(
@@ -99,17 +186,16 @@ fn new_column(
     snapshot: &CatalogData,
     def: &ast::ColumnDef,
     position: usize,
+    database: u64,
 ) -> Result<ColumnDesc> {
     if let Some(first) = def.unsupported.first() {
         return Err(unsupported(first));
     }
-    if let Some(constraint) = def.constraints.first() {
-        return Err(unsupported_constraint_error(constraint));
-    }
+
     if let Some(collation) = &def.collation {
         return Err(SqlError::unsupported("collations of columns").with_position(collation.pos().0));
     }
-    let spec = type_spec(&def.ty)?;
+    let spec = type_spec(&def.ty, info.env.dialect)?;
     if matches!(spec.ty, SqlType::Unknown | SqlType::Void) || is_reg_type(spec.ty) {
         return Err(SqlError::new(
             SqlState::INVALID_TABLE_DEFINITION,
@@ -117,10 +203,20 @@ fn new_column(
         )
         .with_position(def.name.pos.0));
     }
-    let serial = def.ty.name.last().value.contains("serial");
+    let serial = is_serial(def);
+    let mut sequences = Vec::new();
     let id = u32::try_from(position + 1).unwrap_or(u32::MAX);
-    // Generated values need all 64 bits, so every SERIAL type is an INT8.
-    let spec = if serial { TypeSpec::plain(SqlType::Int8) } else { spec };
+    // The values of `unique_rowid()` need all 64 bits.
+    let spec = if serial && info.env.dialect == Dialect::CockroachDb {
+        TypeSpec::plain(SqlType::Int8)
+    } else {
+        spec
+    };
+    if def.identity.is_some() && (serial || def.default.is_some()) {
+        let message =
+            format!("both default and identity specified for column \"{}\"", def.name.value);
+        return Err(SqlError::syntax(message).with_position(def.name.pos.0));
+    }
     let default = match (&def.default, serial) {
         (Some(_), true) => {
             return Err(SqlError::syntax(format!(
@@ -131,12 +227,25 @@ fn new_column(
         }
         (None, true) => Some("unique_rowid()".to_owned()),
         (Some(e), false) => {
-            check_default(info, snapshot, e, spec, &def.name.value)?;
+            sequences = check_default(info, snapshot, e, spec, &def.name.value)?;
+            if sequences
+                .iter()
+                .filter_map(|id| snapshot.sequence_by_id(*id))
+                .any(|it| it.database != database)
+            {
+                return Err(SqlError::unsupported(
+                    "a default that uses a sequence of another database",
+                )
+                .with_position(e.pos().0));
+            }
             Some(e.to_string())
         }
         (None, false) => None,
     };
-    let not_null = serial || def.primary_key.is_some() || def.nullable == Some(false);
+    let not_null = serial
+        || def.identity.is_some()
+        || def.primary_key.is_some()
+        || def.nullable == Some(false);
     if def.nullable == Some(true) && def.primary_key.is_some() {
         return Err(SqlError::new(
             SqlState::INVALID_TABLE_DEFINITION,
@@ -151,17 +260,20 @@ fn new_column(
         nullable: !not_null,
         default,
         hidden: def.hidden,
+        identity: None,
+        sequences,
     })
 }
 
-/// Rejects a DEFAULT expression that reads columns, has a subquery or has the wrong type.
+/// Rejects a DEFAULT expression that reads columns, has a subquery or has the wrong type. Returns
+/// the ids of the sequences that it uses.
 fn check_default(
     info: &SessionInfo,
     snapshot: &CatalogData,
     e: &ast::Expr,
     spec: TypeSpec,
     column: &str,
-) -> Result<()> {
+) -> Result<Vec<u64>> {
     let mut analyzer = Analyzer::new(info, snapshot, Vec::new());
     let typed = analyzer
         .expr(&mut Scope::default(), e, Clause::Plain("DEFAULT expressions"))
@@ -187,14 +299,14 @@ fn check_default(
         )
         .with_hint("You will need to rewrite or cast the expression.")
     })?;
-    if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
+    if expr.has(|part| !matches!(part, Unplanned::Call(_))) {
         return Err(SqlError::new(
             SqlState::FEATURE_NOT_SUPPORTED,
             "cannot use subquery in DEFAULT expression",
         )
         .with_position(e.pos().0));
     }
-    Ok(())
+    Ok(analyzer.uses.iter().map(|it| it.table).collect())
 }
 
 pub(super) fn key_column(
@@ -255,7 +367,7 @@ pub(super) fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<
 }
 
 /// Returns the table after `ALTER TABLE ... ADD PRIMARY KEY`. The hidden `rowid` column is dropped
-/// unless the new key contains it.
+/// unless the new key, an index or a constraint uses it.
 pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> Result<TableDesc> {
     let hidden = |part: &KeyColumn| {
         let column = table.columns.get(part.column)?;
@@ -283,15 +395,29 @@ pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> R
     let mut new = table.clone();
     new.primary.key = key_columns(&new.columns, &add.columns, add.pos)?;
     make_key(&mut new.columns, &new.primary.key)?;
-    if !new.is_key_column(old) {
-        new.columns.remove(old);
-        for part in &mut new.primary.key {
-            part.column -= usize::from(part.column > old);
-        }
+    if !new.is_key_column(old) && !is_used(table, old) {
+        new.remove_column(old);
     }
     new.primary.name =
         add.name.as_ref().map_or_else(|| format!("{}_pkey", new.name), |name| name.value.clone());
     Ok(new)
+}
+
+/// Whether an index or a constraint may read the column at `position`.
+fn is_used(table: &TableDesc, position: usize) -> bool {
+    let (Some(column), elements) = (table.columns.get(position), &table.elements) else {
+        return false;
+    };
+    let mentions =
+        |text: &Option<String>| text.as_ref().is_some_and(|text| text.contains(&column.name));
+    let in_index = |index: &SecondaryIndex| {
+        index.key.iter().any(|part| part.column == column.id || mentions(&part.expression))
+            || index.stored.contains(&column.id)
+            || mentions(&index.predicate)
+    };
+    elements.indexes.iter().any(in_index)
+        || elements.checks.iter().any(|check| check.columns.contains(&column.id))
+        || elements.foreign_keys.iter().any(|key| key.columns.contains(&column.id))
 }
 
 fn primary_key(
@@ -308,7 +434,7 @@ fn primary_key(
     }
     for constraint in &create.constraints {
         let ast::TableConstraint::PrimaryKey { name, columns: parts, pos } = constraint else {
-            return Err(unsupported_constraint_error(constraint));
+            continue;
         };
         let key = key_columns(columns, parts, *pos)?;
         keys.push((key, name.as_ref().map(|n| n.value.clone())));
@@ -342,6 +468,8 @@ fn hidden_row_id(columns: &mut Vec<ColumnDesc>) -> KeyColumn {
         nullable: false,
         default: Some(HIDDEN_DEFAULT.to_owned()),
         hidden: true,
+        identity: None,
+        sequences: Vec::new(),
     });
     KeyColumn { column: columns.len() - 1, descending: false }
 }

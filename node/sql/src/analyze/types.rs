@@ -1,5 +1,6 @@
 //! Type resolution: type names, common types and coercion.
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
@@ -7,7 +8,7 @@ use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, Sq
 use super::raw::{Raw, Typed};
 
 /// Resolves a type name with its modifiers.
-pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
+pub(crate) fn type_spec(name: &ast::TypeName, dialect: Dialect) -> Result<TypeSpec> {
     let last = name.name.last();
     let unknown = || {
         SqlError::new(
@@ -28,6 +29,7 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
                     .with_position(name.pos.0)
                     .with_hint("Store such values as STRING or BYTES for now."));
             }
+            "int" | "integer" | "serial" if dialect == Dialect::PostgreSql => SqlType::Int4,
             other => SqlType::from_name(other).ok_or_else(unknown)?,
         }
     };

@@ -49,6 +49,10 @@ impl Analyzer<'_> {
                 CancelIds::One(id) => self.value_params([id], SqlType::Text),
                 CancelIds::Query(query) => self.query_params(query, &[SqlType::Text]),
             },
+            Statement::ControlJobs(control) => match &control.ids {
+                CancelIds::One(id) => self.value_params([id], SqlType::Int8),
+                CancelIds::Query(query) => self.query_params(query, &[SqlType::Int8]),
+            },
             Statement::ConfigureZone(configure) => self.zone_params(&configure.action),
             // Settings are parsed from text. An unsupported statement fails when it runs.
             Statement::SetVariable { value: SetValue::Values(_), .. }

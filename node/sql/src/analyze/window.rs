@@ -44,11 +44,7 @@ impl Analyzer<'_> {
             keys.map(|key| Ok(self.expr(scope, key, clause)?.expr)).collect::<Result<_>>()?;
         let partitioning = spec.partition_by.len();
         let mut order = vec![(false, true); partitioning];
-        order.extend(
-            spec.order_by
-                .iter()
-                .map(|key| (key.descending, key.nulls_first.unwrap_or(!key.descending))),
-        );
+        order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
         let call = Unplanned::Window(Box::new(RankingCall { function, partitioning, order }));
         Ok(Typed::new(Raw::Unplanned(call, keys), SqlType::Int8))
     }

@@ -7,14 +7,16 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::from::table_scan;
+use super::from::table_scope;
+use super::index::{apply_hint, parse_stored};
 use super::raw::{Raw, Typed, lower};
+use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope};
-use crate::catalog::{ColumnDesc, TableDesc};
+use crate::catalog::{ColumnDesc, IdentityKind, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{
-    Column, Conflict, DeletePlan, InsertPlan, Plan, QueryPlan, RowLock, StatementPlan, UpdatePlan,
-    use_columns,
+    Column, ColumnDefault, Conflict, DeletePlan, InsertPlan, Join, JoinKind, Plan, QueryPlan,
+    RowLock, StatementPlan, UpdatePlan, optimize_from, use_columns,
 };
 
 type Output = (StatementPlan, Option<Vec<Column>>);
@@ -30,7 +32,7 @@ fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
 }
 
 /// Resolves a target column to its index.
-fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
+pub(super) fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
     table.column_index(&name.value).ok_or_else(|| undefined_column(table, name))
 }
 
@@ -62,18 +64,22 @@ impl Analyzer<'_> {
     /// Analyzes a column's DEFAULT expression, if it has one.
     fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
-        let parsed = crdb_sqlfront::parse_expression(text).map_err(|error| {
-            SqlError::new(
-                SqlState::DATA_CORRUPTED,
-                format!(
-                    "the default of column \"{}\" does not parse: {}",
-                    column.name, error.message
-                ),
-            )
-        })?;
-        let typed =
-            self.expr(&mut Scope::default(), &parsed, Clause::Plain("DEFAULT expressions"))?;
-        Ok(Some(self.assign(typed, column)?))
+        self.default_sequences.clone_from(&column.sequences);
+        let typed = self.expr(
+            &mut Scope::default(),
+            &parse_stored(text)?,
+            Clause::Plain("DEFAULT expressions"),
+        );
+        self.default_sequences.clear();
+        Ok(Some(self.assign(typed?, column)?))
+    }
+
+    /// Plans a column's default for rows that give no value.
+    pub(super) fn column_default(&mut self, column: &ColumnDesc) -> Result<Option<ColumnDefault>> {
+        let Some(mut value) = self.default_expr(column)? else { return Ok(None) };
+        let mut calls = Vec::new();
+        self.extract_subqueries(&mut value, 0, None, &mut calls)?;
+        Ok(Some(ColumnDefault { calls, value: lower(value)? }))
     }
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Output> {
@@ -106,32 +112,49 @@ impl Analyzer<'_> {
         }
         let named = !insert.columns.is_empty();
         let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
+        let ignored = identity_overrides(insert, &table, &targets)?;
         let mut sources = vec![None; table.columns.len()];
         for (i, at) in targets.iter().enumerate() {
-            if let Some(source) = sources.get_mut(*at) {
+            if let Some(source) = sources.get_mut(*at).filter(|_| !ignored.contains(at)) {
                 *source = Some(i);
             }
         }
         let mut defaults = Vec::with_capacity(table.columns.len());
         for (column, source) in table.columns.iter().zip(&sources) {
-            defaults.push(if source.is_some() {
-                None
-            } else {
-                self.default_expr(column)?.map(lower).transpose()?
-            });
+            defaults.push(if source.is_some() { None } else { self.column_default(column)? });
         }
         let conflict = self.conflict(insert, &table, &database)?;
+        let updated: Vec<usize> = match &conflict {
+            Conflict::Fail | Conflict::DoNothing => Vec::new(),
+            Conflict::Upsert { .. } => (0..table.columns.len())
+                .filter(|at| table.declared_key().iter().all(|part| part.column != *at))
+                .collect(),
+            Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
+        };
+        let rules = self
+            .write_rules(&table, Changes { inserts: true, ..Changes::update(&table, updated) })?;
+        let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
         let (returning, columns) = if insert.returning.is_empty() {
             (None, None)
         } else {
-            let (_, mut scope) = table_scan(self.info.node.limits.points, &table, &database);
+            let mut scope = table_scope(&table, &database);
             rename_scope(&mut scope, insert.alias.as_ref());
             let (exprs, columns) = self.returning(&mut scope, &insert.returning)?;
             (Some(exprs), Some(columns))
         };
         // Last, because ON CONFLICT and RETURNING may add subqueries.
         let query = self.finish(query);
-        let plan = InsertPlan { table, query, sources, defaults, conflict, returning };
+        let plan = InsertPlan {
+            table,
+            rules,
+            query,
+            sources,
+            defaults,
+            conflict,
+            resolves_primary_key,
+            arbiters,
+            returning,
+        };
         Ok((StatementPlan::Insert(Box::new(plan)), columns))
     }
 
@@ -160,7 +183,7 @@ impl Analyzer<'_> {
                     return Err(SqlError::syntax("VALUES lists must all be the same length"));
                 }
                 let row = self.insert_row(table, row, &targets)?;
-                rows.push(self.lower_all_uncorrelated(row, "VALUES")?);
+                rows.push(self.lower_values(row)?);
             }
             return Ok((Plan::Values(rows), targets));
         }
@@ -208,76 +231,7 @@ impl Analyzer<'_> {
         Ok(out)
     }
 
-    fn conflict(
-        &mut self,
-        insert: &ast::Insert,
-        table: &Arc<TableDesc>,
-        database: &str,
-    ) -> Result<Conflict> {
-        if insert.upsert {
-            return Ok(Conflict::Upsert { whole: insert.columns.is_empty() });
-        }
-        let Some(on) = &insert.on_conflict else { return Ok(Conflict::Fail) };
-        match &on.target {
-            Some(ast::ConflictTarget::Columns(names)) => {
-                let mut columns = Vec::new();
-                for name in names {
-                    columns.push(target(table, name)?);
-                }
-                // The primary key is the only unique constraint. Its columns may be named in any
-                // order.
-                let mut key: Vec<usize> = table.declared_key().iter().map(|k| k.column).collect();
-                key.sort_unstable();
-                columns.sort_unstable();
-                if key != columns {
-                    return Err(SqlError::new(
-                        SqlState::INVALID_COLUMN_REFERENCE,
-                        "there is no unique or exclusion constraint matching the ON CONFLICT \
-                         specification",
-                    )
-                    .with_position(on.pos.0));
-                }
-            }
-            Some(ast::ConflictTarget::Constraint(name))
-                if name.last().value == table.primary.name => {}
-            Some(ast::ConflictTarget::Constraint(name)) => {
-                return Err(SqlError::new(
-                    SqlState::UNDEFINED_OBJECT,
-                    format!(
-                        "constraint \"{}\" for table \"{}\" does not exist",
-                        name.last().value,
-                        table.name
-                    ),
-                ));
-            }
-            None if on.update.is_some() => {
-                return Err(SqlError::syntax(
-                    "ON CONFLICT DO UPDATE requires inference specification or constraint name",
-                )
-                .with_hint("For example, ON CONFLICT (column_name).")
-                .with_position(on.pos.0));
-            }
-            None => {}
-        }
-        let Some(assignments) = &on.update else { return Ok(Conflict::DoNothing) };
-        let (_, mut scope) = table_scan(self.info.node.limits.points, table, database);
-        rename_scope(&mut scope, insert.alias.as_ref());
-        let (_, mut new) = table_scan(self.info.node.limits.points, table, database);
-        rename_scope(&mut new, Some(&ast::Ident::synthetic("excluded")));
-
-        scope.columns.extend(new.columns);
-        let sets = self.assignments(table, &mut scope, assignments)?;
-        let filter = match &on.filter {
-            Some(e) => Some(self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE")?),
-            None => None,
-        };
-        let mut planned = |e| self.lower_uncorrelated(e, "ON CONFLICT");
-        let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e)?))).collect::<Result<_>>()?;
-        let filter = filter.map(planned).transpose()?;
-        Ok(Conflict::DoUpdate { sets, filter })
-    }
-
-    fn assignments(
+    pub(super) fn assignments(
         &mut self,
         table: &TableDesc,
         scope: &mut Scope,
@@ -298,6 +252,12 @@ impl Analyzer<'_> {
             let expr = if matches!(value, ast::Expr::Default(_)) {
                 this.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
+                if column.identity == Some(IdentityKind::Always) {
+                    return Err(generated_always_error(
+                        format!("column \"{}\" can only be updated to DEFAULT", column.name),
+                        column,
+                    ));
+                }
                 let typed = this.expr(scope, value, Clause::Plain("UPDATE"))?;
                 this.assign(typed, column)?
             };
@@ -340,10 +300,10 @@ impl Analyzer<'_> {
         extra: &[ast::TableExpr],
     ) -> Result<(Arc<TableDesc>, Plan, Scope)> {
         let (table, database) = self.writable_table(&target.name)?;
-        let (mut plan, mut scope) = table_scan(self.info.node.limits.points, &table, &database);
-        if let Plan::Scan(scan) = &mut plan {
-            scan.lock = Some(RowLock::WRITE);
-        }
+        let mut scan = self.table_scan(&table)?;
+        scan.lock = Some(RowLock::WRITE);
+        let (mut plan, mut scope) = (Plan::Scan(Box::new(scan)), table_scope(&table, &database));
+        apply_hint(&mut plan, target.index_hint.as_ref())?;
         if let Some(alias) = &target.alias {
             rename_scope(&mut scope, Some(&alias.name));
         }
@@ -354,16 +314,11 @@ impl Analyzer<'_> {
             return Ok((table, plan, scope));
         }
         let (right, right_scope) = self.from(extra)?;
-        let join = crate::plan::Join {
-            kind: crate::plan::JoinKind::Inner,
-            left: plan,
-            right,
-            left_width: scope.columns.len(),
-            right_width: right_scope.columns.len(),
-            keys: Vec::new(),
-            condition: None,
-            subquery_filter: None,
-        };
+        let join = Join::new(
+            JoinKind::Inner,
+            (plan, scope.columns.len()),
+            (right, right_scope.columns.len()),
+        );
         scope.columns.extend(right_scope.columns);
         Ok((table, Plan::Join(Box::new(join)), scope))
     }
@@ -390,10 +345,8 @@ impl Analyzer<'_> {
             let mut keys = Vec::new();
             for key in order_by {
                 let typed = self.expr(scope, &key.expr, Clause::Plain("ORDER BY"))?;
-                keys.push(super::query::sort_key(
-                    key,
-                    self.lower_uncorrelated(typed.expr, "ORDER BY")?,
-                ));
+                let expr = self.lower_uncorrelated(typed.expr, "ORDER BY")?;
+                keys.push(self.sort_key(key, expr));
             }
             plan = Plan::Sort { input: Box::new(plan), keys };
         }
@@ -416,12 +369,15 @@ impl Analyzer<'_> {
         let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
         mark_all_columns_used(&mut plan, &scope);
+        optimize_from(&mut plan)?;
         if scoped {
             self.ctes.pop();
         }
+        let rules =
+            self.write_rules(&table, Changes::update(&table, sets.iter().map(|(at, _)| *at)))?;
         let query = self.finish(plan);
         let sets = sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
-        let plan = UpdatePlan { table, query, sets, returning };
+        let plan = UpdatePlan { table, rules, query, sets, returning };
         Ok((StatementPlan::Update(Box::new(plan)), columns))
     }
 
@@ -433,11 +389,16 @@ impl Analyzer<'_> {
             self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
         let (returning, columns) = self.write_returning(&mut scope, &delete.returning)?;
         mark_all_columns_used(&mut plan, &scope);
+        optimize_from(&mut plan)?;
         if scoped {
             self.ctes.pop();
         }
         let query: QueryPlan = self.finish(plan);
-        let plan = DeletePlan { table, query, returning };
+        let rules = self.write_rules(
+            &table,
+            Changes { deletes: true, truncates: delete.truncates, ..Changes::default() },
+        )?;
+        let plan = DeletePlan { table, rules, query, returning };
         Ok((StatementPlan::Delete(Box::new(plan)), columns))
     }
 
@@ -454,6 +415,46 @@ impl Analyzer<'_> {
     }
 }
 
+fn generated_always_error(message: String, column: &ColumnDesc) -> SqlError {
+    SqlError::new(SqlState::GENERATED_ALWAYS, message).with_detail(format!(
+        "Column \"{}\" is an identity column defined as GENERATED ALWAYS.",
+        column.name
+    ))
+}
+
+/// Checks the values that an INSERT gives for identity columns, and returns the columns whose values
+/// are ignored.
+fn identity_overrides(
+    insert: &ast::Insert,
+    table: &TableDesc,
+    targets: &[usize],
+) -> Result<Vec<usize>> {
+    let is_default = |nth: usize| match &insert.source {
+        ast::InsertSource::Query(query) => matches!(&query.body, ast::QueryBody::Values(values)
+if values.rows.iter().all(|row| matches!(row.get(nth), Some(ast::Expr::Default(_))))),
+        ast::InsertSource::DefaultValues => true,
+    };
+    let mut ignored = Vec::new();
+    for (nth, at) in targets.iter().enumerate() {
+        let Some(column) =
+            table.columns.get(*at).filter(|it| it.identity.is_some() && !is_default(nth))
+        else {
+            continue;
+        };
+        match insert.overriding {
+            Some(ast::Overriding::UserValue) => ignored.push(*at),
+            None if column.identity == Some(IdentityKind::Always) => {
+                let message =
+                    format!("cannot insert a non-DEFAULT value into column \"{}\"", column.name);
+                return Err(generated_always_error(message, column)
+                    .with_hint("Use OVERRIDING SYSTEM VALUE to override."));
+            }
+            _ => {}
+        }
+    }
+    Ok(ignored)
+}
+
 fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()> {
     if found > targets.len() {
         return Err(SqlError::syntax("INSERT has more expressions than target columns"));
@@ -468,7 +469,7 @@ fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()
     Ok(())
 }
 
-fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
+pub(super) fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
     if let Some(alias) = alias {
         for column in &mut scope.columns {
             column.table = Some(alias.value.clone());

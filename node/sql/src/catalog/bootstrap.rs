@@ -1,5 +1,7 @@
 //! The initial catalog of a new cluster.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
 
@@ -24,6 +26,7 @@ pub fn bootstrap() -> Vec<(Key, Bytes)> {
         let desc = DatabaseDesc {
             id,
             name: name.to_owned(),
+            defaults: BTreeMap::new(),
             state: DescState::Public,
             modified: 1,
             modified_nanos: 0,

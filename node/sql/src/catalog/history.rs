@@ -96,7 +96,7 @@ fn with_offline_tables_public(data: &Arc<CatalogData>) -> Arc<CatalogData> {
             DescState::Offline => {
                 Arc::new(TableDesc { state: DescState::Public, ..TableDesc::clone(table) })
             }
-            DescState::Public | DescState::Dropping => Arc::clone(table),
+            DescState::Public | DescState::Dropping | DescState::Creating => Arc::clone(table),
         };
         (*id, table)
     });
@@ -125,6 +125,7 @@ mod tests {
                     key: Vec::new(),
                     partitioning: Default::default(),
                 },
+                elements: Default::default(),
                 next_index_id: 2,
                 rewriting: None,
                 state: *state,
@@ -134,10 +135,12 @@ mod tests {
             (id, Arc::new(table))
         });
         Arc::new(CatalogData {
-            record: VersionRecord { version, next_id: 100, recent: Vec::new() },
+            record: VersionRecord { version, next_id: 100, recent: Vec::new(), log: Vec::new() },
             record_bytes: Bytes::copy_from_slice(&version.to_be_bytes()),
             databases: BTreeMap::new(),
             tables: tables.collect::<HashMap<_, _>>(),
+            sequences: Default::default(),
+            links: Default::default(),
             names: BTreeMap::new(),
             zones: crdb_zoneconfig::ZoneConfigs::default(),
             retained: Vec::new(),

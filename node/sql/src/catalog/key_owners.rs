@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crdb_keys::{Key, Span, layout};
 
-use super::{CatalogData, Retained, TableDesc, ZoneObject};
+use super::{CatalogData, Retained, RowPartitions, TableDesc, ZoneObject, entry_prefix};
 
 /// The innermost zone object that a span of keys belongs to.
 #[derive(Clone, Debug)]
@@ -39,9 +39,24 @@ impl TableDesc {
             let after = prefixes.partition_point(|prefix| prefix.as_slice() <= key);
             prefixes.iter().take(after).next_back().is_some_and(|prefix| key.starts_with(prefix))
         };
-        let spans = self.partition_spans().into_iter().filter(|(span, _)| is_listed(&span.start));
-        spans
-            .filter_map(|(span, it)| Some((span, ZoneObject::Partition(Arc::clone(self), it?.id))))
+        let has_rows = self.primary.id != Retained::NO_PRIMARY_INDEX;
+        let spans = self
+            .partition_spans()
+            .into_iter()
+            .filter(|(span, _)| has_rows && is_listed(&span.start));
+        let rows = spans
+            .filter_map(|(span, it)| Some((span, ZoneObject::Partition(Arc::clone(self), it?.id))));
+        rows.chain(self.elements.indexes.iter().flat_map(|index| self.index_zones(index.id)))
+            .collect()
+    }
+
+    /// The spans of a secondary index that lie in a partition, each with that partition.
+    pub(crate) fn index_zones(self: &Arc<Self>, index: u64) -> Vec<(Span, ZoneObject)> {
+        let used = RowPartitions::of(self).ordinals;
+        let partitions =
+            (1..).zip(ZoneObject::partitions(self)).filter(|(at, _)| used.contains(at));
+        partitions
+            .map(|(at, it)| (layout::prefix_span(&entry_prefix(self.id, index, Some(at))), it))
             .collect()
     }
 }
@@ -57,6 +72,12 @@ impl CatalogData {
                 // This includes the keys that the primary index had before it was rewritten.
                 let index = ZoneObject::Index(Arc::clone(table));
                 owners.assign(layout::table_span(table.id), index, record);
+                for index in &table.elements.indexes {
+                    let object = ZoneObject::SecondaryIndex(Arc::clone(table), index.subzone);
+                    if self.zones.is_stored(object.path().id()) {
+                        owners.assign(layout::index_span(table.id, index.id), object, record);
+                    }
+                }
             }
         }
         for (table, record) in retained().chain(live()) {

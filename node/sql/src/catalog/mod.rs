@@ -19,13 +19,16 @@
 
 mod bootstrap;
 mod desc;
+pub(crate) mod elements;
 mod history;
+mod index_layout;
 mod key_owners;
 mod lease;
 pub(crate) mod partition;
 mod pins;
 mod relation;
 mod retained;
+mod sequence;
 mod snapshot;
 mod version;
 mod zone_object;
@@ -42,17 +45,23 @@ use crdb_kv::AsOf;
 use crdb_proto::peer::CatalogUsersQuery;
 use crdb_value::{Result, SqlError, SqlState};
 pub use desc::{
-    ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IndexDesc, KeyColumn, TableDesc,
+    ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IdentityKind, IndexDesc,
+    KeyColumn, TableDesc,
 };
+pub(crate) use desc::{decode as decode_stored, encode as encode_stored};
+pub(crate) use index_layout::{IndexLayout, RowPartitions, entry_prefix};
 use lease::CatalogLease;
 use parking_lot::Mutex;
 pub use partition::Partitioning;
 use pins::VersionPins;
 pub(crate) use pins::{TablePin, TableUse};
 pub(crate) use relation::{
-    NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
+    NewTable, TableName, VirtualDesc, duplicate_relation, index_definition, index_oid, key_list,
+    split_relation_name, undefined_index, undefined_table,
 };
 pub(crate) use retained::Retained;
+pub use sequence::SequenceDesc;
+pub(crate) use sequence::SequenceOwner;
 pub use snapshot::{CatalogData, Snapshot};
 pub(crate) use version::ChangedKeys;
 pub use version::VersionRecord;

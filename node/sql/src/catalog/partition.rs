@@ -13,8 +13,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Every row of an implicitly partitioned table begins with one of the listed prefixes. Reading
-//!    a declared key under each of them therefore finds its row, or proves that there is none.
+//! 1. If a table has listed prefixes, every row begins with one of them. Reading a declared key
+//!    under each of them therefore finds its row, or proves that there is none.
 //! 2. The spans of two partitions are disjoint, or one lies within the other; the inner one wins.
 //! 3. A partition keeps its id, and so its zone configuration, as long as its name stays in the
 //!    table. Ids are never reused.
@@ -39,7 +39,8 @@ pub struct Partitioning {
     /// The number of leading columns of the stored key that are implicit.
     #[prost(uint32, tag = "2")]
     pub(crate) implicit_columns: u32,
-    /// The listed values of the implicit columns, key-encoded and sorted.
+    /// The listed values of the implicit columns, key-encoded and sorted. Empty if a RANGE or DEFAULT
+    /// partition covers them, which needs `Version::INDEXES`.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub(crate) prefixes: Vec<Bytes>,
     /// The highest id that a partition of the table ever had.
@@ -195,9 +196,15 @@ impl TableDesc {
         self.primary.key.get(self.implicit_key().len()..).unwrap_or_default()
     }
 
-    /// Whether the stored key has implicit columns.
-    pub(crate) fn is_implicitly_partitioned(&self) -> bool {
-        self.primary.partitioning.implicit_columns > 0
+    /// Whether the stored key has implicit columns whose values are all listed.
+    pub(crate) fn has_listed_prefixes(&self) -> bool {
+        !self.primary.partitioning.prefixes.is_empty()
+    }
+
+    /// Whether the stored key has implicit columns with a RANGE or DEFAULT partition. A secondary index
+    /// then keeps the declared key unique.
+    pub(crate) fn has_unlisted_prefixes(&self) -> bool {
+        self.primary.partitioning.implicit_columns > 0 && !self.has_listed_prefixes()
     }
 
     /// Whether a partition lists the values that `row` has in the implicit columns, if any.
@@ -207,14 +214,14 @@ impl TableDesc {
             let value = row.get(part.column).unwrap_or(&Datum::Null);
             encode_key_datum(&mut prefix, value, part.descending);
         }
-        prefix.is_empty()
+        !self.has_listed_prefixes()
             || self.primary.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
     }
 
     /// Returns every prefix under which a declared key may be stored, in key order.
     pub(crate) fn declared_key_prefixes(&self) -> Vec<Vec<u8>> {
         let index = layout::index_prefix(self.id, self.primary.id);
-        if !self.is_implicitly_partitioned() {
+        if !self.has_listed_prefixes() {
             return vec![index];
         }
         self.primary

@@ -6,7 +6,7 @@ use crdb_value::names::quote_ident;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{SqlError, SqlState, SqlType};
 
-use super::{CatalogData, TableDesc};
+use super::{CatalogData, SequenceDesc, TableDesc};
 
 /// The bit that turns a table's OID into the OID of its primary index.
 const INDEX_BIT: u32 = 1 << 30;
@@ -31,6 +31,28 @@ pub(crate) struct TableName {
 
 pub(crate) fn undefined_table(shown: &str) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_TABLE, format!("relation \"{shown}\" does not exist"))
+}
+
+pub(crate) fn undefined_index(name: &str) -> SqlError {
+    SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"))
+}
+
+pub(crate) fn duplicate_relation(name: &str) -> SqlError {
+    SqlError::new(SqlState::DUPLICATE_TABLE, format!("relation \"{name}\" already exists"))
+}
+
+/// Splits the text form of a `regclass` into its unquoted parts.
+pub(crate) fn split_relation_name(name: &str) -> Vec<String> {
+    let mut quoted = false;
+    let parts = name.split(|c| {
+        quoted ^= c == '"';
+        c == '.' && !quoted
+    });
+    let unquote = |part: &str| match part.strip_prefix('"').and_then(|it| it.strip_suffix('"')) {
+        Some(quoted) => quoted.replace("\"\"", "\""),
+        None => part.trim().to_lowercase(),
+    };
+    parts.map(unquote).collect()
 }
 
 pub(crate) fn index_oid(table: &TableDesc) -> u32 {
@@ -71,8 +93,13 @@ impl CatalogData {
 
 /// A new table, before it has ids and a version.
 pub(crate) struct NewTable {
-    pub(crate) database: u64,
-    pub(crate) if_not_exists: bool,
-    /// The descriptor, without id and version.
+    /// The descriptor, with [`NewTable::OWN_ID`] as its id, and without OIDs and version.
     pub(crate) desc: TableDesc,
+    /// The sequences of its SERIAL and identity columns, without their ids.
+    pub(crate) sequences: Vec<SequenceDesc>,
+}
+
+impl NewTable {
+    /// The placeholder for the table's id, also in foreign keys that reference the table itself.
+    pub(crate) const OWN_ID: u64 = 0;
 }

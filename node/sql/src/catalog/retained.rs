@@ -56,6 +56,9 @@ impl Retained {
     /// The value of `writable_until` while rows are being copied to the keys.
     pub(crate) const COPYING: u64 = u64::MAX;
 
+    /// The id of the primary index in a record that covers only secondary indexes.
+    pub(crate) const NO_PRIMARY_INDEX: u64 = 0;
+
     /// Encodes the record for storage, which needs `Version::CLEANUP`.
     pub(crate) fn encode(&self) -> Bytes {
         encode(&WireRetained {
@@ -93,6 +96,7 @@ mod tests {
             name: "t".to_owned(),
             columns: Vec::new(),
             primary: IndexDesc { id: 1, name: "t_k".to_owned(), key: Vec::new(), partitioning },
+            elements: Default::default(),
             next_index_id: 2,
             rewriting: None,
             state: DescState::Dropping,

@@ -1,8 +1,8 @@
 //! One version of the catalog: its descriptors, how they are read from the KV layer, and the
 //! snapshot that pins them for a statement.
 
-use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use crdb_allocator::SpanConfigs;
@@ -11,9 +11,13 @@ use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 
+use super::elements::ForeignKey;
 use super::lease::CatalogLease;
 use super::pins::{TablePin, TableUse, VersionPins};
-use super::{ChangedKeys, DatabaseDesc, DescState, Descriptor, Retained, TableDesc, VersionRecord};
+use super::{
+    ChangedKeys, DatabaseDesc, DescState, Descriptor, Retained, SequenceDesc, TableDesc,
+    VersionRecord,
+};
 use crate::kv::{Batch, Reply};
 
 /// All descriptors at one catalog version.
@@ -25,6 +29,8 @@ pub struct CatalogData {
     pub(crate) record_bytes: Bytes,
     pub(super) databases: BTreeMap<String, Arc<DatabaseDesc>>,
     pub(super) tables: HashMap<u64, Arc<TableDesc>>,
+    pub(super) sequences: HashMap<u64, Arc<SequenceDesc>>,
+    /// The ids of tables and sequences, by database and name.
     pub(super) names: BTreeMap<(u64, Arc<str>), u64>,
     /// The zone configurations of databases, tables and built-in zones.
     pub(crate) zones: ZoneConfigs,
@@ -32,6 +38,17 @@ pub struct CatalogData {
     pub(crate) retained: Vec<Retained>,
     /// The dropped databases that retained keys belonged to, by id.
     pub(super) dropped_databases: BTreeMap<u64, Arc<DatabaseDesc>>,
+    /// Computed on first use.
+    pub(super) links: OnceLock<Arc<TableLinks>>,
+}
+
+/// The reverse mappings of the elements of all tables.
+#[derive(Debug, Default)]
+pub(super) struct TableLinks {
+    /// The tables with a foreign key to each table, sorted.
+    children: HashMap<u64, BTreeSet<u64>>,
+    /// The table of each index and constraint, by OID.
+    owners: HashMap<u32, u64>,
 }
 
 impl CatalogData {
@@ -75,10 +92,86 @@ impl CatalogData {
     }
 
     pub(crate) fn all_tables(&self, database: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.names
-            .range((database, Arc::from(""))..)
-            .take_while(move |((db, _), _)| *db == database)
-            .filter_map(|(_, id)| self.tables.get(id))
+        self.relations(database).filter_map(|id| self.tables.get(id))
+    }
+
+    /// Lists the ids of a database's tables and sequences in name order.
+    fn relations(&self, database: u64) -> impl Iterator<Item = &u64> {
+        let names = self.names.range((database, Arc::from(""))..);
+        names.take_while(move |((db, _), _)| *db == database).map(|(_, id)| id)
+    }
+
+    /// Finds a sequence by database and name.
+    pub(crate) fn sequence(&self, database: u64, name: &str) -> Option<&Arc<SequenceDesc>> {
+        self.sequences.get(self.names.get(&(database, name.into()))?)
+    }
+
+    pub(crate) fn sequence_by_id(&self, id: u64) -> Option<&Arc<SequenceDesc>> {
+        self.sequences.get(&id)
+    }
+
+    /// Lists the sequences of a database in name order.
+    pub(crate) fn sequences(&self, database: u64) -> impl Iterator<Item = &Arc<SequenceDesc>> {
+        self.relations(database).filter_map(|id| self.sequences.get(id))
+    }
+
+    /// Lists the sequences that columns of a table own.
+    pub(crate) fn owned_sequences(
+        &self,
+        table: &TableDesc,
+    ) -> impl Iterator<Item = &Arc<SequenceDesc>> {
+        let id = table.id;
+        self.sequences(table.database)
+            .filter(move |it| it.owner.is_some_and(|owner| owner.table == id))
+    }
+
+    /// Whether a table or sequence has this name, in any state.
+    pub(crate) fn has_relation(&self, database: u64, name: &str) -> bool {
+        self.names.contains_key(&(database, name.into()))
+    }
+
+    /// Lists the tables of a database that have an index of this name.
+    pub(crate) fn tables_with_index(
+        &self,
+        database: u64,
+        name: &str,
+    ) -> impl Iterator<Item = &Arc<TableDesc>> {
+        self.tables.values().filter(move |table| {
+            table.database == database
+                && table.state != DescState::Dropping
+                && (table.primary.name == name
+                    || table.elements.indexes.iter().any(|it| it.name == name))
+        })
+    }
+
+    fn links(&self) -> &TableLinks {
+        self.links.get_or_init(|| {
+            let mut links = TableLinks::default();
+            for table in self.tables.values().filter(|it| it.state != DescState::Dropping) {
+                for key in &table.elements.foreign_keys {
+                    links.children.entry(key.parent).or_default().insert(table.id);
+                }
+                links.owners.extend(table.elements.oids().map(|oid| (oid, table.id)));
+            }
+            Arc::new(links)
+        })
+    }
+
+    /// Lists the foreign keys that reference a table, each with its own table.
+    pub(crate) fn foreign_keys_to(
+        &self,
+        parent: u64,
+    ) -> impl Iterator<Item = (&Arc<TableDesc>, &ForeignKey)> {
+        let children = self.links().children.get(&parent).into_iter().flatten();
+        children.filter_map(|id| self.tables.get(id)).flat_map(move |child| {
+            let keys = child.elements.foreign_keys.iter();
+            keys.filter(move |key| key.parent == parent).map(move |key| (child, key))
+        })
+    }
+
+    /// Finds the table of the secondary index or constraint with this OID.
+    pub(crate) fn element_table(&self, oid: u32) -> Option<&Arc<TableDesc>> {
+        self.tables.get(self.links().owners.get(&oid)?)
     }
 
     /// Returns the batch that reads the whole catalog.
@@ -110,6 +203,8 @@ impl CatalogData {
             record_bytes,
             databases: BTreeMap::new(),
             tables: HashMap::new(),
+            sequences: HashMap::new(),
+            links: OnceLock::new(),
             names: BTreeMap::new(),
             zones: ZoneConfigs::default(),
             retained: Vec::new(),
@@ -129,7 +224,7 @@ impl CatalogData {
         changed: &ChangedKeys,
         reply: &mut Reply,
     ) -> Result<Arc<Self>> {
-        let mut data = self.clone();
+        let mut data = Self { links: OnceLock::new(), ..self.clone() };
         (data.record, data.record_bytes) = (VersionRecord::decode(&record_bytes)?, record_bytes);
         // Remove all first, because a new object may have the name of a dropped one.
         changed.descriptors.iter().for_each(|id| data.remove(*id));
@@ -153,12 +248,18 @@ impl CatalogData {
                 self.names.insert((table.database, table.name.as_str().into()), table.id);
                 self.tables.insert(table.id, table);
             }
+            Descriptor::Sequence(sequence) => {
+                self.names.insert((sequence.database, sequence.name.as_str().into()), sequence.id);
+                self.sequences.insert(sequence.id, sequence);
+            }
         }
     }
 
     fn remove(&mut self, id: u64) {
         if let Some(table) = self.tables.remove(&id) {
             self.names.remove(&(table.database, table.name.as_str().into()));
+        } else if let Some(sequence) = self.sequences.remove(&id) {
+            self.names.remove(&(sequence.database, sequence.name.as_str().into()));
         } else {
             self.databases.retain(|_, database| database.id != id);
         }
@@ -184,7 +285,17 @@ impl CatalogData {
         let databases = orphans.map(|record| {
             let (id, name) = (record.table.database, record.database_name.clone());
             let state = DescState::Dropping;
-            (id, Arc::new(DatabaseDesc { id, name, state, modified: 0, modified_nanos: 0 }))
+            (
+                id,
+                Arc::new(DatabaseDesc {
+                    id,
+                    name,
+                    defaults: BTreeMap::new(),
+                    state,
+                    modified: 0,
+                    modified_nanos: 0,
+                }),
+            )
         });
         self.dropped_databases = databases.collect();
         self

@@ -15,7 +15,7 @@ use crdb_zoneconfig::{NamedZone, ZoneError, ZonePath};
 
 use super::partition::Partition;
 use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
-use crate::catalog::undefined_table;
+use crate::catalog::{undefined_index, undefined_table};
 
 /// An object that can have a zone configuration.
 #[derive(Clone, Debug)]
@@ -28,6 +28,8 @@ pub(crate) enum ZoneObject {
     Table(Arc<TableDesc>),
     /// The primary index of a table.
     Index(Arc<TableDesc>),
+    /// The secondary index of a table that has this subzone number.
+    SecondaryIndex(Arc<TableDesc>, u32),
     /// The partition of a table that has this id.
     Partition(Arc<TableDesc>, u32),
 }
@@ -78,6 +80,10 @@ fn undefined_partition(table: &TableDesc, name: &str) -> SqlError {
 impl ZoneObject {
     /// The index `name` of a table.
     pub(crate) fn find_index(table: Arc<TableDesc>, name: &str) -> Result<Self> {
+        let secondary = table.elements.visible_indexes().find(|index| index.name == name);
+        if let Some(subzone) = secondary.map(|index| index.subzone) {
+            return Ok(Self::SecondaryIndex(table, subzone));
+        }
         table.check_index(name)?;
         Ok(Self::Index(table))
     }
@@ -103,10 +109,12 @@ impl ZoneObject {
             .map(|it| Self::Partition(Arc::clone(table), it.id))
     }
 
-    /// A table, its index and its partitions.
+    /// A table, its indexes and its partitions.
     pub(crate) fn table_and_subzones(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
         let whole = [Self::Table(Arc::clone(table)), Self::Index(Arc::clone(table))];
-        whole.into_iter().chain(Self::partitions(table))
+        let indexes = table.elements.indexes.iter();
+        let indexes = indexes.map(|it| Self::SecondaryIndex(Arc::clone(table), it.subzone));
+        whole.into_iter().chain(indexes).chain(Self::partitions(table))
     }
 
     /// Lists every object that has its own zone configuration.
@@ -124,7 +132,10 @@ impl ZoneObject {
     pub(crate) fn table(&self) -> Option<&Arc<TableDesc>> {
         match self {
             Self::Named(_) | Self::Database(_) => None,
-            Self::Table(table) | Self::Index(table) | Self::Partition(table, _) => Some(table),
+            Self::Table(table)
+            | Self::Index(table)
+            | Self::SecondaryIndex(table, _)
+            | Self::Partition(table, _) => Some(table),
         }
     }
 
@@ -137,9 +148,20 @@ impl ZoneObject {
         }
     }
 
+    /// Returns the name of the index that the object is or belongs to.
+    pub(crate) fn index_name(&self) -> &str {
+        match self {
+            Self::SecondaryIndex(table, subzone) => {
+                let index = table.elements.indexes.iter().find(|it| it.subzone == *subzone);
+                index.map_or("", |index| &index.name)
+            }
+            other => other.table().map_or("", |table| &table.primary.name),
+        }
+    }
+
     /// Whether the object is an index or a partition.
     pub(crate) fn is_subzone(&self) -> bool {
-        matches!(self, Self::Index(_) | Self::Partition(..))
+        matches!(self, Self::Index(_) | Self::SecondaryIndex(..) | Self::Partition(..))
     }
 
     /// Returns the inheritance path of the object.
@@ -149,6 +171,7 @@ impl ZoneObject {
             Self::Database(database) => ZonePath::database(database.id),
             Self::Table(it) => ZonePath::table(it.database, it.id),
             Self::Index(it) => ZonePath::subzone(it.database, it.id, []),
+            Self::SecondaryIndex(it, subzone) => ZonePath::subzone(it.database, it.id, [*subzone]),
             Self::Partition(it, id) => {
                 let outer = |id: &u32| it.primary.partitioning.get(*id)?.parent;
                 ZonePath::subzone(it.database, it.id, std::iter::successors(Some(*id), outer))
@@ -168,6 +191,7 @@ impl ZoneObject {
                 catalog.database_of(table).cloned().map_or(default, Self::Database)
             }
             Self::Index(table) => Self::Table(Arc::clone(table)),
+            Self::SecondaryIndex(table, _) => Self::Index(Arc::clone(table)),
             Self::Partition(table, _) => match self.partition().and_then(|it| it.parent) {
                 Some(parent) => Self::Partition(Arc::clone(table), parent),
                 None => Self::Index(Arc::clone(table)),
@@ -183,9 +207,11 @@ impl ZoneObject {
             Self::Named(zone) => ZoneName::Range(zone.name().to_owned()),
             Self::Database(it) => ZoneName::Database(it.name.clone()),
             Self::Table(it) => ZoneName::Table { database, name: it.name.clone() },
-            Self::Index(it) => {
-                ZoneName::Index { database, table: it.name.clone(), name: it.primary.name.clone() }
-            }
+            Self::Index(it) | Self::SecondaryIndex(it, _) => ZoneName::Index {
+                database,
+                table: it.name.clone(),
+                name: self.index_name().to_owned(),
+            },
             Self::Partition(it, _) => {
                 let name = self.partition().map(|it| it.name.clone()).unwrap_or_default();
                 ZoneName::Partition { database, table: it.name.clone(), name }
@@ -198,7 +224,7 @@ impl ZoneObject {
         let qualified = |database: &str, table: &str| {
             format!("{}.{PUBLIC}.{}", quote_ident(database), quote_ident(table))
         };
-        let index = self.table().map(|table| quote_ident(&table.primary.name)).unwrap_or_default();
+        let index = quote_ident(self.index_name());
         match self.name(catalog) {
             ZoneName::Range(name) => format!("RANGE {name}"),
             ZoneName::Database(name) => format!("DATABASE {}", quote_ident(&name)),
@@ -219,6 +245,22 @@ impl ZoneObject {
             Self::Named(_) => Ok(()),
             Self::Database(own) if catalog.databases().any(|it| it.id == own.id) => Ok(()),
             Self::Database(own) => Err(undefined_database(&own.name)),
+            Self::SecondaryIndex(own, subzone) => {
+                let table =
+                    catalog.table_by_id(own.id).ok_or_else(|| undefined_table(&own.name))?;
+                if !table.primary.partitioning.partitions.is_empty() {
+                    return Err(SqlError::unsupported(
+                        "a zone configuration for a secondary index of a partitioned table",
+                    )
+                    .with_hint(
+                        "Its entries follow the zone configurations of the table's partitions.",
+                    ));
+                }
+                match table.elements.visible_indexes().any(|it| it.subzone == *subzone) {
+                    true => Ok(()),
+                    false => Err(undefined_index(self.index_name())),
+                }
+            }
             Self::Table(own) | Self::Index(own) | Self::Partition(own, _) => {
                 let table = catalog.table_by_id(own.id).filter(|t| t.state != DescState::Dropping);
                 let table = table.ok_or_else(|| undefined_table(&own.name))?;

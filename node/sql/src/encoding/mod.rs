@@ -11,14 +11,16 @@
 //! 2. Encoding and decoding round-trip. A corrupt value is an error, never a panic.
 
 mod decimal;
+mod index;
 mod key;
 mod row;
 mod value;
 
+pub(crate) use index::{IndexEntry, encode_index_entry};
 pub(crate) use key::{encode_key_datum, is_key_type};
 pub(crate) use row::{
     RowDecoder, checked_row_key, checked_row_value, decode_row_key, encode_declared_key,
-    encode_row_key, format_declared_key, format_implicit_key, has_exact_keys,
+    encode_row_key, format_declared_key, format_implicit_key, format_values, has_exact_keys,
 };
 
 #[cfg(test)]

@@ -2,17 +2,17 @@
 
 use bytes::Bytes;
 use crdb_keys::{Key, encoding as prim, layout};
-use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
+use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState, SqlType};
 
 use super::key::{corrupt, decode_key_datum, encode_key_datum, is_composite};
 use super::value::{put_datum, put_varint, skip_datum, take_datum, take_varint};
-use crate::catalog::{KeyColumn, TableDesc};
+use crate::catalog::{IndexLayout, KeyColumn, TableDesc};
 use crate::limits::Limits;
 
 /// First byte of a row's value.
 const VERSION: u8 = 1;
 /// The id of the only column family.
-const FAMILY: u64 = 0;
+pub(super) const FAMILY: u64 = 0;
 /// The number of characters of each key column that an error about an oversized key or row shows.
 const SHOWN_CHARS: usize = 100;
 
@@ -38,12 +38,21 @@ fn finish_key(mut key: Vec<u8>, parts: &[KeyColumn], row: &[Datum]) -> Key {
 
 /// Encodes the value of a row. `row` has a value for every column.
 pub(crate) fn encode_row_value(table: &TableDesc, row: &[Datum]) -> Bytes {
+    encode_columns(table, row, |at, ty| !table.is_key_column(at) || is_composite(ty))
+}
+
+/// Encodes the columns of a row for which `stores`, given position and type, is true.
+pub(super) fn encode_columns(
+    table: &TableDesc,
+    row: &[Datum],
+    stores: impl Fn(usize, SqlType) -> bool,
+) -> Bytes {
     let mut out = Vec::with_capacity(16 + row.len() * 8);
     out.push(VERSION);
     let mut before = 0;
     // Column ids rise with the position, so the differences are never negative.
     for (at, (column, value)) in table.columns.iter().zip(row).enumerate() {
-        if value.is_null() || (table.is_key_column(at) && !is_composite(column.spec.ty)) {
+        if value.is_null() || !stores(at, column.spec.ty) {
             continue;
         }
         put_varint(&mut out, u64::from(column.id - before));
@@ -74,6 +83,18 @@ fn key_text(
             Some((end, _)) => format!("{}…", text.get(..end).unwrap_or_default()),
         });
     }
+    format!("({})=({})", names.join(", "), values.join(", "))
+}
+
+/// Formats named and typed values as `(a, b)=(1, 2)`.
+pub(crate) fn format_values<'a>(
+    values: impl Iterator<Item = (&'a str, Datum, SqlType)>,
+    format: &FormatSettings,
+) -> String {
+    let text = |(name, value, ty): (&'a str, Datum, SqlType)| {
+        (name, if value.is_null() { "null".to_owned() } else { value.to_text(ty, format) })
+    };
+    let (names, values): (Vec<_>, Vec<_>) = values.map(text).unzip();
     format!("({})=({})", names.join(", "), values.join(", "))
 }
 
@@ -187,6 +208,8 @@ pub(crate) struct RowDecoder<'a> {
     /// Whether each column of the table is needed, by position.
     wanted: &'a [bool],
     key_wanted: bool,
+    /// The secondary index whose entries are decoded, or `None` for the primary index.
+    index: Option<&'a IndexLayout>,
 }
 
 impl<'a> RowDecoder<'a> {
@@ -194,7 +217,17 @@ impl<'a> RowDecoder<'a> {
     pub(crate) fn new(table: &'a TableDesc, wanted: &'a [bool]) -> Self {
         let key_wanted =
             table.primary.key.iter().any(|k| wanted.get(k.column).copied().unwrap_or(false));
-        Self { table, wanted, key_wanted }
+        Self { table, wanted, key_wanted, index: None }
+    }
+
+    /// Creates a decoder for the entries of a secondary index. Columns that it does not cover decode
+    /// as NULL.
+    pub(crate) fn of_index(
+        table: &'a TableDesc,
+        index: &'a IndexLayout,
+        wanted: &'a [bool],
+    ) -> Self {
+        Self { table, wanted, key_wanted: false, index: Some(index) }
     }
 
     /// Reads one row.
@@ -215,6 +248,19 @@ impl<'a> RowDecoder<'a> {
                     *slot = datum;
                 }
             })?;
+        }
+        if let Some(index) = self.index {
+            // The prefixes differ only in the partition's ordinal, whose length varies.
+            let prefix = index.prefixes.partition_point(|prefix| prefix.as_slice() <= key);
+            let prefix = prefix.checked_sub(1).and_then(|at| index.prefixes.get(at));
+            let rest = prefix.and_then(|prefix| key.strip_prefix(prefix.as_slice()));
+            let mut rest = rest.ok_or_else(|| corrupt("its key belongs to another index"))?;
+            for (part, ty) in index.key.iter().zip(&index.types) {
+                let value = decode_key_datum(&mut rest, *ty, part.descending)?;
+                if let Some(slot) = row.get_mut(part.column) {
+                    *slot = value;
+                }
+            }
         }
         let Some((&VERSION, mut rest)) = value.split_first() else {
             return Err(corrupt("its value has an unknown format"));

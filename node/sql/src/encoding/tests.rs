@@ -63,6 +63,8 @@ fn table(types: &[SqlType], keys: usize, descending: bool) -> TableDesc {
         nullable: true,
         default: None,
         hidden: false,
+        identity: None,
+        sequences: Vec::new(),
     });
     TableDesc {
         id: 104,
@@ -75,6 +77,7 @@ fn table(types: &[SqlType], keys: usize, descending: bool) -> TableDesc {
             key: (0..keys).map(|column| KeyColumn { column, descending }).collect(),
             partitioning: Default::default(),
         },
+        elements: Default::default(),
         next_index_id: 2,
         rewriting: None,
         state: DescState::Public,

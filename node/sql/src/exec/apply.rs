@@ -8,7 +8,7 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::op::{BuildFn, Op, Operator};
 use crate::expr::quantified;
-use crate::plan::{ApplyItem, ApplyKind, SubqueryKind};
+use crate::plan::{ApplyItem, ApplyKind, ColumnDefault, SubqueryKind};
 
 /// The operator that appends the values of `items` to each input row.
 pub(super) struct ApplyOp<'p> {
@@ -30,6 +30,8 @@ impl Operator for ApplyOp<'_> {
     async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if self.pending.len() == 0 {
             let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+            let sequences = self.items.iter().filter_map(ApplyItem::drawn_sequence);
+            ctx.reserve_values(sequences.collect(), rows.len()).await?;
             self.pending = rows.into_iter();
         }
         let mut out = OutputBatch::new(ctx);
@@ -74,6 +76,19 @@ pub(super) async fn apply(
         row.push(value?);
     }
     Ok(row)
+}
+
+/// Evaluates the default of a column.
+pub(super) async fn default_value(
+    ctx: &mut ExecCtx<'_>,
+    default: &ColumnDefault,
+    build: BuildFn,
+) -> Result<Datum> {
+    let results = match default.calls.as_slice() {
+        [] => Vec::new(),
+        calls => Box::pin(apply(ctx, Vec::new(), calls, build)).await?,
+    };
+    default.value.eval(&ctx.eval(), &results)
 }
 
 async fn subquery(

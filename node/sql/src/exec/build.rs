@@ -20,7 +20,11 @@ use crate::plan::Plan;
 
 /// Builds the operator tree for a plan.
 pub(super) fn build(plan: &Plan) -> Op<'_> {
-    crdb_value::stack::maybe_grow(|| build_node(plan))
+    let mut op = crdb_value::stack::maybe_grow(|| build_node(plan));
+    if let Op::Other(_, address) = &mut op {
+        *address = plan.address();
+    }
+    op
 }
 
 fn build_node(plan: &Plan) -> Op<'_> {

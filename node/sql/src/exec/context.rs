@@ -7,12 +7,14 @@ use std::sync::Arc;
 use crdb_keys::Span;
 use crdb_value::{Datum, Result, Row};
 
+use super::pending_keys::PendingKeys;
 use super::txn::StatementTxn;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
 use crate::expr::{EvalCtx, SlotRows, SlotValue};
 use crate::limits::Limits;
 use crate::memory::{Account, HeldMemory};
+use crate::plan::Profile;
 use crate::yield_budget::YieldBudget;
 
 /// The execution state that all operators of a statement share.
@@ -44,6 +46,10 @@ pub(crate) struct ExecCtx<'a> {
     /// Whether new rows are inserted without an existence check and without being kept in memory. A
     /// duplicate key error is then built by decoding the key.
     pub(super) inserts_unchecked: bool,
+    /// The foreign key checks and actions that the statement's writes still need.
+    pub(super) foreign_keys: PendingKeys,
+    /// The row counts for EXPLAIN ANALYZE.
+    pub(crate) profile: Option<Profile>,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -73,6 +79,8 @@ impl<'a> ExecCtx<'a> {
             work_tables: HashMap::new(),
             lookups: LookupSizer::default(),
             inserts_unchecked: false,
+            foreign_keys: PendingKeys::default(),
+            profile: None,
         }
     }
 
@@ -81,10 +89,17 @@ impl<'a> ExecCtx<'a> {
         EvalCtx { env: &self.info.env, params: self.params, outer: &self.outer, slots: &self.slots }
     }
 
+    /// Returns the context for evaluating the expressions of indexes.
+    pub(super) fn neutral_eval(&self) -> EvalCtx<'_> {
+        EvalCtx { env: &self.info.node.neutral_env, params: &[], outer: &[], slots: &[] }
+    }
+
     /// Reserves memory, or fails if that exceeds the statement's or the node's limit.
     pub(super) fn reserve_memory(&mut self, bytes: usize) -> Result<()> {
         self.memory = self.memory.saturating_add(bytes);
-        self.account.resize_to(self.memory.saturating_add(self.shared_bytes))
+        self.account.resize_to(
+            self.memory.saturating_add(self.shared_bytes).saturating_add(self.foreign_keys.bytes),
+        )
     }
 
     /// Releases memory that was reserved with [`Self::reserve_memory`].

@@ -8,7 +8,7 @@ use super::ExecCtx;
 use super::batch::OutputBatch;
 use super::op::{BuildFn, Op, Operator};
 use crate::expr::{EvalCtx, Expr};
-use crate::plan::{Join, JoinKind, KeyLookup, Scan};
+use crate::plan::{Join, JoinKind, JoinStrategy, KeyLookup, Scan};
 
 /// The operator for hash, lookup and nested loop joins.
 pub(super) struct JoinOp<'p> {
@@ -17,9 +17,9 @@ pub(super) struct JoinOp<'p> {
     right: Op<'p>,
     build: BuildFn,
     built: Option<BuildSide>,
-    /// Set for a lookup join, which reads only the right rows that match each left batch, because a
-    /// locking scan must not touch other rows. Maps the join keys to the right table's leading key
-    /// columns.
+    /// Set for a lookup join, which reads only the right rows that match each left batch. That is
+    /// cheaper for few rows, and a locking scan must not touch other rows. Maps the join keys to the
+    /// leading columns of the right side's index.
     lookup: Option<KeyLookup>,
     /// The bytes reserved for the right rows that match the current left batch.
     held: usize,
@@ -40,9 +40,10 @@ impl<'p> JoinOp<'p> {
     pub(super) fn new(join: &'p Join, build: BuildFn) -> Self {
         let right = build(&join.right);
         let keeps_right = matches!(join.kind, JoinKind::Right | JoinKind::Full);
-        let lookup = as_full_scan(&right).filter(|scan| scan.lock.is_some() && !keeps_right);
-        let lookup =
-            lookup.and_then(|scan| KeyLookup::new(&scan.table, join.keys.iter().map(|(_, r)| r)));
+        let lookup = as_full_scan(&right).filter(|scan| {
+            join.strategy == JoinStrategy::Lookup || scan.lock.is_some() && !keeps_right
+        });
+        let lookup = lookup.and_then(|scan| KeyLookup::new(scan, join.keys.iter().map(|(_, r)| r)));
         Self {
             join,
             left: build(&join.left),
@@ -81,7 +82,7 @@ impl<'p> JoinOp<'p> {
     fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &RowMap<Vec<usize>>) {
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
         let Some(scan) = as_full_scan(&self.left).filter(|_| !keeps_left) else { return };
-        let lookup = KeyLookup::new(&scan.table, self.join.keys.iter().map(|(l, _)| l));
+        let lookup = KeyLookup::new(scan, self.join.keys.iter().map(|(l, _)| l));
         let few = table.len() <= ctx.limits.lookup_keys;
         if let Some(lookup) = lookup
             && (few || scan.lock.is_some())

@@ -12,14 +12,17 @@ mod build;
 mod context;
 mod count;
 mod cursor;
+
 mod join;
 mod lateral;
 mod merge;
 mod op;
+mod pending_keys;
 mod query;
 mod rank;
 mod recursive;
 mod scan;
+mod sequence;
 mod setop;
 mod sort;
 mod srf;
@@ -31,6 +34,10 @@ mod write;
 
 pub(crate) use context::ExecCtx;
 pub(crate) use cursor::{Cursor, QueryContext};
+pub(crate) use pending_keys::DeferredChecks;
 pub(crate) use txn::{StatementTxn, commit};
 pub(crate) use txn_slot::RowBatch;
-pub(crate) use write::{WriteOutcome, commit_statement, run_delete, run_insert, run_update};
+pub(crate) use write::{
+    WriteOutcome, backfill_indexes, check_deferred, commit_statement, finish_statement, run_delete,
+    run_insert, run_update, validate_rows,
+};

@@ -25,29 +25,37 @@ pub(super) type BuildFn = for<'p> fn(&'p Plan) -> Op<'p>;
 pub(super) enum Op<'p> {
     /// A scan, which its parent may narrow or return rows to.
     Scan(Box<ScanOp<'p>>),
-    Other(Box<dyn Operator + 'p>),
+    /// Any other operator, with the address of its plan node.
+    Other(Box<dyn Operator + 'p>, usize),
 }
 
 impl<'p> Op<'p> {
     pub(super) fn new(operator: impl Operator + 'p) -> Self {
-        Self::Other(Box::new(operator))
+        Self::Other(Box::new(operator), 0)
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         // Charge every pull, because a parent may loop over empty batches.
         ctx.yield_budget.spend().await?;
-        let mut pull = match self {
-            Self::Scan(scan) => scan.next(ctx).boxed(),
-            Self::Other(operator) => operator.next(ctx),
+        let (address, mut pull) = match self {
+            Self::Scan(scan) => (scan.identity(), scan.next(ctx).boxed()),
+            Self::Other(operator, address) => (*address, operator.next(ctx)),
         };
         // Operators nest as deeply as queries do, so the stack may have to grow.
-        std::future::poll_fn(|cx| crdb_value::stack::maybe_grow(|| pull.as_mut().poll(cx))).await
+        let rows = std::future::poll_fn(move |cx| {
+            crdb_value::stack::maybe_grow(|| pull.as_mut().poll(cx))
+        })
+        .await?;
+        if let Some(profile) = &mut ctx.profile {
+            profile.add(address, rows.as_ref().map_or(0, Vec::len));
+        }
+        Ok(rows)
     }
 
     /// See [`Operator::set_limit_hint`].
     pub(super) fn set_limit_hint(&mut self, rows: u64) {
-        if let Self::Other(operator) = self {
+        if let Self::Other(operator, _) = self {
             operator.set_limit_hint(rows);
         }
     }

@@ -16,6 +16,13 @@ use crate::plan::{Plan, QueryPlan, SlotKind, SlotPlan};
 impl ExecCtx<'_> {
     /// Runs the uncorrelated subqueries, each once.
     pub(crate) async fn run_slots(&mut self, query: &QueryPlan) -> Result<()> {
+        if query.slots.len() > 1 {
+            self.reserve_values(
+                query.slots.iter().flat_map(SlotPlan::drawn_sequences).collect(),
+                1,
+            )
+            .await?;
+        }
         for slot in &query.slots {
             let value = match self.slot_value(slot).await {
                 // Defer the error: the value may never be used, as in a CASE branch that is not
@@ -47,10 +54,18 @@ impl ExecCtx<'_> {
         build(&query.root).drain(self).await
     }
 
+    /// Runs a query and discards its rows.
+    pub(crate) async fn discard_query(&mut self, query: &QueryPlan) -> Result<()> {
+        self.run_slots(query).await?;
+        let mut root = build(&query.root);
+        while root.next(self).await?.is_some() {}
+        Ok(())
+    }
+
     /// Runs a point read or a short VALUES list without building operators, which is the common
     /// case. Returns `None` for any other query.
     pub(crate) async fn run_fast_path(&mut self, query: &QueryPlan) -> Result<Option<Vec<Row>>> {
-        if !query.slots.is_empty() {
+        if !query.slots.is_empty() || self.profile.is_some() {
             return Ok(None);
         }
         if let Some(rows) = self.values(&query.root).await? {

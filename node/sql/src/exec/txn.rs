@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::Key;
 use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
-use crdb_proto::kv::{LockStrength, WaitPolicy};
+use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::txn_slot::BorrowedTxn;
@@ -23,6 +23,10 @@ pub(crate) struct StatementTxn<'a> {
     /// Whether plain reads also lock their rows, because the statement keeps conflicting with
     /// writers.
     pub(crate) locks_reads: bool,
+    /// Whether the commit validates reads even under READ COMMITTED.
+    pub(super) validates_reads: bool,
+    /// The inserted key that made the last write fail, because it exists.
+    pub(super) duplicate: Option<Key>,
     lock_timeout: Duration,
 }
 
@@ -60,7 +64,14 @@ pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
 
 impl<'a> StatementTxn<'a> {
     pub(crate) fn new(kv: &'a mut crdb_kv::Txn, autocommit: bool, lock_timeout: Duration) -> Self {
-        Self { access: TxnAccess::Exclusive(kv), autocommit, locks_reads: false, lock_timeout }
+        Self {
+            access: TxnAccess::Exclusive(kv),
+            autocommit,
+            locks_reads: false,
+            validates_reads: false,
+            duplicate: None,
+            lock_timeout,
+        }
     }
 
     /// Creates the view for a cursor.
@@ -69,6 +80,8 @@ impl<'a> StatementTxn<'a> {
             access: TxnAccess::Cursor(Box::new(borrowed)),
             autocommit: false,
             locks_reads: false,
+            validates_reads: false,
+            duplicate: None,
             lock_timeout,
         }
     }
@@ -146,29 +159,45 @@ impl<'a> StatementTxn<'a> {
             LockWait::Fail => WaitPolicy::WaitError,
             LockWait::Skip => WaitPolicy::WaitSkip,
         };
-        ReadOptions { wait_policy, lock_timeout: self.lock_timeout, ..ReadOptions::default() }
+        ReadOptions {
+            wait_policy,
+            lock_timeout: self.lock_timeout,
+            validate: self.validates_reads,
+            ..ReadOptions::default()
+        }
     }
 
-    /// Locks a key that has no row by writing an intent, so that the lock survives a lease change.
-    /// Returns false if another transaction holds the lock and `wait` forbids waiting.
-    pub(super) async fn lock_durably(&mut self, key: Key, wait: LockWait) -> Result<bool> {
-        let mut batch = Batch::new();
-        batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
-        let options = self.options(wait);
-        match self.kv()?.read(batch.into_requests(), options).await {
-            Err(TxnError::LockConflict { timed_out: false, .. }) => return Ok(false),
-            read => read.map_err(txn_error)?,
-        };
-        self.delete(key).await?;
-        self.kv()?.flush().await.map_err(txn_error)?;
-        Ok(true)
+    /// Returns the KV transaction and the lock timeout, for advisory locks.
+    pub(super) fn for_advisory_lock(&mut self) -> Result<(&mut crdb_kv::Txn, Duration)> {
+        let timeout = self.lock_timeout;
+        Ok((self.kv()?, timeout))
+    }
+
+    /// Whether the transaction runs under READ COMMITTED.
+    pub(super) fn is_read_committed(&mut self) -> Result<bool> {
+        Ok(self.kv()?.options().isolation == Isolation::ReadCommitted)
+    }
+
+    /// Takes a new snapshot under READ COMMITTED. Call it only after the statement's query has ended.
+    pub(super) fn renew_snapshot(&mut self) -> Result<()> {
+        self.kv()?.begin_statement();
+        Ok(())
+    }
+
+    /// Flushes the full buffer for a write other than an insert.
+    async fn make_room(&mut self) -> Result<()> {
+        let flushed = self.kv()?.flush().await;
+        if let Err(TxnError::Duplicate { key, .. }) = &flushed {
+            self.duplicate = Some(key.clone());
+        }
+        flushed.map_err(txn_error)
     }
 
     /// Writes a row.
     pub(crate) async fn put(&mut self, key: Key, value: Bytes) -> Result<()> {
         loop {
             match self.kv()?.put(key.clone(), value.clone()) {
-                Err(TxnError::BufferFull) => self.kv()?.flush().await.map_err(txn_error)?,
+                Err(TxnError::BufferFull) => self.make_room().await?,
                 result => return result.map_err(txn_error),
             }
         }
@@ -178,7 +207,7 @@ impl<'a> StatementTxn<'a> {
     pub(crate) async fn delete(&mut self, key: Key) -> Result<()> {
         loop {
             match self.kv()?.delete(key.clone()) {
-                Err(TxnError::BufferFull) => self.kv()?.flush().await.map_err(txn_error)?,
+                Err(TxnError::BufferFull) => self.make_room().await?,
                 result => return result.map_err(txn_error),
             }
         }

@@ -1,15 +1,18 @@
-//! SQL functions that wait: `pg_sleep`, table and database sizes, and advisory locks.
+//! SQL functions that wait: `pg_sleep`, table and database sizes, advisory locks and sequences.
 
 use std::time::Duration;
 
 use crdb_keys::{Key, Span, layout};
+use crdb_settings::Version;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::ExecCtx;
-use crate::catalog::{CatalogData, TableDesc};
+use crate::advisory::LockRequest;
+use crate::catalog::CatalogData;
+use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
 use crate::kv::Batch;
-use crate::plan::{BlockingFn, LockWait};
+use crate::plan::{BlockingFn, LockWait, SizedPart};
 
 /// The reserved table id whose key space holds the advisory locks.
 const ADVISORY_LOCKS: u64 = 90;
@@ -34,24 +37,50 @@ pub(super) async fn call(
                 .await;
             Ok(Datum::text(""))
         }
-        (BlockingFn::TableSize, [Datum::Oid(oid)]) => {
-            match catalog.table_by_id((*oid).into()).or_else(|| catalog.indexed_table(*oid)) {
-                Some(table) => table_size(ctx, table).await.map(Datum::Int),
-                None => Ok(Datum::Null),
-            }
-        }
+        (BlockingFn::Size(part), [Datum::Oid(oid)]) => match index_spans(catalog, *oid, part) {
+            Some(spans) => live_bytes(ctx, spans).await.map(Datum::Int),
+            None => Ok(Datum::Null),
+        },
         (BlockingFn::DatabaseSize, [Datum::Text(name)]) => {
             let mut bytes = 0;
             for table in catalog.tables(database_id(catalog, name)?).cloned().collect::<Vec<_>>() {
-                bytes += table_size(ctx, &table).await?;
+                let spans = index_spans(catalog, table.oid(), SizedPart::All);
+                bytes += live_bytes(ctx, spans.unwrap_or_default()).await?;
             }
             Ok(Datum::Int(bytes))
         }
-        (BlockingFn::AdvisoryLock(wait), numbers) => {
+        (BlockingFn::AdvisoryLock(mode, wait), numbers) => {
             let key = advisory_key(database_id(catalog, &env.database)?, numbers);
-            let taken = ctx.txn.lock_durably(key, wait).await?;
-            Ok(if wait == LockWait::Block { Datum::text("") } else { Datum::Bool(taken) })
+            let SessionInfo { node, effects, .. } = ctx.info;
+            if mode.shared {
+                node.require_version(Version::INDEXES, "shared advisory locks").await?;
+            }
+            let (own, timeout) = ctx.txn.for_advisory_lock()?;
+            let request = LockRequest { key, mode, waits: wait == LockWait::Block, timeout };
+            let taken = effects.locks.lock(node, own, &request).await?;
+            if !mode.transactional {
+                effects.mark_irreversible();
+            }
+            Ok(if request.waits { Datum::text("") } else { Datum::Bool(taken) })
         }
+        (BlockingFn::AdvisoryUnlock { shared }, numbers) => {
+            let key = advisory_key(database_id(catalog, &env.database)?, numbers);
+            ctx.info.effects.mark_irreversible();
+            Ok(Datum::Bool(ctx.info.effects.locks.unlock(key, shared).await))
+        }
+        (BlockingFn::AdvisoryUnlockAll, _) => {
+            ctx.info.effects.mark_irreversible();
+            ctx.info.effects.locks.unlock_all().await;
+            Ok(Datum::text(""))
+        }
+        (
+            BlockingFn::NextValue
+            | BlockingFn::CurrentValue
+            | BlockingFn::LastValue
+            | BlockingFn::SetValue
+            | BlockingFn::SequenceState,
+            _,
+        ) => super::sequence::call(ctx.info, function, args).await,
         _ => Err(SqlError::internal("a function got arguments of unexpected types")),
     }
 }
@@ -72,18 +101,33 @@ fn database_id(catalog: &CatalogData, name: &str) -> Result<u64> {
     })
 }
 
-/// Returns the bytes of a table's live keys and values in one replica.
-async fn table_size(ctx: &mut ExecCtx<'_>, table: &TableDesc) -> Result<i64> {
-    let span = layout::index_span(table.id, table.primary.id);
+/// Returns the spans of a part of a table, or the span of an index.
+fn index_spans(catalog: &CatalogData, oid: u32, part: SizedPart) -> Option<Vec<Span>> {
+    let table = catalog.table_by_id(oid.into()).or_else(|| catalog.indexed_table(oid));
+    let table = table.or_else(|| catalog.element_table(oid))?;
+    let indexes = table.elements.public_indexes();
+    let ids: Vec<u64> = match (indexes.clone().find(|index| index.oid == oid), part) {
+        (Some(index), _) => vec![index.id],
+        (None, SizedPart::Rows) => vec![table.primary.id],
+        (None, SizedPart::Indexes) => indexes.map(|index| index.id).collect(),
+        (None, SizedPart::All) => indexes.map(|index| index.id).chain([table.primary.id]).collect(),
+    };
+    Some(ids.into_iter().map(|id| layout::index_span(table.id, id)).collect())
+}
+
+/// Returns the bytes of the live keys and values of `spans` in one replica.
+async fn live_bytes(ctx: &mut ExecCtx<'_>, spans: Vec<Span>) -> Result<i64> {
     let (mut bytes, mut shared) = (0, Vec::new());
-    for range in crate::ranges::load(&ctx.info.node, &span, true).await? {
-        let inside = span.start <= *range.start() && *range.end() <= span.end;
-        match range.status.as_ref().and_then(|status| status.stats).filter(|_| inside) {
-            Some(stats) => bytes += stats.live_bytes,
-            None => shared.push(Span::new(
-                range.start().max(&span.start).clone(),
-                range.end().min(&span.end).clone(),
-            )),
+    for span in spans {
+        for range in crate::ranges::load(&ctx.info.node, &span, true).await? {
+            let inside = span.start <= *range.start() && *range.end() <= span.end;
+            match range.status.as_ref().and_then(|status| status.stats).filter(|_| inside) {
+                Some(stats) => bytes += stats.live_bytes,
+                None => shared.push(Span::new(
+                    range.start().max(&span.start).clone(),
+                    range.end().min(&span.end).clone(),
+                )),
+            }
         }
     }
     // The statistics of the first and last range may include other tables, so scan those.

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
+use crdb_settings::Dialect;
 use crdb_value::{FormatSettings, Result};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -23,6 +24,7 @@ pub(crate) struct Env {
     pub(crate) database: String,
     pub(crate) session_id: u64,
     pub(crate) vars: Vars,
+    pub(crate) dialect: Dialect,
     pub(crate) format: FormatSettings,
     /// The catalog snapshot of the running statement, or `None` before the first statement.
     pub(crate) catalog: Option<Arc<CatalogData>>,
@@ -85,6 +87,7 @@ impl Env {
             database: String::new(),
             session_id,
             vars,
+            dialect: Dialect::default(),
             format: FormatSettings::default(),
             catalog: None,
             statement_micros: 0,
@@ -99,6 +102,9 @@ impl Env {
         let on = |on| if on { "on" } else { "off" };
         Ok(match name {
             "database" => &self.database,
+            "default_int_size" if self.dialect == Dialect::PostgreSql => "4",
+            "null_ordered_last" if self.dialect == Dialect::PostgreSql => "on",
+            "serial_normalization" if self.dialect == Dialect::PostgreSql => "sql_sequence",
             "transaction_isolation" => self.txn.isolation,
             "transaction_priority" => self.txn.priority,
             "transaction_read_only" => on(self.txn.read_only),

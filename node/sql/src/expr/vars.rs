@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crdb_settings::Dialect;
 use crdb_value::civil::SECOND;
 use crdb_value::datetime::{offset_text, parse_zone};
 use crdb_value::{Interval, Result, SqlError, SqlState};
@@ -76,6 +77,7 @@ const VARIABLES: &[Variable] = &[
     var("default_transaction_priority", "normal", VarKind::OneOf(&["low", "normal", "high"])),
     var("default_transaction_read_only", "off", VarKind::OneOf(&["on", "off"])),
     var("default_transaction_use_follower_reads", "off", ON_OFF),
+    var("dialect", "cockroachdb", VarKind::OneOf(Dialect::NAMES)),
     var("experimental_enable_implicit_column_partitioning", "off", ON_OFF),
     var("extra_float_digits", "1", VarKind::Int(-15, 3)),
     var("idle_in_transaction_session_timeout", "0", VarKind::Duration),

@@ -27,8 +27,6 @@ const NAMES: &[&str] = &[
      num_nulls trim_array",
     // Aggregates.
     "bit_xor corr covar_pop covar_samp percentile_cont percentile_disc",
-    // Sequences.
-    "currval lastval nextval setval",
     // Functions of unsupported types: enums, ranges, networks and text search.
     "enum_first enum_last enum_range daterange int4range int8range numrange tsrange tstzrange \
      isempty lower_inc lower_inf upper_inc upper_inf broadcast family host hostmask masklen \
@@ -48,9 +46,5 @@ pub(super) fn is_unimplemented(name: &str) -> bool {
 }
 
 pub(super) fn unimplemented_error(name: &str) -> SqlError {
-    let error = SqlError::unsupported(format!("{name}()"));
-    if name.contains("_advisory_") {
-        return error.with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.");
-    }
-    error
+    SqlError::unsupported(format!("{name}()"))
 }

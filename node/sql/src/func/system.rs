@@ -1,11 +1,12 @@
 //! System information, catalog, array and id generation functions.
 
+use crdb_settings::Dialect;
 use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC, ROOT_OID};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::builtin::t::{BOOL, INT, OID, TEXT};
 use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
-use super::version::version_text;
+use super::version::{postgres_version_text, version_text};
 use crate::expr::{EvalCtx, VarChange};
 
 fn text(value: impl Into<std::sync::Arc<str>>) -> Result<Datum> {
@@ -197,8 +198,13 @@ const ARR: Arg = Arg::Arr;
 const ELEM: Arg = Arg::Elem;
 
 pub(super) const TABLE: &[Builtin] = &[
-    Builtin::new("version", &[], S::Text, |c, _| text(version_text(&c.env.node.build_tag)))
-        .stable(),
+    Builtin::new("version", &[], S::Text, |c, _| {
+        text(match c.env.dialect {
+            Dialect::CockroachDb => version_text(&c.env.node.build_tag),
+            Dialect::PostgreSql => postgres_version_text(&c.env.node.build_tag),
+        })
+    })
+    .stable(),
     Builtin::new("crdb_internal.node_executable_version", &[], S::Text, |_, _| {
         text(crdb_settings::Version::NEWEST.to_string())
     })
@@ -227,8 +233,6 @@ pub(super) const TABLE: &[Builtin] = &[
     .stable(),
     Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| to_reg_oid(c, S::Regtype, a)).stable(),
     Builtin::new("pg_size_pretty", &[INT], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
-    // Session-level advisory locks are not supported, so there is nothing to unlock.
-    Builtin::new("pg_advisory_unlock_all", &[], S::Void, |_, _| text("")).volatile(),
     // CockroachDB uses this for telemetry. It is a no-op here.
     Builtin::new("crdb_internal.increment_feature_counter", &[TEXT], S::Bool, |_, _| {
         Ok(Datum::Bool(true))

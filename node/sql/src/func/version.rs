@@ -14,3 +14,9 @@ pub(crate) fn version_text(build_tag: &str) -> String {
          {POSTGRES_VERSION})"
     )
 }
+
+/// Returns the result of `version()` in the PostgreSQL dialect. It does not mention CockroachDB,
+/// because frameworks search for that word.
+pub(crate) fn postgres_version_text(build_tag: &str) -> String {
+    format!("PostgreSQL {POSTGRES_VERSION} (crdb {build_tag}), 64-bit")
+}

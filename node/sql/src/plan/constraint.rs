@@ -1,5 +1,4 @@
-//! Index constraints: key spans derived from equalities, lists and ranges on a prefix of the
-//! primary key.
+//! Index constraints: key spans derived from equalities, lists and ranges on a prefix of the key.
 //!
 //! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields
 //! its spans once under each listed value of the implicit columns.
@@ -7,6 +6,7 @@
 use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
+use super::key_space::KeySpace;
 use crate::catalog::{KeyColumn, TableDesc};
 use crate::encoding::encode_key_datum;
 use crate::expr::{CmpOp, EvalCtx, Expr};
@@ -15,6 +15,7 @@ use crate::expr::{CmpOp, EvalCtx, Expr};
 #[derive(Clone, Debug)]
 enum KeyPart {
     Equal(Expr),
+    Null,
     In(Vec<Expr>),
     AnyOf(Expr),
     /// The rows of an uncorrelated subquery. There may be too many to use, so the filter is kept
@@ -22,7 +23,7 @@ enum KeyPart {
     Slot(usize),
 }
 
-/// A constraint on a prefix of the primary key. Its expressions read no table row.
+/// A constraint on a prefix of an index's key. Its expressions read no table row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Constraint {
     /// Whether `parts` starts at the declared key, after the implicit columns.
@@ -48,9 +49,15 @@ enum ColumnCondition {
     High(Expr, bool),
 }
 
-fn column_condition(condition: &Expr, column: usize) -> Option<ColumnCondition> {
-    let is_column = |e: &Expr| matches!(e, Expr::Column(c) if *c == column);
+fn column_condition(condition: &Expr, column: &Expr) -> Option<ColumnCondition> {
+    let is_column = |e: &Expr| e == column;
+    let equals =
+        |value| Some(ColumnCondition::KeyPart(KeyPart::Equal(Expr::Const(Datum::Bool(value)))));
     match condition {
+        _ if is_column(condition) => equals(true),
+        Expr::Not(e) if is_column(e) => equals(false),
+        Expr::IsBool { expr, value, negated: false } if is_column(expr) => equals(*value),
+        Expr::IsNull(e, false) if is_column(e) => Some(ColumnCondition::KeyPart(KeyPart::Null)),
         Expr::Compare(op, left, right) => {
             let (op, value) = if is_column(left) && right.is_row_independent() {
                 (*op, right)
@@ -88,23 +95,24 @@ fn column_condition(condition: &Expr, column: usize) -> Option<ColumnCondition> 
 }
 
 impl Constraint {
-    /// Builds a constraint, and removes the conditions that it fully covers from `conditions`.
+    /// Builds a constraint on the primary index, and removes the conditions that it fully covers from `conditions`.
     ///
     /// An IN list that would give more than `max` keys stays a filter. Conditions on a subquery's
     /// rows and on later key columns also stay, because [`Constraint::spans`] ignores them if the
     /// subquery returns too many rows.
     pub(crate) fn extract(table: &TableDesc, max: usize, conditions: &mut Vec<Expr>) -> Self {
-        if !table.is_implicitly_partitioned() {
-            return Self::on_key(&table.primary.key, max, conditions);
+        let stored = KeySpace { table, index: None, fans_out: false };
+        if !table.has_listed_prefixes() {
+            return Self::on_key(stored, max, conditions);
         }
         let mut rest = conditions.clone();
-        let direct = Self::on_key(&table.primary.key, max, conditions);
-        let each = max / table.primary.partitioning.prefixes.len().max(1);
-        let fanned = Self { fans_out: true, ..Self::on_key(table.declared_key(), each, &mut rest) };
+        let direct = Self::on_key(stored, max, conditions);
+        let declared = KeySpace { fans_out: true, ..stored };
+        let fanned = Self::on_key(declared, max, &mut rest);
         let narrower = if direct.is_full() {
             !fanned.is_full()
         } else {
-            direct.parts.len() < table.implicit_key().len() && fanned.is_point_lookup(table)
+            direct.parts.len() < table.implicit_key().len() && fanned.is_point_lookup(declared)
         };
         if !narrower {
             return direct;
@@ -113,15 +121,16 @@ impl Constraint {
         fanned
     }
 
-    fn on_key(columns: &[KeyColumn], max: usize, conditions: &mut Vec<Expr>) -> Self {
-        let mut constraint = Self::default();
-        let mut points = 1usize;
+    /// Like [`Self::extract`], for any index.
+    pub(super) fn on_key(space: KeySpace<'_>, max: usize, conditions: &mut Vec<Expr>) -> Self {
+        let mut constraint = Self { fans_out: space.fans_out, ..Self::default() };
+        let mut points = space.prefix_count();
         let mut is_certain = true;
-        for key in columns {
+        for key in &space.key() {
             let position = conditions
                 .iter()
                 .enumerate()
-                .filter_map(|(i, c)| match column_condition(c, key.column) {
+                .filter_map(|(i, c)| match column_condition(c, key) {
                     Some(ColumnCondition::KeyPart(KeyPart::Equal(_))) => Some((0, i)),
                     Some(ColumnCondition::KeyPart(_)) => Some((1, i)),
                     _ => None,
@@ -129,7 +138,7 @@ impl Constraint {
                 .min();
             if let Some((_, at)) = position {
                 if let Some(ColumnCondition::KeyPart(KeyPart::In(list))) =
-                    conditions.get(at).and_then(|c| column_condition(c, key.column))
+                    conditions.get(at).and_then(|c| column_condition(c, key))
                 {
                     points = points.saturating_mul(list.len());
                     if points > max {
@@ -137,9 +146,7 @@ impl Constraint {
                     }
                 }
                 let condition = conditions.remove(at);
-                if let Some(ColumnCondition::KeyPart(part)) =
-                    column_condition(&condition, key.column)
-                {
+                if let Some(ColumnCondition::KeyPart(part)) = column_condition(&condition, key) {
                     is_certain &= !matches!(part, KeyPart::Slot(_));
                     constraint.parts.push(part);
                 }
@@ -149,7 +156,7 @@ impl Constraint {
                 continue;
             }
             // After a range, keys are not ordered by the next column, so the constraint ends here.
-            conditions.retain(|condition| match column_condition(condition, key.column) {
+            conditions.retain(|condition| match column_condition(condition, key) {
                 Some(ColumnCondition::Low(value, inclusive)) if constraint.low.is_none() => {
                     constraint.low = Some((value, inclusive));
                     !is_certain
@@ -165,14 +172,37 @@ impl Constraint {
         constraint
     }
 
-    /// Whether the whole table is scanned.
+    /// Whether the whole index is scanned.
     pub(crate) fn is_full(&self) -> bool {
         self.parts.is_empty() && self.low.is_none() && self.high.is_none()
     }
 
-    /// Whether every key column is constrained to a list of values.
-    fn is_point_lookup(&self, table: &TableDesc) -> bool {
-        self.parts.len() == key_columns(table, self.fans_out).len()
+    /// Whether every key column is constrained to a list of values. NULL does not count, because it is
+    /// not unique.
+    pub(super) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
+        self.parts.len() == space.columns().len()
+            && !self.parts.iter().any(|it| matches!(it, KeyPart::Null))
+    }
+
+    /// Whether every key column has a single value, so that at most one row matches.
+    pub(super) fn is_single_key(&self, space: KeySpace<'_>) -> bool {
+        self.is_point_lookup(space) && self.parts.iter().all(|it| matches!(it, KeyPart::Equal(_)))
+    }
+
+    /// Lists the number of values of each constrained key column, with 0 for NULL and `None` if it is
+    /// known only at run time.
+    pub(super) fn value_counts(&self) -> impl Iterator<Item = Option<usize>> {
+        self.parts.iter().map(|part| match part {
+            KeyPart::Null => Some(0),
+            KeyPart::Equal(_) => Some(1),
+            KeyPart::In(list) => Some(list.len()),
+            KeyPart::AnyOf(_) | KeyPart::Slot(_) => None,
+        })
+    }
+
+    /// Returns the number of bounds on the column after those with listed values.
+    pub(super) fn bound_count(&self) -> usize {
+        usize::from(self.low.is_some()) + usize::from(self.high.is_some())
     }
 
     /// Whether the scan reads under each listed value of the implicit columns.
@@ -182,19 +212,22 @@ impl Constraint {
 
     /// Returns the number of leading key columns that have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
-        self.parts.iter().take_while(|p| !self.fans_out && matches!(p, KeyPart::Equal(_))).count()
+        self.parts
+            .iter()
+            .take_while(|p| !self.fans_out && matches!(p, KeyPart::Equal(_) | KeyPart::Null))
+            .count()
     }
 
     /// Describes the constraint for EXPLAIN.
-    pub(crate) fn describe(&self, table: &TableDesc) -> String {
+    pub(super) fn describe(&self, space: KeySpace<'_>) -> String {
         if self.is_full() {
             return "FULL SCAN".to_owned();
         }
-        if self.is_point_lookup(table) {
-            return "point lookup on the primary key".to_owned();
+        let key = if space.index.is_some() { "index key" } else { "primary key" };
+        if self.is_point_lookup(space) {
+            return format!("point lookup on the {key}");
         }
-        let range = usize::from(self.low.is_some() || self.high.is_some());
-        format!("prefix of {} primary key column(s)", self.parts.len() + range)
+        format!("prefix of {} {key} column(s)", self.parts.len() + self.bound_count().min(1))
     }
 
     /// Returns the key if every key column has a single value, and `None` otherwise.
@@ -220,17 +253,17 @@ impl Constraint {
 
     /// Returns disjoint spans in key order, or in descending order if `reverse` is set. Fails if an
     /// array yields more keys than the node's limit.
-    pub(crate) fn spans(
+    pub(super) fn spans(
         &self,
-        table: &TableDesc,
+        space: KeySpace<'_>,
         ctx: &EvalCtx<'_>,
         reverse: bool,
     ) -> Result<Vec<Span>> {
         if self.is_full() {
-            return Ok(vec![layout::index_span(table.id, table.primary.id)]);
+            return Ok(vec![space.span()]);
         }
-        let mut prefixes = key_prefixes(table, self.fans_out);
-        let mut key = key_columns(table, self.fans_out).iter();
+        let mut prefixes = space.prefixes();
+        let mut key = space.columns().iter();
         let mut is_filtered = false;
         for part in &self.parts {
             let Some(column) = key.next() else { break };
@@ -253,7 +286,7 @@ impl Constraint {
             prefixes = extend(&prefixes, &values, *column);
         }
         let mut spans = Vec::with_capacity(prefixes.len());
-        if self.is_point_lookup(table) {
+        if self.is_point_lookup(space) {
             for mut prefix in prefixes {
                 prim::encode_uvarint(&mut prefix, 0);
                 spans.push(Span::point(prefix));
@@ -307,19 +340,6 @@ pub(super) fn sort_and_dedup(spans: impl IntoIterator<Item = Span>, reverse: boo
     spans
 }
 
-/// Returns the key columns that follow the [`key_prefixes`].
-pub(super) fn key_columns(table: &TableDesc, fans_out: bool) -> &[KeyColumn] {
-    if fans_out { table.declared_key() } else { &table.primary.key }
-}
-
-pub(super) fn key_prefixes(table: &TableDesc, fans_out: bool) -> Vec<Vec<u8>> {
-    if fans_out {
-        table.declared_key_prefixes()
-    } else {
-        vec![layout::index_prefix(table.id, table.primary.id)]
-    }
-}
-
 struct Bounds {
     first: Option<(Vec<u8>, bool)>,
     last: Option<(Vec<u8>, bool)>,
@@ -362,6 +382,7 @@ fn push_range(spans: &mut Vec<Span>, prefix: &[u8], bounds: Option<&Bounds>) {
 
 fn part_values(part: &KeyPart, ctx: &EvalCtx<'_>) -> Result<Vec<Datum>> {
     let mut values = match part {
+        KeyPart::Null => return Ok(vec![Datum::Null]),
         KeyPart::Equal(e) => vec![e.eval(ctx, &[])?],
         KeyPart::In(list) => list.iter().map(|e| e.eval(ctx, &[])).collect::<Result<_>>()?,
         KeyPart::AnyOf(e) => match e.eval(ctx, &[])? {

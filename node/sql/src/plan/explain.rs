@@ -1,16 +1,49 @@
 //! Formatting of plans for EXPLAIN.
 
-use super::{Join, JoinKind, LateralJoin, Plan, QueryPlan, Scan, SetKind, StatementPlan};
+use std::collections::HashMap;
+
+use super::{
+    Access, Join, JoinKind, JoinStrategy, LateralJoin, Plan, QueryPlan, Scan, SetKind,
+    StatementPlan,
+};
 use crate::expr::{AggCall, Expr};
 
-fn line(out: &mut Vec<String>, depth: usize, text: &str) {
-    let lead =
-        if depth == 0 { String::new() } else { format!("{}└── ", "    ".repeat(depth - 1)) };
-    out.push(format!("{lead}• {text}"));
+/// The numbers of rows that the operators of a statement have returned.
+#[derive(Debug, Default)]
+pub(crate) struct Profile(HashMap<usize, u64>);
+
+impl Profile {
+    /// Counts rows for the plan node at `address`.
+    pub(crate) fn add(&mut self, address: usize, rows: usize) {
+        *self.0.entry(address).or_default() += rows as u64;
+    }
 }
 
-fn detail(out: &mut Vec<String>, depth: usize, text: &str) {
-    out.push(format!("{}  {text}", "    ".repeat(depth)));
+impl Plan {
+    /// Returns the address that identifies the node in a [`Profile`].
+    pub(crate) fn address(&self) -> usize {
+        match self {
+            Self::Scan(scan) => std::ptr::from_ref(&**scan).addr(),
+            other => std::ptr::from_ref(other).addr(),
+        }
+    }
+}
+
+/// The lines of an EXPLAIN under construction.
+struct Output<'a> {
+    lines: Vec<String>,
+    /// The row counts of EXPLAIN ANALYZE.
+    profile: Option<&'a Profile>,
+}
+
+fn line(out: &mut Output<'_>, depth: usize, text: &str) {
+    let lead =
+        if depth == 0 { String::new() } else { format!("{}└── ", "    ".repeat(depth - 1)) };
+    out.lines.push(format!("{lead}• {text}"));
+}
+
+fn detail(out: &mut Output<'_>, depth: usize, text: &str) {
+    out.lines.push(format!("{}  {text}", "    ".repeat(depth)));
 }
 
 /// Returns the name of the aggregation strategy.
@@ -24,29 +57,69 @@ fn grouping(input: &Plan, groups: &[Expr], aggs: &[AggCall]) -> &'static str {
 }
 
 impl Scan {
-    fn explain(&self, depth: usize, out: &mut Vec<String>) {
+    fn explain(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
+        let primary = format!("table: {}@{}", self.table.name, self.table.primary.name);
+        let name = match &self.access {
+            Access::Union(_) => "index union",
+            _ if self.is_index_join() => "index join",
+            _ => return self.explain_read(depth, out, is_lookup, true),
+        };
+        line(out, depth, name);
+        detail(out, depth, &primary);
+        self.explain_rows(depth, out);
+        match &self.access {
+            Access::Union(branches) => {
+                branches.iter().for_each(|it| it.explain(depth + 1, out, false))
+            }
+            _ => self.explain_read(depth + 1, out, is_lookup, false),
+        }
+    }
+
+    /// Describes the read of the scan's index. With `is_whole`, it is all that the scan does.
+    fn explain_read(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool, is_whole: bool) {
         line(out, depth, if self.reverse { "revscan" } else { "scan" });
-        detail(out, depth, &format!("table: {}@{}", self.table.name, self.table.primary.name));
+        let index = self.index().map_or(&self.table.primary.name, |it| &it.layout.desc.name);
+        let partial =
+            self.index().filter(|it| it.predicate.is_some()).map_or("", |_| " (partial index)");
+        detail(out, depth, &format!("table: {}@{index}{partial}", self.table.name));
         let spans = match self.limit {
+            _ if is_lookup => "lookups by the join keys".to_owned(),
             Some(_) if self.constraint.is_full() => "LIMITED SCAN".to_owned(),
-            _ => self.constraint.describe(&self.table),
+            _ => self.constraint.describe(self.key_space()),
         };
         detail(out, depth, &format!("spans: {spans}"));
+        if let Some(partitions @ 2..) = self.index().map(|it| it.layout.prefixes.len()) {
+            let pruned = if self.partition_constraint.is_some() { "at most " } else { "" };
+            detail(out, depth, &format!("fan-out: {pruned}{partitions} partition(s)"));
+        }
         if self.constraint.fans_out() {
             let values = self.table.primary.partitioning.prefixes.len();
             let columns = self.table.column_names(self.table.implicit_key());
             detail(out, depth, &format!("fan-out: {values} partition value(s) of ({columns})"));
         }
+        if self.tries_local_first() {
+            detail(out, depth, "locality optimized: local partitions first");
+        }
+        if is_whole {
+            self.explain_rows(depth, out);
+        }
+    }
+
+    fn explain_rows(&self, depth: usize, out: &mut Output<'_>) {
         if self.filter.is_some() {
             detail(out, depth, "filter: on each row");
+        }
+        if self.table.elements.statistics.is_some() {
+            detail(out, depth, &format!("estimated row count: {:.0}", self.estimated_rows()));
         }
     }
 }
 
 impl Join {
-    fn explain(&self, depth: usize, out: &mut Vec<String>) {
+    fn explain(&self, depth: usize, out: &mut Output<'_>) {
         let how = match self.merge_keys() {
             _ if self.keys.is_empty() => "cross join",
+            _ if self.strategy == JoinStrategy::Lookup => "lookup join",
             Some(_) => "merge join",
             None => "hash join",
         };
@@ -58,12 +131,12 @@ impl Join {
         };
         line(out, depth, &format!("{how}{kind}"));
         self.left.explain(depth + 1, out);
-        self.right.explain(depth + 1, out);
+        self.right.explain_as(depth + 1, out, self.strategy == JoinStrategy::Lookup);
     }
 }
 
 impl LateralJoin {
-    fn explain(&self, depth: usize, out: &mut Vec<String>) {
+    fn explain(&self, depth: usize, out: &mut Output<'_>) {
         let kind = if self.keeps_left { " (left outer)" } else { "" };
         line(out, depth, &format!("apply join{kind}"));
         self.left.explain(depth + 1, out);
@@ -72,7 +145,21 @@ impl LateralJoin {
 }
 
 impl Plan {
-    fn explain(&self, depth: usize, out: &mut Vec<String>) {
+    fn explain(&self, depth: usize, out: &mut Output<'_>) {
+        self.explain_as(depth, out, false);
+    }
+
+    /// Like [`Self::explain`]. With `is_lookup`, the plan is the right side of a lookup join.
+    fn explain_as(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
+        let first = out.lines.len();
+        crdb_value::stack::maybe_grow(|| self.explain_node(depth, out, is_lookup));
+        if let Some(rows) = out.profile.and_then(|profile| profile.0.get(&self.address())) {
+            detail(out, depth, &format!("actual row count: {rows}"));
+            out.lines.get_mut(first + 1..).unwrap_or_default().rotate_right(1);
+        }
+    }
+
+    fn explain_node(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
         let next = depth + 1;
         let mut over = |name: &str, inputs: &[&Self]| {
             line(out, depth, name);
@@ -83,7 +170,7 @@ impl Plan {
                 line(out, depth, "values");
                 detail(out, depth, &format!("size: {} row(s)", rows.len()));
             }
-            Self::Scan(scan) => scan.explain(depth, out),
+            Self::Scan(scan) => scan.explain(depth, out, is_lookup),
             Self::Virtual(table) => {
                 line(out, depth, "virtual table");
                 detail(out, depth, &format!("table: {}.{}", table.schema, table.name));
@@ -144,7 +231,7 @@ impl Plan {
 }
 
 impl QueryPlan {
-    fn explain(&self, depth: usize, out: &mut Vec<String>) {
+    fn explain(&self, depth: usize, out: &mut Output<'_>) {
         self.root.explain(depth, out);
         for (i, slot) in self.slots.iter().enumerate() {
             line(out, depth, &format!("subquery {}", i + 1));
@@ -155,8 +242,9 @@ impl QueryPlan {
 
 impl StatementPlan {
     /// Returns the lines of the EXPLAIN output.
-    pub(crate) fn explain(&self) -> Vec<String> {
-        let mut out = vec!["distribution: local".to_owned(), String::new()];
+    pub(crate) fn explain(&self, profile: Option<&Profile>) -> Vec<String> {
+        let mut out =
+            Output { lines: vec!["distribution: local".to_owned(), String::new()], profile };
         match self {
             Self::Query(query) => query.explain(0, &mut out),
             Self::Insert(insert) => {
@@ -174,9 +262,10 @@ impl StatementPlan {
                 detail(&mut out, 0, &format!("from: {}", delete.table.name));
                 delete.query.explain(1, &mut out);
             }
-            Self::Explain(lines) => out.extend(lines.iter().cloned()),
+            Self::Explain(lines) => out.lines.extend(lines.iter().cloned()),
+            Self::ExplainAnalyze(plan) => return plan.explain(profile),
             Self::Utility => line(&mut out, 0, "utility statement"),
         }
-        out
+        out.lines
     }
 }

@@ -4,12 +4,13 @@ use crdb_keys::{Span, encoding as prim, layout};
 use crdb_value::{Datum, Row};
 
 use super::Scan;
-use super::constraint::{key_columns, key_prefixes, sort_and_dedup};
-use crate::catalog::{KeyColumn, TableDesc};
+use super::constraint::sort_and_dedup;
+use super::key_space::KeySpace;
 use crate::encoding::encode_key_datum;
 use crate::expr::Expr;
 
 /// The mapping from a lookup join's values to key spans of a table.
+#[derive(Debug)]
 pub(crate) struct KeyLookup {
     /// For each leading key column, the index of its value among the join's values.
     value_indexes: Vec<usize>,
@@ -17,31 +18,36 @@ pub(crate) struct KeyLookup {
 }
 
 impl KeyLookup {
-    /// Returns `None` unless some of `exprs` are leading columns of the stored or declared key.
+    /// Returns `None` unless some of `exprs` are leading key columns of the index that `scan` reads.
     pub(crate) fn new<'e>(
-        table: &TableDesc,
+        scan: &Scan,
         exprs: impl Iterator<Item = &'e Expr> + Clone,
     ) -> Option<Self> {
-        let place = |key: &KeyColumn| exprs.clone().position(|e| *e == Expr::Column(key.column));
-        [false, true].into_iter().find_map(|fans_out| {
-            let value_indexes: Vec<usize> =
-                key_columns(table, fans_out).iter().map_while(place).collect();
+        let may_fan_out = scan.index().is_none() && scan.table.has_listed_prefixes();
+        [false, may_fan_out].into_iter().find_map(|fans_out| {
+            let key = KeySpace { fans_out, ..scan.key_space() }.key();
+            let place = |part: &Expr| exprs.clone().position(|e| e == part);
+            let value_indexes: Vec<usize> = key.iter().map_while(place).collect();
             (!value_indexes.is_empty()).then_some(Self { value_indexes, fans_out })
         })
     }
 
-    /// Returns spans that contain the rows matching any of `values`. Falls back to the whole table
-    /// if a fan-out would exceed the scan's key limit.
+    /// Returns the keys that the lookup reads, and the number of their columns that it fixes.
+    pub(super) fn key_space<'a>(&self, scan: &'a Scan) -> (KeySpace<'a>, usize) {
+        (KeySpace { fans_out: self.fans_out, ..scan.key_space() }, self.value_indexes.len())
+    }
+
+    /// Returns spans that contain the rows matching any of `values`, which hold no NULL. Falls back to
+    /// the whole index if a fan-out would exceed the scan's key limit.
     pub(crate) fn spans<'v>(
         &self,
         scan: &Scan,
         values: impl ExactSizeIterator<Item = &'v Row>,
     ) -> Vec<Span> {
-        let table = &scan.table;
-        let (prefixes, columns) =
-            (key_prefixes(table, self.fans_out), key_columns(table, self.fans_out));
-        if self.fans_out && prefixes.len().saturating_mul(values.len()) > scan.points {
-            return vec![layout::index_span(table.id, table.primary.id)];
+        let (space, _) = self.key_space(scan);
+        let (prefixes, columns) = (space.prefixes(), space.columns());
+        if prefixes.len() > 1 && prefixes.len().saturating_mul(values.len()) > scan.points {
+            return vec![space.span()];
         }
         let pairs = values.flat_map(|row| prefixes.iter().map(move |prefix| (prefix.clone(), row)));
         let spans = pairs.map(|(mut key, row)| {

@@ -2,8 +2,8 @@
 
 use crdb_value::Datum;
 
-use super::{Join, JoinKind, Plan, Scan, is_volatile};
-use crate::expr::{AggCall, Expr};
+use super::{Join, JoinKind, Plan, Scan, WantedOrder, is_volatile};
+use crate::expr::{AggCall, Expr, SortKey};
 use crate::func::agg::AggKind;
 
 /// The end of a scan that holds an aggregate's result.
@@ -22,6 +22,8 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
         }
         Plan::Aggregate { input, groups, aggs } if groups.is_empty() => {
             let Plan::Scan(scan) = input.as_ref() else { return };
+            let indexed = sorted_by_index(scan, aggs);
+            let scan = indexed.as_ref().unwrap_or(scan);
             let ends: Option<Vec<ScanEnd>> = aggs.iter().map(|agg| scan_end(scan, agg)).collect();
             if let Some(ends) = ends
                 && let Some(short) = plan_from_scan_ends(scan, aggs, &ends)
@@ -33,21 +35,34 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
     }
 }
 
+/// Returns the scan with the best index for the first aggregate, if the table has secondary indexes.
+fn sorted_by_index(scan: &Scan, aggs: &[AggCall]) -> Option<Scan> {
+    let column = aggs.first()?.args.first().filter(|it| matches!(it, Expr::Column(_)))?;
+    if scan.indexes.is_empty() || aggs.iter().any(|agg| agg.args.first() != Some(column)) {
+        return None;
+    }
+    let mut scan = scan.clone();
+    if aggs.iter().any(|agg| agg.kind == AggKind::Min) && scan.is_nullable(column) {
+        scan.add_conditions(vec![Expr::IsNull(Box::new(column.clone()), true)]);
+    }
+    let keys = [SortKey { expr: column.clone(), descending: false, nulls_first: true }];
+    scan.choose_index(Some(WantedOrder { keys: &keys, limit: Some(&Expr::Const(Datum::Int(1))) }))
+        .ok()?;
+    Some(scan)
+}
+
 /// Returns the end of the scan that holds the aggregate's result, or `None` if any row might.
 fn scan_end(scan: &Scan, agg: &AggCall) -> Option<ScanEnd> {
     let [Expr::Column(column)] = agg.args.as_slice() else { return None };
-    // A nullable column may have NULL at that end, which aggregates ignore.
-    let nullable = scan.table.columns.get(*column).is_none_or(|column| column.nullable);
-    if nullable
-        || agg.filter.is_some()
-        || scan.reverse
-        || scan.limit.is_some()
-        || scan.lock.is_some()
-    {
+    if agg.filter.is_some() || scan.reverse || scan.limit.is_some() || scan.lock.is_some() {
         return None;
     }
     let order = scan.order();
     let first = order.columns.first().filter(|first| first.column == *column)?;
+    // NULL, which aggregates ignore, is at the end of the smallest values.
+    if first.nullable && agg.kind != AggKind::Max {
+        return None;
+    }
     match (agg.kind, first.descending) {
         (AggKind::Min, false) | (AggKind::Max, true) => Some(ScanEnd::First),
         (AggKind::Max, false) | (AggKind::Min, true) => Some(ScanEnd::Last),
@@ -80,16 +95,7 @@ fn plan_from_scan_ends(scan: &Scan, aggs: &[AggCall], ends: &[ScanEnd]) -> Optio
                 })
                 .map(Expr::Column)
                 .collect();
-            let join = Join {
-                kind: JoinKind::Inner,
-                left,
-                right,
-                left_width,
-                right_width,
-                keys: Vec::new(),
-                condition: None,
-                subquery_filter: None,
-            };
+            let join = Join::new(JoinKind::Inner, (left, left_width), (right, right_width));
             Some(Plan::Project { input: Box::new(Plan::Join(Box::new(join))), exprs })
         }
         _ => None,

@@ -1,27 +1,43 @@
 //! Query plans: the trees of relational operators that the executor runs, and their rewrite rules.
 
+mod access;
 pub(crate) mod cache;
 mod constraint;
+mod estimate;
 mod explain;
+mod implication;
+mod join_order;
+mod key_space;
 mod lookup;
 mod min_max;
 mod order;
 mod prepared;
 mod pushdown;
+mod scan;
+mod write;
 
 use std::sync::Arc;
 
+pub(crate) use access::WantedOrder;
 pub(crate) use constraint::{Constraint, Point};
-use crdb_value::{Result, SqlType};
+use crdb_value::{Datum, SqlType};
+pub(crate) use explain::Profile;
+pub(crate) use implication::implies;
+pub(crate) use join_order::optimize_from;
 pub(crate) use lookup::KeyLookup;
 pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
 pub(crate) use prepared::{CachedPlan, PlanSettings, PlanTables};
 pub use prepared::{Column, Prepared};
 pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};
+pub(crate) use scan::{Access, IndexHint, IndexPlan, Scan};
+pub(crate) use write::{
+    ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
+    Reference, TableRules, UpdatePlan, WriteRules,
+};
 
 use crate::catalog::{TableDesc, VirtualDesc};
-use crate::expr::{AggCall, CmpOp, EvalCtx, Expr, SortKey, SrfKind};
+use crate::expr::{AggCall, CmpOp, Expr, SortKey, SrfKind};
 use crate::func::agg::AggKind;
 
 /// The type of a join.
@@ -76,25 +92,6 @@ impl RowLock {
     }
 }
 
-/// A scan of a table's primary index.
-#[derive(Clone, Debug)]
-pub(crate) struct Scan {
-    pub(crate) table: Arc<TableDesc>,
-    /// The table's name or alias, for `FOR UPDATE OF`.
-    pub(crate) alias: String,
-    /// The maximum number of keys that the constraint's lists may expand to.
-    pub(crate) points: usize,
-    pub(crate) lock: Option<RowLock>,
-    /// For each column, whether it is decoded. The others are returned as NULL.
-    pub(crate) needed: Vec<bool>,
-    pub(crate) constraint: Constraint,
-    /// The residual condition, checked on each row.
-    pub(crate) filter: Option<Expr>,
-    pub(crate) reverse: bool,
-    /// The maximum number of rows that the operators above consume.
-    pub(crate) limit: Option<Expr>,
-}
-
 /// A join.
 #[derive(Clone, Debug)]
 pub(crate) struct Join {
@@ -110,6 +107,39 @@ pub(crate) struct Join {
     /// Correlated subqueries that run for each pair that passes `condition`, and a condition on
     /// their results.
     pub(crate) subquery_filter: Option<(Vec<ApplyItem>, Expr)>,
+    pub(crate) strategy: JoinStrategy,
+}
+
+/// The planner's choice of an algorithm for a join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum JoinStrategy {
+    /// The planner has not seen the join yet.
+    Open,
+    /// A merge join if both sides are sorted, and otherwise a hash join.
+    ReadBoth,
+    /// The right side is a scan that reads only the rows that match each batch of the left side.
+    Lookup,
+}
+
+impl Join {
+    /// Creates a join without a condition. Each side comes with its number of columns.
+    pub(crate) fn new(
+        kind: JoinKind,
+        (left, left_width): (Plan, usize),
+        (right, right_width): (Plan, usize),
+    ) -> Self {
+        Self {
+            kind,
+            left,
+            right,
+            left_width,
+            right_width,
+            keys: Vec::new(),
+            condition: None,
+            subquery_filter: None,
+            strategy: JoinStrategy::Open,
+        }
+    }
 }
 
 /// A join whose right side reads the current left row as its nearest outer row.
@@ -169,9 +199,35 @@ pub(crate) enum SubqueryKind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BlockingFn {
     Sleep,
-    TableSize,
+    Size(SizedPart),
     DatabaseSize,
-    AdvisoryLock(LockWait),
+    AdvisoryLock(AdvisoryMode, LockWait),
+    AdvisoryUnlock {
+        shared: bool,
+    },
+    AdvisoryUnlockAll,
+    NextValue,
+    CurrentValue,
+    LastValue,
+    SetValue,
+    /// The state of a sequence, as an array of `last_value` and, as 0 or 1, `is_called`.
+    SequenceState,
+}
+
+/// The part of a table whose size a function returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SizedPart {
+    Rows,
+    Indexes,
+    All,
+}
+
+/// The mode and scope of an advisory lock.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct AdvisoryMode {
+    pub(crate) shared: bool,
+    /// Whether it lasts until the transaction ends, and not until it is unlocked.
+    pub(crate) transactional: bool,
 }
 
 /// The computation of an Apply item.
@@ -192,6 +248,16 @@ pub(crate) struct ApplyItem {
 }
 
 impl ApplyItem {
+    /// Returns the sequence from which the item draws one value for every row, if it does.
+    pub(crate) fn drawn_sequence(&self) -> Option<u32> {
+        match (&self.kind, self.operands.as_slice(), &self.when) {
+            (ApplyKind::Call(BlockingFn::NextValue), [Expr::Const(Datum::Oid(oid))], None) => {
+                Some(*oid)
+            }
+            _ => None,
+        }
+    }
+
     pub(crate) fn plan(&self) -> Option<&Plan> {
         match &self.kind {
             ApplyKind::Subquery(_, plan) => Some(plan),
@@ -294,6 +360,22 @@ pub(crate) struct SlotPlan {
     pub(crate) plan: Arc<Plan>,
 }
 
+impl SlotPlan {
+    /// Lists the sequences from which the slot draws a value, if it is an item of a VALUES list.
+    pub(crate) fn drawn_sequences(&self) -> impl Iterator<Item = u32> {
+        let items = match &*self.plan {
+            Plan::Project { input, .. } => match &**input {
+                Plan::Apply { input, items } if matches!(**input, Plan::Values(_)) => {
+                    items.as_slice()
+                }
+                _ => &[],
+            },
+            _ => &[],
+        };
+        items.iter().filter_map(ApplyItem::drawn_sequence)
+    }
+}
+
 /// The form in which a slot stores its subquery's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SlotKind {
@@ -312,54 +394,6 @@ pub(crate) struct QueryPlan {
     pub(crate) locks: bool,
 }
 
-/// The action for an inserted row whose key already exists.
-#[derive(Clone, Debug)]
-pub(crate) enum Conflict {
-    /// Fail with a unique violation.
-    Fail,
-    /// Replace the old row. Unless `whole` is set, columns that are not named keep their values.
-    Upsert { whole: bool },
-    /// Skip the new row.
-    DoNothing,
-    /// Update the old row. The expressions read the old row followed by the new row.
-    DoUpdate { sets: Vec<(usize, Expr)>, filter: Option<Expr> },
-}
-
-/// The plan of an INSERT or UPSERT.
-#[derive(Clone, Debug)]
-pub(crate) struct InsertPlan {
-    pub(crate) table: Arc<TableDesc>,
-    pub(crate) query: QueryPlan,
-    /// For each table column, the query column that supplies its value.
-    pub(crate) sources: Vec<Option<usize>>,
-    /// The defaults of the columns that the query does not supply.
-    pub(crate) defaults: Vec<Option<Expr>>,
-    pub(crate) conflict: Conflict,
-    /// The RETURNING list, over the written row.
-    pub(crate) returning: Option<Vec<Expr>>,
-}
-
-/// The plan of an UPDATE.
-#[derive(Clone, Debug)]
-pub(crate) struct UpdatePlan {
-    pub(crate) table: Arc<TableDesc>,
-    /// Returns each row to update, followed by the other columns that the assignments read.
-    pub(crate) query: QueryPlan,
-    /// Each assigned column with its new value, over the query's row.
-    pub(crate) sets: Vec<(usize, Expr)>,
-    /// The RETURNING list, over the new row followed by the query's extra columns.
-    pub(crate) returning: Option<Vec<Expr>>,
-}
-
-/// The plan of a DELETE.
-#[derive(Clone, Debug)]
-pub(crate) struct DeletePlan {
-    pub(crate) table: Arc<TableDesc>,
-    /// Returns each row to delete in its leading columns.
-    pub(crate) query: QueryPlan,
-    pub(crate) returning: Option<Vec<Expr>>,
-}
-
 /// The plan of a statement.
 #[derive(Clone, Debug)]
 pub(crate) enum StatementPlan {
@@ -369,18 +403,10 @@ pub(crate) enum StatementPlan {
     Delete(Box<DeletePlan>),
     /// The output of an EXPLAIN, computed during analysis.
     Explain(Vec<String>),
+    /// EXPLAIN ANALYZE, which runs the statement.
+    ExplainAnalyze(Box<StatementPlan>),
     /// A statement that the session executes directly from its syntax tree.
     Utility,
-}
-
-impl Scan {
-    /// Returns the key if the scan is a point lookup without a LIMIT, and `None` otherwise.
-    pub(crate) fn point(&self, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
-        match self.limit {
-            None => self.constraint.point(&self.table, ctx),
-            Some(_) => Ok(None),
-        }
-    }
 }
 
 impl Plan {
@@ -410,6 +436,23 @@ impl Plan {
         match predicate {
             None => self,
             Some(predicate) => Self::Filter { input: Box::new(self), predicate },
+        }
+    }
+}
+
+impl StatementPlan {
+    /// Returns the plan that runs: this one, or the one under EXPLAIN ANALYZE.
+    pub(crate) fn executed(&self) -> &Self {
+        if let Self::ExplainAnalyze(plan) = self { plan } else { self }
+    }
+
+    /// Returns the table that the statement writes.
+    pub(crate) fn target(&self) -> Option<&Arc<TableDesc>> {
+        match self.executed() {
+            Self::Insert(plan) => Some(&plan.table),
+            Self::Update(plan) => Some(&plan.table),
+            Self::Delete(plan) => Some(&plan.table),
+            _ => None,
         }
     }
 }

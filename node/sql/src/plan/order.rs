@@ -8,7 +8,8 @@
 //! 1. A column's order is that of its key encoding: NULL first, or last if descending. Equal values
 //!    sort together, even if they are written differently.
 
-use super::{Join, JoinKind, Plan, Scan};
+use super::implication::implies;
+use super::{Join, JoinKind, JoinStrategy, Plan, Scan};
 use crate::expr::{Expr, SortKey};
 
 /// A column by which rows are sorted.
@@ -16,6 +17,8 @@ use crate::expr::{Expr, SortKey};
 pub(crate) struct SortColumn {
     pub(crate) column: usize,
     pub(crate) descending: bool,
+    /// Whether the column may be NULL. If not, the position of NULL does not matter.
+    pub(crate) nullable: bool,
 }
 
 /// The known ordering of a plan's rows.
@@ -58,7 +61,9 @@ impl RowOrder {
             }
             match columns.next() {
                 Some(s) if s.column == column => {
-                    if s.descending != key.descending || key.nulls_first == key.descending {
+                    if s.descending != key.descending
+                        || s.nullable && key.nulls_first == key.descending
+                    {
                         return false;
                     }
                 }
@@ -88,23 +93,42 @@ impl RowOrder {
 }
 
 impl Scan {
+    /// Whether `value` may be NULL in a row that the scan returns.
+    pub(super) fn is_nullable(&self, value: &Expr) -> bool {
+        let column = if let Expr::Column(at) = value { self.table.columns.get(*at) } else { None };
+        column.is_none_or(|it| it.nullable)
+            && !implies(&self.conditions, &Expr::IsNull(Box::new(value.clone()), true))
+    }
+
     /// Returns the order of the key columns that follow those with a single value.
     pub(super) fn order(&self) -> RowOrder {
-        let equal = self.constraint.equal_columns();
-        let sorted = |part: &crate::catalog::KeyColumn| SortColumn {
-            column: part.column,
-            descending: part.descending != self.reverse,
-        };
-        // An implicit column may occur again in the declared key, where it adds no order.
-        let implicit = self.table.implicit_key();
-        let parts = self.table.primary.key.iter().enumerate().skip(equal).filter(|(at, part)| {
-            !implicit.iter().take(*at).any(|before| before.column == part.column)
-        });
-        RowOrder {
-            fixed: self.table.primary.key.iter().take(equal).map(|part| part.column).collect(),
-            columns: parts.map(|(_, part)| sorted(part)).collect(),
-            unique: true,
+        let (width, equal) = (self.table.columns.len(), self.constraint.equal_columns());
+        let key = self.index().map_or(&self.table.primary.key, |index| &index.layout.key);
+        let fixed =
+            key.iter().take(equal).map(|part| part.column).filter(|at| *at < width).collect();
+        let mut order = RowOrder { fixed, ..RowOrder::default() };
+        if self.index().is_some_and(|index| index.layout.prefixes.len() > 1) {
+            return order;
         }
+        let is_nullable = |column: usize| self.is_nullable(&Expr::Column(column));
+        for (at, part) in key.iter().enumerate().skip(equal) {
+            if part.column >= width {
+                return order;
+            }
+            // An implicit column may occur again in the declared key, where it adds no order.
+            if key.iter().take(at).all(|before| before.column != part.column) {
+                let descending = part.descending != self.reverse;
+                order.columns.push(SortColumn {
+                    column: part.column,
+                    descending,
+                    nullable: is_nullable(part.column),
+                });
+            }
+        }
+        // A unique index may repeat NULL.
+        let may_repeat = self.index().is_some_and(|index| index.layout.desc.unique)
+            && key.iter().any(|part| is_nullable(part.column));
+        RowOrder { unique: !may_repeat, ..order }
     }
 }
 
@@ -125,7 +149,7 @@ impl Plan {
             Self::Sort { keys, .. } => {
                 let sorted = |key: &SortKey| match key.expr {
                     Expr::Column(column) if key.nulls_first != key.descending => {
-                        Some(SortColumn { column, descending: key.descending })
+                        Some(SortColumn { column, descending: key.descending, nullable: true })
                     }
                     _ => None,
                 };
@@ -169,7 +193,9 @@ impl Join {
         // matches. It also returns rows in the order of the left side.
         let locks = |side: &Plan| matches!(side, Plan::Scan(scan) if scan.lock.is_some());
         let as_left = matches!(self.kind, JoinKind::Inner | JoinKind::Left);
-        if as_left && (locks(&self.left) || locks(&self.right)) {
+        if self.strategy == JoinStrategy::Lookup
+            || as_left && (locks(&self.left) || locks(&self.right))
+        {
             return None;
         }
         let mut pairs = Vec::with_capacity(self.keys.len());

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crdb_settings::Dialect;
 use crdb_sqlfront::Parsed;
 use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
@@ -37,6 +38,7 @@ impl Column {
 pub(crate) struct PlanSettings {
     pub(crate) database: String,
     pub(crate) search_path: String,
+    pub(crate) dialect: Dialect,
     /// Constants are folded during analysis, and some text forms depend on this and the next
     /// fields.
     pub(crate) zone: String,
@@ -64,15 +66,23 @@ pub(crate) struct PlanTables {
     pub(crate) modified: u64,
     /// For each table that is offline, the catalog version that took it offline.
     pub(crate) offline: Vec<u64>,
+    /// The target of a write, if it is still in the state `Creating`.
+    pub(crate) creating: Option<u64>,
 }
 
 impl PlanTables {
-    pub(crate) fn new(catalog: &CatalogData, uses: BTreeSet<TableUse>) -> Self {
+    pub(crate) fn new(
+        catalog: &CatalogData,
+        uses: BTreeSet<TableUse>,
+        plan: &StatementPlan,
+    ) -> Self {
+        let target = plan.target().filter(|table| table.state == DescState::Creating);
         let tables = || uses.iter().filter_map(|it| catalog.table_by_id(it.table));
         let offline = tables().filter(|table| table.state == DescState::Offline);
         Self {
             modified: tables().map(|table| table.modified).max().unwrap_or(0),
             offline: offline.map(|table| table.modified).collect(),
+            creating: target.map(|table| table.id),
             uses: uses.into_iter().collect(),
         }
     }

@@ -1,6 +1,6 @@
 //! Rewrite rules: filter pushdown, extraction of equi-join keys, and column pruning.
 
-use super::{Constraint, Join, JoinKind, Plan};
+use super::{Join, JoinKind, Plan};
 use crate::expr::{CmpOp, Expr};
 
 /// Pushes conditions as far down a plan as possible.
@@ -10,11 +10,7 @@ pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
     }
     match plan {
         Plan::Scan(mut scan) => {
-            conditions.extend(scan.filter.take());
-            if scan.constraint.is_full() {
-                scan.constraint = Constraint::extract(&scan.table, scan.points, &mut conditions);
-            }
-            scan.filter = Expr::all_of(conditions);
+            scan.add_conditions(conditions);
             Plan::Scan(scan)
         }
         Plan::Filter { input, predicate } => {

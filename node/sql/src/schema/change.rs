@@ -7,13 +7,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_kv::SendError;
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 
+use crate::catalog::elements::Elements;
 use crate::catalog::{
     Catalog, ChangedKeys, DatabaseDesc, DescState, DroppedSpan, Snapshot, TableDesc,
 };
+use crate::jobs::{DroppedKeys, JobKind, JobRecord, JobWrite};
 use crate::kv::{Batch, retry_error, to_sql_error};
+use crate::node::SqlNode;
 
 /// The writes of one catalog version, computed from one snapshot.
 pub(crate) struct Change {
@@ -21,7 +25,14 @@ pub(crate) struct Change {
     pub(crate) writes: Vec<(Key, Option<Bytes>)>,
     /// The next free descriptor id after the change.
     pub(crate) next_id: u64,
+    /// The keys that become garbage.
+    dropped: Vec<DroppedKeys>,
+    /// The records of the jobs that the change starts or advances.
+    pub(super) jobs: Vec<JobWrite>,
 }
+
+/// The OIDs of the system's own relations, which no descriptor gets as its id.
+const SYSTEM_OIDS: std::ops::Range<u64> = 800..16_384;
 
 /// The next step of a schema change, decided from a snapshot.
 pub(crate) enum Decision<T> {
@@ -35,7 +46,12 @@ pub(crate) enum Decision<T> {
 
 impl Change {
     pub(super) fn new(snapshot: &Snapshot) -> Self {
-        Self { writes: Vec::new(), next_id: snapshot.record.next_id }
+        Self {
+            writes: Vec::new(),
+            next_id: snapshot.record.next_id,
+            dropped: Vec::new(),
+            jobs: Vec::new(),
+        }
     }
 
     fn changed_keys(&self) -> ChangedKeys {
@@ -48,9 +64,21 @@ impl Change {
     }
 
     pub(crate) fn take_id(&mut self) -> u64 {
-        let id = self.next_id;
-        self.next_id += 1;
+        let id = if SYSTEM_OIDS.contains(&self.next_id) { SYSTEM_OIDS.end } else { self.next_id };
+        self.next_id = id + 1;
         id
+    }
+
+    /// Gives the new indexes and constraints of a table their OIDs.
+    pub(super) fn assign_oids(&mut self, table: &mut TableDesc) {
+        let Elements { indexes, checks, foreign_keys, .. } = &mut table.elements;
+        let oids =
+            indexes.iter_mut().map(|it| &mut it.oid).chain(checks.iter_mut().map(|it| &mut it.oid));
+        for oid in
+            oids.chain(foreign_keys.iter_mut().map(|it| &mut it.oid)).filter(|oid| **oid == 0)
+        {
+            *oid = u32::try_from(self.take_id()).unwrap_or(u32::MAX);
+        }
     }
 
     pub(super) fn put_table(&mut self, table: &TableDesc) {
@@ -78,9 +106,15 @@ impl Change {
         }
     }
 
-    pub(super) fn drop_rows(&mut self, table: u64, index: Option<u64>, now: u64) {
-        let entry = DroppedSpan { id: self.take_id(), table, index, dropped_nanos: now };
-        self.writes.push((layout::dropped_span_key(entry.id), Some(entry.encode())));
+    /// Schedules the deletion of an index's keys, or of all keys of a table or sequence.
+    pub(super) fn drop_rows(&mut self, table: u64, index: Option<u64>) {
+        self.dropped.push(DroppedKeys { table, index });
+    }
+
+    /// Schedules the deletion of all indexes of a table's layout.
+    pub(super) fn drop_layout(&mut self, layout: &TableDesc) {
+        self.drop_rows(layout.id, Some(layout.primary.id));
+        layout.elements.indexes.iter().for_each(|index| self.drop_rows(layout.id, Some(index.id)));
     }
 }
 
@@ -99,45 +133,77 @@ fn concurrent_change_error() -> SqlError {
         SqlState::LOCK_NOT_AVAILABLE,
         "another schema change of the same object is under way",
     )
-    .with_hint("Repeat the statement after that change has finished.")
+    .with_hint(
+        "Repeat the statement after that change has finished. SHOW JOBS lists it if it is a job.",
+    )
 }
 
-impl Catalog {
+impl SqlNode {
+    /// Records the dropped keys of a change as a job or, before `Version::INDEXES`, in the garbage list.
+    fn schedule_deletion(&self, snapshot: &Snapshot, change: &mut Change, now: u64) {
+        let mut dropped = std::mem::take(&mut change.dropped);
+        if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {
+            for DroppedKeys { table, index } in dropped {
+                let entry = DroppedSpan { id: change.take_id(), table, index, dropped_nanos: now };
+                change.writes.push((layout::dropped_span_key(entry.id), Some(entry.encode())));
+            }
+            return;
+        }
+        let Some(first) = dropped.first() else { return };
+        let name = snapshot.table_by_id(first.table).map(|it| &it.name);
+        let name = name.or_else(|| snapshot.sequence_by_id(first.table).map(|it| &it.name));
+        let others =
+            if dropped.iter().all(|it| it.table == first.table) { "" } else { " and others" };
+        let description = format!(
+            "delete the dropped data of {}{others}",
+            name.map_or("a table", String::as_str)
+        );
+        dropped.sort_unstable();
+        let mut job =
+            JobRecord::new(self.env.unique_row_id(), JobKind::Deletion, description, "node", now);
+        (job.total, job.dropped, job.catalog_version) =
+            (dropped.len() as u64, dropped, snapshot.version() + 1);
+        change.jobs.push(JobWrite::create(&job));
+    }
+
     /// Computes a change from the newest snapshot and publishes it, retrying if another change wins
     /// the race. Returns the value of `decide` and the catalog version at which it holds.
-    pub(crate) async fn change<T>(
+    pub(crate) async fn change_catalog<T>(
         &self,
-        mark: u64,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, u64)> {
+        let (catalog, mark) = (self.catalog(), self.env.random_u64());
         let started = self.clock.wall_nanos();
         let mut tries = 0;
         while tries < self.limits.schema_change_tries {
-            self.adopt_latest().await?;
-            let snapshot = self.pin().await?;
+            catalog.adopt_latest().await?;
+            let snapshot = catalog.pin().await?;
             let now = self.clock.wall_nanos();
-            let (change, value) = match decide(&snapshot, now)? {
+            let (mut change, value) = match decide(&snapshot, now)? {
                 Decision::Done(value) => return Ok((value, snapshot.version())),
                 Decision::Wait => {
                     drop(snapshot);
-                    if self.elapsed_since(started) > self.limits.schema_change_wait {
+                    if catalog.elapsed_since(started) > self.limits.schema_change_wait {
                         return Err(concurrent_change_error());
                     }
-                    self.pause(started).await;
+                    catalog.pause(started).await;
                     continue;
                 }
                 Decision::Publish(change, value) => (change, value),
             };
+            self.schedule_deletion(&snapshot, &mut change, now);
             let version = snapshot.version() + 1;
-            if self.publish(snapshot, change, mark).await? {
-                self.adopt_latest().await?;
+            if catalog.publish(snapshot, change, mark).await? {
+                catalog.adopt_latest().await?;
                 return Ok((value, version));
             }
             tries += 1;
         }
         Err(retry_error("too many concurrent schema changes"))
     }
+}
 
+impl Catalog {
     /// Writes a change, and returns false if the catalog has changed since `snapshot`. An ambiguous
     /// result is resolved through the version record, which lists the marks of recent changes.
     async fn publish(&self, snapshot: Arc<Snapshot>, change: Change, mark: u64) -> Result<bool> {
@@ -152,6 +218,9 @@ impl Catalog {
                 record.clone(),
                 Some(snapshot.record_bytes.clone()),
             );
+            for job in &change.jobs {
+                batch.conditional_put(job.key.clone(), job.value.clone(), job.expected.clone());
+            }
             for (key, value) in &change.writes {
                 match value {
                     Some(value) => batch.put(key.clone(), value.clone()),
@@ -160,6 +229,11 @@ impl Catalog {
             }
             match self.kv.send(batch, None, Some(snapshot.deadline())).await {
                 Ok(_) => return Ok(true),
+                Err(SendError::ConditionFailed { key, .. })
+                    if *key != *layout::catalog_version_key() =>
+                {
+                    return Err(retry_error("the job has changed"));
+                }
                 Err(SendError::ConditionFailed { actual, .. }) => {
                     let found = actual
                         .map(|bytes| crate::catalog::VersionRecord::decode(&bytes))

@@ -1,11 +1,16 @@
 //! Catalog maintenance: finishing abandoned schema changes and deleting the rows of dropped
 //! indexes.
 
-use crdb_keys::{Span, layout};
+use std::sync::Arc;
+
+use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::Result;
 
+use super::wait::CatalogWait;
 use crate::catalog::DroppedSpan;
+use crate::jobs::{ClaimedJob, JobKind};
 use crate::kv::{Batch, ResumeSpan, sql, to_sql_error};
 use crate::node::SqlNode;
 use crate::ranges::status;
@@ -14,7 +19,7 @@ impl SqlNode {
     /// Finishes schema changes whose gateway seems to have died, deletes the rows of dropped
     /// indexes, and releases retained keys that were garbage collected. The server calls this every
     /// few seconds on every node.
-    pub async fn maintain_catalog(&self) -> Result<()> {
+    pub async fn maintain_catalog(self: &Arc<Self>) -> Result<()> {
         let now = self.clock.wall_nanos();
         let take_over = crdb_keys::nanos(self.limits.schema_change_takeover);
         let stale = |since: u64| since.saturating_add(take_over) < now;
@@ -40,29 +45,75 @@ impl SqlNode {
         for (table, index) in rewriting {
             self.abort_rewrite(table, index, |t| stale(t.modified_nanos)).await?;
         }
+        for table in &tables {
+            self.try_finish_creation(*table).await?;
+        }
         if !tables.is_empty() {
             self.finish_tables(&tables).await?;
         }
         for database in databases {
             self.finish_database(database).await?;
         }
-        let deleted = self.delete_dropped_rows(|entry| stale(entry.dropped_nanos)).await;
+        let deleted = self.delete_listed_rows(stale).await;
         self.release_collected().await.and(deleted)
     }
 
-    /// Deletes the rows of dropped tables and indexes that `chosen` picks.
-    pub(crate) async fn delete_dropped_rows(
-        &self,
-        chosen: impl Fn(&DroppedSpan) -> bool,
-    ) -> Result<()> {
+    /// Starts to delete the rows that were dropped at or after `since`, and leaves the rest to the background
+    /// if that takes long. It cannot fail, because the drop has already taken effect.
+    pub(crate) async fn delete_dropped_rows(self: &Arc<Self>, since: u64) {
+        if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {
+            return drop(self.delete_listed_rows(|dropped| dropped >= since).await);
+        }
+        let jobs = self.active_jobs().await.unwrap_or_default();
+        for job in
+            jobs.iter().filter(|it| it.kind() == JobKind::Deletion && it.created_nanos >= since)
+        {
+            if let Ok(Some(mut job)) = self.claim_job(job.id, self.env.random_u64()).await {
+                job.is_brief = true;
+                drop(self.run_job(job).await);
+            }
+        }
+    }
+
+    /// Runs a job that deletes dropped keys.
+    pub(super) async fn run_deletion(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
+        // A statement that still draws from a dropped sequence needs its counter.
+        let whole =
+            job.record.dropped.iter().filter(|keys| keys.index.is_none()).map(|keys| keys.table);
+        let whole: Vec<u64> = whole.collect();
+        if !whole.is_empty() {
+            self.wait_in_job(job, CatalogWait::new(job.record.catalog_version).users_of(whole))
+                .await?;
+        }
+        "deleting keys".clone_into(&mut job.record.running_status);
+        for (done, keys) in (0..).zip(job.record.dropped.clone()) {
+            let span = keys.span();
+            while job.record.resume_key < span.end {
+                let start = job.record.resume_key.clone().max(span.start.clone());
+                (job.record.resume_key, job.record.done) =
+                    (self.delete_some(Span::new(start, span.end.clone())).await?, done);
+                job.checkpoint().await?;
+            }
+        }
+        job.record.dropped = Vec::new();
+        job.record.finish();
+        job.save().await
+    }
+
+    /// Deletes the rows on the garbage list of `Version::CLEANUP` and earlier, if `chosen` accepts the time
+    /// of their drop.
+    pub(super) async fn delete_listed_rows(&self, chosen: impl Fn(u64) -> bool) -> Result<()> {
         let mut batch = Batch::new();
         batch.scan(&layout::dropped_span_span(), 0, 0, false);
         for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
             let entry = DroppedSpan::decode(&row.value)?;
-            if !chosen(&entry) {
+            if !chosen(entry.dropped_nanos) {
                 continue;
             }
-            self.delete_rows(entry.span()).await?;
+            let mut span = entry.span();
+            while span.start < span.end {
+                span.start = self.delete_some(span.clone()).await?;
+            }
             // Delete the entry last, so that another node resumes the work if this one dies.
             let mut batch = Batch::new();
             batch.delete(layout::dropped_span_key(entry.id));
@@ -71,25 +122,20 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Deletes all rows of a span, range by range.
-    async fn delete_rows(&self, span: Span) -> Result<()> {
-        let mut at = span.start;
-        while at < span.end {
-            let range = status(self, at.clone(), false).await.map_err(to_sql_error)?;
-            let end = range.end().clone().min(span.end.clone());
-            let piece = Span::new(at, end.clone());
-            let mut batch = Batch::new();
-            batch.delete_range(&piece, self.limits.delete_keys);
-            at = match self.kv.send(batch, None, None).await {
-                Ok(mut reply) => match reply.take_delete_resume_span(0)? {
-                    ResumeSpan::Nothing => end,
-                    ResumeSpan::More(rest) => rest.start,
-                },
-                // The range was split meanwhile.
-                Err(SendError::CrossRange { .. }) => piece.start,
-                Err(error) => return Err(to_sql_error(error)),
-            };
+    /// Deletes some leading keys of a span, within one range. Returns the key at which to continue.
+    async fn delete_some(&self, span: Span) -> Result<Key> {
+        let range = status(self, span.start.clone(), false).await.map_err(to_sql_error)?;
+        let piece = Span::new(span.start, range.end().clone().min(span.end));
+        let mut batch = Batch::new();
+        batch.delete_range(&piece, self.limits.delete_keys);
+        match self.kv.send(batch, None, None).await {
+            Ok(mut reply) => match reply.take_delete_resume_span(0)? {
+                ResumeSpan::Nothing => Ok(piece.end),
+                ResumeSpan::More(rest) => Ok(rest.start),
+            },
+            // The range was split meanwhile.
+            Err(SendError::CrossRange { .. }) => Ok(piece.start),
+            Err(error) => Err(to_sql_error(error)),
         }
-        Ok(())
     }
 }

@@ -1,4 +1,5 @@
-//! Changes of the primary index: ALTER TABLE ... ADD PRIMARY KEY and PARTITION BY.
+//! ADD PRIMARY KEY and PARTITION BY in a cluster that has not reached `Version::INDEXES`, which takes
+//! the table offline. `rewrite` has the online form.
 //!
 //! New partitions over the same stored key take one catalog version. If the listed values of
 //! implicit columns change, the table goes offline first, so that no statement checks uniqueness
@@ -25,6 +26,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv::KeyValue;
+use crdb_settings::Version;
 use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfigs;
 
@@ -52,16 +54,16 @@ enum FirstStep {
 
 /// The handling of zone configurations in one change.
 #[derive(Clone, Copy)]
-struct ZoneHandling<'a> {
+pub(super) struct ZoneHandling<'a> {
     /// The placement inputs, if the partitions change.
-    placement: Option<&'a Placement>,
+    pub(super) placement: Option<&'a Placement>,
     /// Whether the cluster version supports retained keys.
-    retains: bool,
+    pub(super) retains: bool,
 }
 
 impl ZoneHandling<'_> {
     /// Returns the zone configurations that will apply once `new` replaces the table.
-    fn zones_for(self, snapshot: &Snapshot, new: &mut TableDesc) -> Result<ZoneConfigs> {
+    pub(super) fn zones_for(self, snapshot: &Snapshot, new: &mut TableDesc) -> Result<ZoneConfigs> {
         let mut draft = Change::new(snapshot);
         if let Some(placement) = self.placement {
             placement.apply(snapshot, new, &mut draft);
@@ -73,7 +75,7 @@ impl ZoneHandling<'_> {
 impl SqlNode {
     /// Changes the primary key or the partitions of a table, and returns the notices. `new_key`
     /// computes the new descriptor; `placement` is given if the partitions change.
-    pub(crate) async fn alter_primary_index(
+    pub(super) async fn rewrite_offline(
         &self,
         name: &TableName,
         new_key: NewKey<'_>,
@@ -83,14 +85,19 @@ impl SqlNode {
         let started = self.clock.wall_nanos();
         let zoning = ZoneHandling { placement, retains: self.may_retain().await? };
         let (begun, version) = self
-            .catalog()
-            .change(self.env.random_u64(), |snapshot, now| {
+            .change_catalog(|snapshot, now| {
                 let table = match snapshot.table(name.database, &name.name) {
                     Some(table) if table.state == DescState::Offline => return Ok(Decision::Wait),
                     Some(table) if table.state == DescState::Public => table,
                     _ => return Err(undefined_table(&name.shown)),
                 };
                 let new = new_key(table)?;
+                if new.needs_indexes_version() {
+                    return Err(self.version_error(
+                        Version::INDEXES,
+                        "RANGE and DEFAULT partitions on implicit columns",
+                    ));
+                }
                 if has_same_row_encoding(table, &new)
                     && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
@@ -142,7 +149,7 @@ impl SqlNode {
         let outcome = Box::pin(outcome).await;
         // If either cleanup fails here, catalog maintenance on some node repeats it.
         match outcome {
-            Ok(_) => drop(self.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await),
+            Ok(_) => drop(self.delete_listed_rows(|dropped| dropped >= started).await),
             Err(_) => drop(self.abort_rewrite(old.id, old.rewriting, |_| true).await),
         }
         outcome
@@ -264,8 +271,7 @@ impl SqlNode {
             return Ok(());
         }
         (*renewed, _) = self
-            .catalog()
-            .change(self.env.random_u64(), |snapshot, now| {
+            .change_catalog(|snapshot, now| {
                 let table =
                     require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
                 let mut change = Change::new(snapshot);
@@ -284,8 +290,7 @@ impl SqlNode {
         zoning: ZoneHandling<'_>,
     ) -> Result<Vec<String>> {
         let (notices, _) = self
-            .catalog()
-            .change(self.env.random_u64(), |snapshot, now| {
+            .change_catalog(|snapshot, now| {
                 require_rewrite_in_progress(snapshot.table_by_id(old.id), old.rewriting)?;
                 let (change, notices) = swap_change(snapshot, old, new, zoning, now);
                 Ok(Decision::Publish(change, notices))
@@ -302,36 +307,29 @@ impl SqlNode {
         rewriting: Option<u64>,
         chosen: impl Fn(&TableDesc) -> bool,
     ) -> Result<()> {
-        self.catalog()
-            .change(self.env.random_u64(), |snapshot, now| {
-                let found = require_rewrite_in_progress(snapshot.table_by_id(table), rewriting);
-                let Some(found) = found.ok().filter(|found| chosen(found)) else {
-                    return Ok(Decision::Done(()));
-                };
-                let mut change = Change::new(snapshot);
-                change.drop_rows(found.id, rewriting, now);
-                if let Some(target) = snapshot.copy_target(table) {
-                    // Wait out the deadline of every write that may still be in flight.
-                    let grace = crdb_keys::nanos(
-                        self.limits.schema_change_takeover + self.clock.max_offset(),
-                    );
-                    change.put_retained(&Retained {
-                        writable_until: now.saturating_add(grace),
-                        ..target.clone()
-                    });
-                }
-                let mut back = mark_table(found, DescState::Public, snapshot, now);
-                back.rewriting = None;
-                change.put_table(&back);
-                Ok(Decision::Publish(change, ()))
-            })
-            .await?;
+        self.change_catalog(|snapshot, now| {
+            let found = require_rewrite_in_progress(snapshot.table_by_id(table), rewriting);
+            let Some(found) = found.ok().filter(|found| chosen(found)) else {
+                return Ok(Decision::Done(()));
+            };
+            let mut change = Change::new(snapshot);
+            change.drop_rows(found.id, rewriting);
+            // Wait out the deadline of every write that may still be in flight.
+            let grace =
+                crdb_keys::nanos(self.limits.schema_change_takeover + self.clock.max_offset());
+            change.end_copy(snapshot, table, now.saturating_add(grace));
+            let mut back = mark_table(found, DescState::Public, snapshot, now);
+            back.rewriting = None;
+            change.put_table(&back);
+            Ok(Decision::Publish(change, ()))
+        })
+        .await?;
         Ok(())
     }
 }
 
 /// Whether both descriptors store rows in the same way.
-fn has_same_row_encoding(old: &TableDesc, new: &TableDesc) -> bool {
+pub(super) fn has_same_row_encoding(old: &TableDesc, new: &TableDesc) -> bool {
     old.primary.key == new.primary.key && old.columns == new.columns
 }
 
@@ -347,7 +345,7 @@ fn swap_change(
     let mut new = mark_table(new, DescState::Public, snapshot, now);
     let copied = new.primary.id != old.primary.id;
     if copied {
-        change.drop_rows(old.id, Some(old.primary.id), now);
+        change.drop_rows(old.id, Some(old.primary.id));
     }
     if let Some(target) = snapshot.copy_target(old.id) {
         change.release(snapshot, &[target.id]);
@@ -375,7 +373,7 @@ fn swap_change(
 }
 
 /// Returns `old` reduced to the keys that cannot hold a row of `new`, or `None` if there are none.
-fn retained_table(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
+pub(super) fn retained_table(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
     let mut left = old.clone();
     if new.primary.id != old.primary.id {
         return Some(left);
@@ -449,8 +447,13 @@ fn convert_row(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
             kept.push(value);
         }
     }
+    check_fits_key(new, &kept).map(|()| kept)
+}
+
+/// Fails if a row has NULL in the key of `new`, or belongs to none of its partitions.
+pub(super) fn check_fits_key(new: &TableDesc, row: &[Datum]) -> Result<()> {
     for part in &new.primary.key {
-        let null = kept.get(part.column).is_none_or(Datum::is_null);
+        let null = row.get(part.column).is_none_or(Datum::is_null);
         if let (true, Some(column)) = (null, new.columns.get(part.column)) {
             return Err(SqlError::new(
                 SqlState::NOT_NULL_VIOLATION,
@@ -461,14 +464,14 @@ fn convert_row(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
             ));
         }
     }
-    if new.accepts(&kept) { Ok(kept) } else { Err(no_partition_error(new, &kept)) }
+    if new.accepts(row) { Ok(()) } else { Err(no_partition_error(new, row)) }
 }
 
 fn no_partition_error(new: &TableDesc, row: &[Datum]) -> SqlError {
     let values = format_implicit_key(new, row, &FormatSettings::default());
     SqlError::unsupported("rows outside of every partition of an implicitly partitioned table")
         .with_detail(format!("Table \"{}\" has rows with {values}.", new.name))
-        .with_hint("List the value in a partition, or update or delete these rows first.")
+        .with_hint("List the value in a partition, add a DEFAULT partition, or update or delete these rows first.")
 }
 
 fn duplicate_key_error(new: &TableDesc, row: &[Datum]) -> SqlError {

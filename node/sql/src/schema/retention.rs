@@ -28,7 +28,9 @@ use futures::future::join_all;
 
 use super::change::{Change, Decision};
 use crate::activity::CancelFlag;
+use crate::catalog::elements::{Elements, IndexState};
 use crate::catalog::{CatalogData, Retained, Snapshot, TableDesc, ZoneObject};
+use crate::jobs::ClaimedJob;
 use crate::node::SqlNode;
 use crate::ranges::{self, RangeInfo};
 
@@ -89,12 +91,20 @@ impl Change {
             catalog.database_of(table).map(|it| it.name.clone()).unwrap_or_default();
         let mut table = TableDesc { columns: Vec::new(), ..table.clone() };
         table.primary.key.clear();
+        table.elements = Elements { indexes: table.elements.indexes, ..Elements::default() };
         let (id, table) = (self.take_id(), Arc::new(table));
         Retained { id, table, database_name, whole_table: false, writable_until: 0 }
     }
 
     pub(super) fn put_retained(&mut self, record: &Retained) {
         self.writes.push((layout::retained_key(record.id), Some(record.encode())));
+    }
+
+    /// Records that the keys to which a table was being copied get no write after `until`.
+    pub(super) fn end_copy(&mut self, catalog: &CatalogData, table: u64, until: u64) {
+        if let Some(target) = catalog.copy_target(table) {
+            self.put_retained(&Retained { writable_until: until, ..target.clone() });
+        }
     }
 
     /// Removes the records `ids`, and the zone configurations that only they needed.
@@ -200,39 +210,84 @@ impl SqlNode {
                 Decision::Publish(change, ())
             })
         };
-        self.catalog().change(self.env.random_u64(), release).await.map(drop)
+        self.change_catalog(release).await.map(drop)
     }
 
-    /// Waits until the index to which the rows of `old` will be copied has no replica on a node
-    /// that its partitions exclude. Its ranges are still empty, so they move quickly.
+    /// Waits until the index to which the rows of `old` will be copied has no replica on a node that its
+    /// partitions exclude.
     pub(super) async fn wait_for_placement(
         &self,
         old: &TableDesc,
         renewed: &mut u64,
         cancel: &CancelFlag,
     ) -> Result<()> {
-        let catalog = self.catalog().pin().await?.data();
-        let (Some(target), Some(peers)) = (catalog.copy_target(old.id), self.peers()) else {
-            return Ok(());
-        };
-        let configs = catalog.span_configs();
-        let mut left = catalog.retained_spans().remove(&target.id).unwrap_or_default();
-        let index = layout::index_span(old.id, target.table.primary.id);
-        let mut progressed = self.clock.wall_nanos();
-        loop {
-            let (ranges, stores) = (ranges::load(self, &index, false).await?, peers.stores());
-            let before = left.len();
-            left.retain(|span| !is_placed(span, &ranges, &stores, &configs));
-            let Some(span) = left.first() else { return Ok(()) };
-            if left.len() < before {
-                progressed = self.clock.wall_nanos();
-            } else if self.catalog().elapsed_since(progressed) > self.limits.placement_wait {
-                return Err(not_placed_error(target, span));
-            }
+        let mut wait = PlacementWait::new(self, &self.catalog().pin().await?.data(), old.id);
+        while !wait.is_done(self).await? {
             cancel.check()?;
             self.renew_rewrite(old, renewed).await?;
-            self.catalog().pause(progressed).await;
+            self.catalog().pause(wait.progressed).await;
         }
+        Ok(())
+    }
+
+    /// Like [`Self::wait_for_placement`], for the planned indexes and the second layout of a table.
+    pub(super) async fn place_new_indexes(
+        &self,
+        job: &mut ClaimedJob<'_>,
+        catalog: &CatalogData,
+        table: &TableDesc,
+    ) -> Result<()> {
+        let mut wait = PlacementWait::new(self, catalog, table.id);
+        while !wait.is_done(self).await? {
+            "waiting for the new ranges to reach their zones"
+                .clone_into(&mut job.record.running_status);
+            job.checkpoint().await?;
+            self.pause_job(wait.progressed).await;
+        }
+        Ok(())
+    }
+}
+
+/// A wait for the ranges of new keys to reach the nodes that their partitions allow. They are still
+/// empty, so they move quickly.
+struct PlacementWait {
+    table: u64,
+    configs: SpanConfigs,
+    /// The spans that are not in place, each with its partition.
+    left: Vec<(Span, ZoneObject)>,
+    /// The time at which a span last reached its place.
+    progressed: u64,
+}
+
+impl PlacementWait {
+    fn new(node: &SqlNode, catalog: &CatalogData, table: u64) -> Self {
+        let mut left = catalog
+            .copy_target(table)
+            .map(|target| target.table.partition_zones())
+            .unwrap_or_default();
+        left.retain(|(_, partition)| partition.nearest_configured(catalog).partition().is_some());
+        if let Some(table) = catalog.table_by_id(table) {
+            let planned =
+                table.elements.indexes.iter().filter(|index| index.state() == IndexState::Planned);
+            left.extend(planned.flat_map(|index| table.index_zones(index.id)));
+        }
+        Self { table, configs: catalog.span_configs(), left, progressed: node.clock.wall_nanos() }
+    }
+
+    /// Checks once. Fails with 55P03 if nothing has moved for `placement_wait`.
+    async fn is_done(&mut self, node: &SqlNode) -> Result<bool> {
+        let Some(peers) = node.peers().filter(|_| !self.left.is_empty()) else { return Ok(true) };
+        let (ranges, stores) =
+            (ranges::load(node, &layout::table_span(self.table), false).await?, peers.stores());
+        let before = self.left.len();
+        self.left.retain(|(span, _)| !is_placed(span, &ranges, &stores, &self.configs));
+        let Some((_, partition)) = self.left.first() else { return Ok(true) };
+        if self.left.len() < before {
+            self.progressed = node.clock.wall_nanos();
+        } else if node.catalog().elapsed_since(self.progressed) > node.limits.placement_wait {
+            return Err(not_placed_error(partition));
+        }
+        Ok(false)
     }
 }
 
@@ -257,10 +312,9 @@ fn is_placed(
     })
 }
 
-fn not_placed_error(target: &Retained, span: &Span) -> SqlError {
-    let spans = target.table.partition_spans();
-    let partition = spans.iter().find(|(it, _)| it.contains_key(&span.start)).and_then(|it| it.1);
-    let (partition, table) = (partition.map_or("", |it| &it.name), &target.table.name);
+fn not_placed_error(object: &ZoneObject) -> SqlError {
+    let (partition, table) =
+        (object.partition().map_or("", |it| &it.name), object.table().map_or("", |it| &it.name));
     let message = format!(
         "the ranges for partition \"{partition}\" of table \"{table}\" have not reached the nodes \
          that its constraints allow"

@@ -37,6 +37,12 @@ impl CatalogWait {
         self
     }
 
+    /// Also waits for the transactions that write `tables`.
+    pub(super) fn writers_of(mut self, tables: impl IntoIterator<Item = u64>) -> Self {
+        self.query.written_tables.extend(tables);
+        self
+    }
+
     /// Checks once, and describes those that the wait is still for.
     pub(super) async fn blockers(&mut self, node: &SqlNode) -> Result<Vec<String>> {
         let mut behind = node.nodes_behind(self.query.version).await?;

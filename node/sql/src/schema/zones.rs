@@ -84,8 +84,7 @@ impl SqlNode {
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
         let path = object.path();
         let (known, version) = self
-            .catalog()
-            .change(self.env.random_u64(), |snapshot, now| {
+            .change_catalog(|snapshot, now| {
                 object.check(snapshot)?;
                 let zones = &snapshot.zones;
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
@@ -115,7 +114,7 @@ impl SqlNode {
     }
 
     /// Whether the cluster version is at least `needed`.
-    pub(super) async fn has_version(&self, needed: Version) -> Result<bool> {
+    pub(crate) async fn has_version(&self, needed: Version) -> Result<bool> {
         if self.settings.get(CLUSTER_VERSION) < needed {
             // The cached version may be stale.
             self.refresh_settings().await?;
@@ -129,11 +128,16 @@ impl SqlNode {
         if self.has_version(needed).await? {
             return Ok(());
         }
+        Err(self.version_error(needed, what))
+    }
+
+    /// Returns the error for a feature that needs a later cluster version.
+    pub(super) fn version_error(&self, needed: Version, what: &str) -> SqlError {
         let active = self.settings.get(CLUSTER_VERSION);
         let message = format!("{what} need version {needed} of the cluster, which is at {active}");
-        Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).with_hint(
+        SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).with_hint(
             "Start every node with the newer binary; the cluster then upgrades automatically.",
-        ))
+        )
     }
 
     /// Reads the localities of all nodes that ever joined the cluster.

@@ -213,6 +213,7 @@ impl Session {
     pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<Vec<(String, String)>> {
         self.commit_open(cancel).await?;
         let open = self.txn.take();
+        self.info.effects.locks.end_transaction().await;
         let changed = self.reset_locals(open.map(|open| open.locals).unwrap_or_default());
         self.publish_txn_state();
         Ok(changed)
@@ -233,6 +234,7 @@ impl Session {
     }
 
     async fn try_commit(&mut self, cancel: &CancelFlag) -> Result<()> {
+        self.check_deferred(true, cancel).await?;
         let lock_timeout = self.write_lock_timeout();
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         if open.released {
@@ -250,6 +252,7 @@ impl Session {
             // until then, so that the following call of `fail` finishes the rollback.
             (open.ends, open.failed) = (true, true);
             open.restart().await;
+            self.info.effects.locks.end_transaction().await;
         }
         let Some(open) = self.txn.take() else { return Vec::new() };
         let changed =

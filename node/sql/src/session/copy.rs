@@ -134,7 +134,8 @@ impl Session {
         }
         let names: Vec<String> =
             columns.iter().map(|(name, _)| crdb_value::names::quote_ident(name)).collect();
-        let insert = format!("INSERT INTO {name} ({}) VALUES ", names.join(", "));
+        let insert =
+            format!("INSERT INTO {name} ({}) OVERRIDING SYSTEM VALUE VALUES  ", names.join(", "));
         let line_bytes = self.info.node.limits.copy_line_bytes;
         let reader = Reader::new(format, &table.name, columns, line_bytes);
         Ok(CopyIn {

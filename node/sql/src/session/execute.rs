@@ -7,6 +7,7 @@ use crdb_sqlfront::ast::Statement;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::prepare::text_of;
+use super::txn::OpenTxn;
 use super::{ExecResult, Execution, Session};
 use crate::activity::{CancelFlag, StatementText};
 use crate::plan::{Prepared, StatementPlan};
@@ -65,6 +66,7 @@ impl Session {
         };
         let clock = self.start_clock(listed, limit);
         self.info.env.changes.lock().clear();
+        self.info.effects.begin_statement(self.txn.as_ref().is_some_and(OpenTxn::has_logged_steps));
         let execution = match limit.map(|limit| self.start(limit)) {
             None => self.dispatch(request).await,
             Some(limit) => {
@@ -76,6 +78,9 @@ impl Session {
             Ok(execution) => self.apply_set_config().await.map(|changed| (execution, changed)),
             Err(error) => Err(error),
         };
+        if self.txn.is_none() {
+            self.info.effects.locks.end_transaction().await;
+        }
         self.publish_txn_state();
         match execution {
             Ok((mut execution, changed)) => {
@@ -111,9 +116,12 @@ impl Session {
         if self.txn.is_some() {
             self.check_usable(&prepared.parsed.statement)?;
         }
+        if !matches!(prepared.parsed.statement, Statement::Rollback { .. }) {
+            self.info.effects.locks.check_held()?;
+        }
         if matches!(prepared.plan().statement, StatementPlan::Utility) {
             let params = crate::context::Params { types: &prepared.param_types, values: params };
-            let done = Box::pin(self.utility(&prepared.parsed.statement, params, cancel)).await;
+            let done = Box::pin(self.utility(&prepared.parsed, params, cancel)).await;
             return done.map(Execution::Complete);
         }
         self.run_planned(request).await
@@ -184,9 +192,15 @@ impl Session {
     }
 
     /// Handles the failure of a statement at any stage: marks an explicit transaction as aborted,
-    /// and rolls back an implicit one.
+    /// rolls back an implicit one, and cancels the job that the statement was waiting for.
     pub async fn fail(&mut self) {
-        let Some(open) = &mut self.txn else { return };
+        if let Some((job, token)) = self.running_job.take() {
+            // If this fails, the claim expires and the job is finished instead.
+            drop(Box::pin(self.info.node.abandon_job(job, token)).await);
+        }
+        let Some(open) = &mut self.txn else {
+            return self.info.effects.locks.end_transaction().await;
+        };
         if open.released {
             // The transaction has already committed.
             return;

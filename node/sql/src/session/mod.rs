@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! execute ─┬─ BEGIN, COMMIT, savepoints ──────────▶ control ─▶ txn::OpenTxn
-//!          ├─ SET, SHOW, schema changes ──────────▶ utility
+//!          ├─ SET, SHOW, schema changes ──────────▶ utility ─▶ ddl
 //!          ├─ a plan, in autocommit mode ─────────▶ run_autocommit ─▶ begin, run, commit
 //!          └─ a plan in an open transaction ──────▶ run_in_transaction ─▶ log, replay
 //! ```
@@ -10,12 +10,16 @@
 mod api;
 mod as_of;
 mod cancel;
+mod constraints;
 mod control;
 mod copy;
+mod ddl;
 mod execute;
+mod jobs;
 mod modes;
 mod open_result;
-mod partitions;
+
+mod plan_run;
 mod prepare;
 mod ranges;
 mod relocate;
@@ -24,6 +28,7 @@ mod retry;
 mod run;
 mod settings;
 mod timeout;
+mod truncate;
 mod txn;
 mod utility;
 mod version;
@@ -35,7 +40,7 @@ use std::time::Duration;
 pub use api::{Effect, ExecResult, Notice, SessionArgs, Severity};
 pub use copy::{CopyGuard, CopyIn, CopyLines, CopyOut};
 use crdb_kv::AsOf;
-use crdb_settings::RESULTS_BUFFER_SIZE;
+use crdb_settings::{DEFAULT_DIALECT, Dialect, RESULTS_BUFFER_SIZE};
 use crdb_sqlfront::ast;
 use crdb_value::datetime::parse_zone;
 use crdb_value::{DateOrder, FormatSettings, Result, SqlError, SqlState};
@@ -79,6 +84,10 @@ pub struct Session {
     /// Changed variables to report with the next result.
     pending_parameters: Vec<(String, String)>,
     pending_notices: Vec<Notice>,
+    /// The variables that the client set when it connected. They override the database's defaults.
+    client_variables: Vec<String>,
+    /// The id and claim token of the job that the running statement waits for.
+    running_job: Option<(i64, u64)>,
 }
 
 impl Session {
@@ -98,12 +107,14 @@ impl Session {
         let database =
             if args.database.is_empty() { DEFAULT_DATABASE.to_owned() } else { args.database };
         vars.set("database", &database)?;
+        vars.set("dialect", node.settings.get(DEFAULT_DIALECT).name())?;
         let mut session = Self {
             info: SessionInfo {
                 env: Env::new(Arc::clone(&node.env), args.user, args.session_id, vars),
                 node,
                 memory: registration.memory(),
                 tables: &SYSTEM_TABLES,
+                effects: Arc::default(),
             },
             registration,
             write_flag: WriteFlag::default(),
@@ -119,6 +130,12 @@ impl Session {
             txn: None,
             pending_parameters: Vec::new(),
             pending_notices: Vec::new(),
+            client_variables: args
+                .settings
+                .iter()
+                .map(|(name, _)| name.to_ascii_lowercase())
+                .collect(),
+            running_job: None,
         };
         session.apply_variables()?;
         for (name, value) in &args.settings {
@@ -129,17 +146,24 @@ impl Session {
         Ok(session)
     }
 
-    /// Fails with 3D000 if the session's database does not exist. Call it once, before confirming
-    /// the connection to the client.
+    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist. Call it
+    /// once, before confirming the connection to the client.
     pub async fn check_database(&mut self) -> Result<()> {
         let snapshot = self.refresh_names().await?;
-        match snapshot.database(&self.info.env.database) {
-            Some(_) => Ok(()),
-            None => Err(SqlError::new(
+        let name = &self.info.env.database;
+        let missing = || {
+            SqlError::new(
                 SqlState::INVALID_CATALOG_NAME,
-                format!("database \"{}\" does not exist", self.info.env.database),
-            )),
+                format!("database \"{name}\" does not exist"),
+            )
+        };
+        for (name, value) in &snapshot.database(name).ok_or_else(missing)?.defaults {
+            if !self.client_variables.contains(name) {
+                self.set_variable(name, value)?;
+            }
         }
+        self.info.env.vars.save_as_reset_values();
+        Ok(())
     }
 
     /// Refreshes the catalog that resolves the relation names in `regclass` parameters.
@@ -236,7 +260,11 @@ impl Session {
         self.defaults = Modes::defaults(vars)?;
         self.registration.set_names(vars.get("application_name")?, &self.info.env.database);
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
+        let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();
+        self.info.env.dialect =
+            if is_postgres { Dialect::PostgreSql } else { Dialect::CockroachDb };
         let settings = PlanSettings {
+            dialect: self.info.env.dialect,
             database: self.info.env.database.clone(),
             search_path: vars.get("search_path")?.to_owned(),
             zone: zone.to_owned(),
@@ -329,9 +357,10 @@ impl Session {
         std::mem::take(&mut self.pending_notices)
     }
 
-    /// Rolls back any open transaction. Call it when the client disconnects.
+    /// Rolls back any open transaction, and releases the advisory locks. Call it when the client disconnects.
     pub async fn close(&mut self) {
         drop(self.rollback_open().await);
+        self.info.effects.locks.unlock_all().await;
     }
 
     /// Returns the transaction status to report to the client.

@@ -68,12 +68,12 @@ impl Session {
         loop {
             let snapshot = self.begin_statement_at(as_of).await?;
             match self.analyze(&snapshot, parsed, &given) {
-                Ok(prepared) => return Ok(prepared),
+                // The parameters of a utility statement take their types from a table's key.
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_for_offline_table().await?;
                 }
-                Err(error) => return Err(error),
+                prepared => return prepared,
             }
         }
     }

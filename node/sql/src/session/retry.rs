@@ -8,6 +8,7 @@ use crdb_value::{Result, Retry, SqlError};
 
 use super::txn::{LogStep, is_retryable};
 use super::{CancelFlag, Execution, Session};
+use crate::context::SessionInfo;
 use crate::kv::retry_error;
 use crate::plan::StatementPlan;
 
@@ -29,7 +30,12 @@ impl RetryState {
         }
         session.info.node.count_auto_retry();
         session.registration.record_retry(&error.message);
-        if self.count > session.info.node.limits.retries { Err(self.error()) } else { Ok(()) }
+        let SessionInfo { node, effects, .. } = &session.info;
+        if self.count > node.limits.retries || !effects.is_repeatable() {
+            return Err(self.error());
+        }
+        effects.sequences.rewind_statement();
+        Ok(())
     }
 
     /// Whether the next attempt of an autocommit statement locks what it reads. This helps only a
@@ -42,7 +48,7 @@ impl RetryState {
     ) -> bool {
         self.count >= session.info.node.limits.optimistic_tries
             && isolation == Isolation::Serializable
-            && !matches!(plan, StatementPlan::Query(_))
+            && plan.target().is_some()
     }
 
     /// Returns the error for the client when retrying stops.
@@ -117,6 +123,7 @@ impl Session {
         let began = open.micros;
         open.doomed = Some(cause.to_owned());
         open.restart().await;
+        self.info.effects.sequences.rewind_transaction();
         let client = self.info.node.txns.clone();
         for step in &log.steps {
             match step {
@@ -143,6 +150,7 @@ impl Session {
                 }
             }
         }
+        self.info.effects.sequences.end_replay();
         self.open_transaction()?.doomed = None;
         Ok(true)
     }

@@ -1,48 +1,18 @@
 //! Running planned statements, in autocommit mode or within an open transaction.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use crdb_kv::{AsOf, Txn};
+use crdb_kv::AsOf;
 use crdb_proto::kv::Isolation;
-use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 
-use super::open_result::OpenResult;
+use super::plan_run::{PlanResult, PlanRun};
 use super::prepare::text_of;
 use super::retry::RetryState;
 use super::txn::{LogStep, is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Execution, Session};
-use crate::activity::WriteFlag;
 use crate::catalog::Snapshot;
-use crate::context::SessionInfo;
-use crate::exec::{
-    Cursor, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement, run_delete,
-    run_insert, run_update,
-};
-use crate::memory::{Account, HeldMemory};
-use crate::plan::{CachedPlan, PlanTables, Prepared, QueryPlan, StatementPlan};
-
-/// The inputs for running one plan.
-struct PlanRun<'a> {
-    info: &'a SessionInfo,
-    write_flag: &'a WriteFlag,
-    params: &'a [Datum],
-    cancel: &'a CancelFlag,
-    lock_timeout: Duration,
-    /// Whether this is the only statement of its transaction.
-    autocommit: bool,
-    /// See [`StatementTxn::locks_reads`].
-    locks_reads: bool,
-    /// The bytes of rows that a query may buffer before it returns a partial result.
-    buffer: usize,
-}
-
-/// The result of running a plan.
-enum PlanResult {
-    Complete(ExecResult),
-    /// The first rows of a query, and the unfinished query.
-    Partial(ExecResult, OpenResult),
-}
+use crate::plan::{CachedPlan, PlanTables, Prepared, StatementPlan};
 
 impl Session {
     /// Runs a statement in its own transaction and commits it. A query with more than `buffer`
@@ -61,6 +31,7 @@ impl Session {
         modes.as_of = as_of;
         modes.read_only |= as_of.is_some();
         self.info.env.txn.read_timestamp = as_of.map(|as_of| as_of.timestamp);
+        self.info.env.txn.read_only = modes.read_only;
         loop {
             cancel.check()?;
             let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
@@ -83,7 +54,7 @@ impl Session {
                 buffer,
             };
             let mut kv_slot = Some(kv);
-            let error = match run.plan(&plan, &mut kv_slot).await {
+            let error = match run.plan(&plan, &mut kv_slot, None).await {
                 Ok(PlanResult::Complete(mut result)) => {
                     result.columns.clone_from(&prepared.columns);
                     return Ok(Execution::Complete(result));
@@ -178,7 +149,10 @@ impl Session {
             buffer,
         };
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
-        let ran = run.plan(&plan, &mut open.kv).await;
+        let ran = run.plan(&plan, &mut open.kv, Some(&mut open.deferred)).await;
+        if !self.info.effects.is_repeatable() {
+            open.log = None;
+        }
         let kv = open.txn_if_begun().ok_or_else(no_transaction)?;
         match (ran, mark) {
             (Ok(ran), mark) => {
@@ -253,6 +227,8 @@ impl Session {
         cancel: &CancelFlag,
         as_of: Option<AsOf>,
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
+        // The new table that this statement may write although it is not public yet.
+        let mut created = None;
         loop {
             cancel.check()?;
             let snapshot = self.begin_statement_at(as_of).await?;
@@ -261,6 +237,13 @@ impl Session {
                 let is_blocked = |version: &u64| {
                     self.txn.as_ref().is_some_and(|open| open.blocks_change(&snapshot, *version))
                 };
+                if let Some(table) = plan.tables.creating.filter(|table| created != Some(*table)) {
+                    drop(snapshot);
+                    Box::pin(self.info.node.wait_for_creation(table, self.registration.id()))
+                        .await?;
+                    created = Some(table);
+                    continue;
+                }
                 if plan.tables.offline.iter().all(is_blocked) {
                     return Ok((snapshot, plan));
                 }
@@ -270,15 +253,7 @@ impl Session {
             }
             let given: Vec<Option<SqlType>> =
                 prepared.param_types.iter().copied().map(Some).collect();
-            let again = match self.analyze(&snapshot, &prepared.parsed, &given) {
-                Ok(again) => again,
-                Err(error) if error.retry == Some(Retry::Offline) => {
-                    drop(snapshot);
-                    self.wait_for_offline_table().await?;
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
+            let again = self.analyze(&snapshot, &prepared.parsed, &given)?;
             if !super::prepare::has_same_columns(
                 again.columns.as_deref(),
                 prepared.columns.as_deref(),
@@ -293,14 +268,14 @@ impl Session {
             let plan = again.plan.into_inner();
             // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
-            if plan.tables.offline.is_empty() {
+            if plan.tables.offline.is_empty() && plan.tables.creating.is_none() {
                 return Ok((snapshot, plan));
             }
         }
     }
 
     fn check_read_only(&self, plan: &StatementPlan, read_only: bool) -> Result<()> {
-        let what = match plan {
+        let what = match plan.executed() {
             StatementPlan::Insert(_) => "INSERT",
             StatementPlan::Update(_) => "UPDATE",
             StatementPlan::Delete(_) => "DELETE",
@@ -317,104 +292,4 @@ pub(super) fn read_only_error(what: &str) -> SqlError {
         SqlState::READ_ONLY_TRANSACTION,
         format!("cannot execute {what} in a read-only transaction"),
     )
-}
-
-impl PlanRun<'_> {
-    /// Runs a plan. An autocommit statement also commits, unless it returns a partial result.
-    async fn plan(&self, plan: &Arc<CachedPlan>, kv_slot: &mut Option<Txn>) -> Result<PlanResult> {
-        if let StatementPlan::Query(query) = &plan.statement {
-            return self.query(plan, query, kv_slot).await;
-        }
-        let mut ctx = self.ctx(kv_slot)?;
-        let (tag, table, outcome) = match &plan.statement {
-            StatementPlan::Explain(lines) => {
-                let rows = lines.iter().map(|l| vec![Datum::text(l.as_str())]).collect();
-                let tag = "EXPLAIN".to_owned();
-                return Ok(PlanResult::Complete(ExecResult { rows, tag, ..ExecResult::default() }));
-            }
-            StatementPlan::Insert(insert) => {
-                ("INSERT 0", &insert.table, run_insert(&mut ctx, insert).await?)
-            }
-            StatementPlan::Update(update) => {
-                ("UPDATE", &update.table, run_update(&mut ctx, update).await?)
-            }
-            StatementPlan::Delete(delete) => {
-                ("DELETE", &delete.table, run_delete(&mut ctx, delete).await?)
-            }
-            StatementPlan::Query(_) | StatementPlan::Utility => {
-                return Err(SqlError::internal("a query or utility statement was run as a write"));
-            }
-        };
-        let WriteOutcome { count, rows, unchecked } = outcome;
-        if self.autocommit {
-            commit_statement(&mut ctx, Some(table), &unchecked).await?;
-        }
-        let memory = if rows.is_empty() { HeldMemory::default() } else { ctx.into_memory() };
-        let tag = format!("{tag} {count}");
-        let committed = self.autocommit;
-        Ok(PlanResult::Complete(ExecResult {
-            rows,
-            tag,
-            committed,
-            memory,
-            ..ExecResult::default()
-        }))
-    }
-
-    fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
-        let kv = kv_slot.as_mut().ok_or_else(no_transaction)?;
-        let mut txn = StatementTxn::new(kv, self.autocommit, self.lock_timeout);
-        txn.locks_reads = self.locks_reads;
-        Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
-    }
-
-    /// Runs a query until it ends or its rows exceed the buffer.
-    async fn query(
-        &self,
-        plan: &Arc<CachedPlan>,
-        query: &QueryPlan,
-        kv_slot: &mut Option<Txn>,
-    ) -> Result<PlanResult> {
-        let selected = |rows: Vec<Row>, memory| {
-            let tag = format!("SELECT {}", rows.len());
-            ExecResult { rows, tag, memory, ..ExecResult::default() }
-        };
-        let mut ctx = self.ctx(kv_slot)?;
-        if let Some(rows) = ctx.run_fast_path(query).await? {
-            self.release_locks(&mut ctx, query).await?;
-            return Ok(PlanResult::Complete(selected(rows, ctx.into_memory())));
-        }
-        drop(ctx);
-        let account = || Account::new(&self.info.memory, &self.info.node.limits);
-        let (mut rows, mut bytes, mut memory) = (Vec::new(), 0, account());
-        let mut cursor = Cursor::new(self.query_context(plan));
-        while let Some(mut batch) = cursor.next(kv_slot).await? {
-            bytes += batch.bytes;
-            memory.resize_to(bytes)?;
-            rows.append(&mut batch.rows);
-            if bytes > self.buffer {
-                let first = selected(rows, HeldMemory::of(memory));
-                return Ok(PlanResult::Partial(first, OpenResult::new(cursor, account())));
-            }
-        }
-        self.release_locks(&mut self.ctx(kv_slot)?, query).await?;
-        Ok(PlanResult::Complete(selected(rows, HeldMemory::of(memory))))
-    }
-
-    /// Releases the locks of an autocommit query.
-    async fn release_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
-        if self.autocommit && query.locks { commit_statement(ctx, None, &[]).await } else { Ok(()) }
-    }
-
-    /// Copies the state that a cursor needs to outlive this call.
-    fn query_context(&self, plan: &Arc<CachedPlan>) -> QueryContext {
-        QueryContext {
-            info: self.info.clone(),
-            plan: Arc::clone(plan),
-            params: self.params.into(),
-            cancel: self.cancel.clone(),
-            write_flag: self.write_flag.clone(),
-            lock_timeout: self.lock_timeout,
-        }
-    }
 }

@@ -35,6 +35,7 @@ use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
 use super::open_result::OpenResults;
 use crate::activity::TxnInfo;
 use crate::catalog::{CatalogData, DescState, Snapshot, TablePin, TableUse};
+use crate::exec::DeferredChecks;
 use crate::expr::Vars;
 use crate::plan::Prepared;
 
@@ -183,6 +184,7 @@ pub(super) struct OpenTxn {
     /// The variables changed by SET LOCAL, with their previous values.
     pub(super) locals: Vec<(String, String)>,
     pub(super) results: OpenResults,
+    pub(super) deferred: DeferredChecks,
 }
 
 impl OpenTxn {
@@ -212,6 +214,7 @@ impl OpenTxn {
             vars,
             locals: Vec::new(),
             results: OpenResults::default(),
+            deferred: DeferredChecks::default(),
         }
     }
 
@@ -286,6 +289,7 @@ impl OpenTxn {
         if let Some(mut kv) = self.kv.take() {
             kv.rollback().await;
         }
+        self.deferred.clear();
         self.pins.clear();
         self.pinned.clear();
         self.read_version = None;
@@ -333,9 +337,14 @@ impl OpenTxn {
         self.log.is_some()
     }
 
+    /// Whether a retry would replay any step.
+    pub(super) fn has_logged_steps(&self) -> bool {
+        self.log.as_ref().is_some_and(|log| !log.steps.is_empty())
+    }
+
     /// Disables automatic retries if any step has been logged.
     pub(super) fn disable_replay(&mut self) {
-        if self.log.as_ref().is_some_and(|log| !log.steps.is_empty()) {
+        if self.has_logged_steps() {
             self.log = None;
         }
     }

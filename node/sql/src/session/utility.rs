@@ -1,51 +1,27 @@
-//! Utility statements, which run without a plan: schema changes, SET, SHOW and unsupported
-//! statements.
+//! Utility statements, which run without a plan: SET, SHOW, and the dispatch of all others.
 
-use std::sync::Arc;
-
-use crdb_sqlfront::ast::{DropBehavior, SetScope, SetValue, Statement};
+use crdb_sqlfront::ast::{SetScope, SetValue, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
-use crate::analyze::{new_table, table_name, with_primary_key};
-use crate::catalog::{TableName, ZoneObject};
 use crate::context::Params;
 use crate::expr::VarChange;
 use crate::tables::show::show_rows;
 
-fn tagged(tag: &str) -> ExecResult {
+pub(super) fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
-}
-
-fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
-    ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
-}
-
-/// Builds the result of an ALTER. With IF EXISTS, a missing table becomes a notice.
-pub(super) fn alter_result(
-    tag: &str,
-    name: &TableName,
-    if_exists: bool,
-    outcome: Result<Vec<String>>,
-) -> Result<ExecResult> {
-    let notices = match outcome {
-        Err(error) if if_exists && error.code == SqlState::UNDEFINED_TABLE => {
-            vec![format!("relation \"{}\" does not exist, skipping", name.shown)]
-        }
-        outcome => outcome?,
-    };
-    Ok(with_notices(tag, notices))
 }
 
 impl Session {
     pub(super) async fn utility(
         &mut self,
-        statement: &Statement,
+        parsed: &Parsed,
         params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
+        let statement = &parsed.statement;
         cancel.check()?;
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         if let Some(result) = Box::pin(self.control(statement, cancel)).await? {
@@ -58,26 +34,12 @@ impl Session {
             return Ok(done);
         }
         match statement {
-            Statement::CreateDatabase(create) => {
-                let node = &self.info.node;
-                let created =
-                    node.create_database(&create.name.value, create.if_not_exists).await?;
-                let mut result = tagged("CREATE DATABASE");
-                if !created {
-                    let name = &create.name.value;
-                    result
-                        .notices
-                        .push(Notice::new(format!("database \"{name}\" already exists, skipping")));
-                }
-                Ok(result)
-            }
-            Statement::CreateTable(create) => self.create_table(create).await,
-            Statement::AddPrimaryKey(add) => self.add_primary_key(add, cancel).await,
-            Statement::Repartition(alter) => Box::pin(self.repartition(alter, cancel)).await,
             Statement::Truncate(truncate) => Box::pin(self.truncate(truncate, cancel)).await,
-            Statement::DropDatabase(_) | Statement::DropTable(_) => {
-                self.drop_object(statement).await
+            Statement::SetConstraints(set) => Box::pin(self.set_constraints(set, cancel)).await,
+            Statement::ControlJobs(control) => {
+                Box::pin(self.control_jobs(control, params, cancel)).await
             }
+            Statement::Analyze(tables) => Box::pin(self.analyze_tables(tables, cancel)).await,
             Statement::Show(show) => self.show(show, params, cancel).await,
             Statement::SplitAt(_)
             | Statement::UnsplitAt(_)
@@ -97,7 +59,7 @@ impl Session {
                 self.apply_variables()?;
                 Ok(ExecResult { parameters, ..tagged("RESET") })
             }
-            Statement::Discard(target) => self.discard(*target),
+            Statement::Discard(target) => self.discard(*target).await,
             Statement::Deallocate(name) => {
                 let (effect, tag) = match name {
                     Some(name) => (Effect::Deallocate(name.value.clone()), "DEALLOCATE"),
@@ -118,125 +80,8 @@ impl Session {
                 set.map_err(|error| error.with_position(pos.0))
             }
             Statement::Cancel(ids) => self.cancel(ids, params, cancel).await,
-            other => Err(unsupported_statement(other)),
+            _ => Box::pin(self.change_schema(parsed, cancel)).await,
         }
-    }
-
-    async fn create_table(&mut self, create: &ast::CreateTable) -> Result<ExecResult> {
-        let new = {
-            let snapshot = self.begin_statement().await?;
-            new_table(&self.info, &snapshot, create)?
-        };
-        let created = self.info.node.create_table(&new).await?;
-        let skipped = || vec![format!("relation \"{}\" already exists, skipping", new.desc.name)];
-        Ok(with_notices("CREATE TABLE", created.unwrap_or_else(skipped)))
-    }
-
-    async fn add_primary_key(
-        &mut self,
-        add: &ast::AddPrimaryKey,
-        cancel: &CancelFlag,
-    ) -> Result<ExecResult> {
-        let name = {
-            let snapshot = self.begin_statement().await?;
-            table_name(&self.info, &snapshot, &add.table)?
-        };
-        let new_key = |table: &crate::catalog::TableDesc| with_primary_key(table, add);
-        let outcome = self.info.node.alter_primary_index(&name, &new_key, None, cancel).await;
-        alter_result("ALTER TABLE", &name, add.if_exists, outcome)
-    }
-
-    async fn drop_object(&mut self, statement: &Statement) -> Result<ExecResult> {
-        let node = std::sync::Arc::clone(&self.info.node);
-        let started = node.clock.wall_nanos();
-        let result = match statement {
-            Statement::DropDatabase(drop) => {
-                let name = &drop.name.value;
-                if name == "system" {
-                    return Err(SqlError::new(
-                        SqlState::INSUFFICIENT_PRIVILEGE,
-                        "the database \"system\" cannot be dropped",
-                    ));
-                }
-                let restrict = drop.behavior == DropBehavior::Restrict;
-                let dropped = node.drop_database(name, drop.if_exists, restrict).await?;
-                let mut result = tagged("DROP DATABASE");
-                if !dropped {
-                    let message = format!("database \"{name}\" does not exist, skipping");
-                    result.notices.push(Notice::new(message));
-                }
-                result
-            }
-            Statement::DropTable(drop) => {
-                let names = self.table_names(&drop.names, drop.if_exists).await?;
-                let missing = node.drop_tables(&names, drop.if_exists).await?;
-                let mut result = tagged("DROP TABLE");
-                for name in missing {
-                    let message = format!("relation \"{name}\" does not exist, skipping");
-                    result.notices.push(Notice::new(message));
-                }
-                result
-            }
-            other => return Err(unsupported_statement(other)),
-        };
-        // The DROP has taken effect. If deleting the rows fails, catalog maintenance does it later.
-        if node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await.is_err() {
-            return Ok(result);
-        }
-        Ok(result)
-    }
-
-    /// Runs TRUNCATE outside a transaction.
-    async fn truncate(
-        &mut self,
-        truncate: &ast::Truncate,
-        cancel: &CancelFlag,
-    ) -> Result<ExecResult> {
-        let names = self.table_names(&truncate.names, false).await?;
-        let catalog = self.begin_statement().await?.data();
-        let placed = names
-            .iter()
-            .filter_map(|name| catalog.table(name.database, &name.name))
-            .flat_map(ZoneObject::partitions)
-            .any(|partition| catalog.zones.is_stored(partition.path().id()));
-        if placed {
-            // Delete the rows instead, because a new index would start in a range without the
-            // partitions' constraints.
-            self.open(self.defaults, false);
-            let result = self.truncate_rows(truncate, cancel).await?;
-            let committed = self.has_written();
-            self.commit(cancel).await?;
-            return Ok(ExecResult { committed, ..result });
-        }
-        let node = &self.info.node;
-        let started = node.clock.wall_nanos();
-        node.truncate_tables(&names).await?;
-        // The TRUNCATE has taken effect. If deleting the rows fails, catalog maintenance does it
-        // later.
-        drop(node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await);
-        Ok(tagged("TRUNCATE TABLE"))
-    }
-
-    async fn table_names(
-        &mut self,
-        names: &[ast::ObjectName],
-        if_exists: bool,
-    ) -> Result<Vec<TableName>> {
-        let snapshot = self.begin_statement().await?;
-        let mut found = Vec::new();
-        for name in names {
-            match table_name(&self.info, &snapshot, name) {
-                Ok(name) => found.push(name),
-                Err(error) if if_exists && error.code == SqlState::INVALID_CATALOG_NAME => {}
-                Err(error) if error.code == SqlState::INVALID_CATALOG_NAME => {
-                    return Err(crate::catalog::undefined_table(&crate::analyze::display_name(
-                        name,
-                    )));
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        Ok(found)
     }
 
     async fn show(
@@ -400,7 +245,9 @@ impl Session {
             drop(self.commit(cancel).await?);
             return Ok(None);
         }
-        if let Statement::Truncate(truncate) = statement {
+        if let Statement::Truncate(truncate) = statement
+            && !self.restarts_sequences(truncate).await?
+        {
             return self.truncate_rows(truncate, cancel).await.map(Some);
         }
         if matches!(statement, Statement::SetClusterSetting { .. }) {
@@ -433,37 +280,7 @@ impl Session {
         Ok(None)
     }
 
-    /// Runs TRUNCATE as a DELETE in the open transaction.
-    async fn truncate_rows(
-        &mut self,
-        truncate: &ast::Truncate,
-        cancel: &CancelFlag,
-    ) -> Result<ExecResult> {
-        for name in &truncate.names {
-            let delete = ast::Delete {
-                table: ast::TableRef {
-                    name: name.clone(),
-                    alias: None,
-                    index_hint: None,
-                    ordinality: false,
-                },
-                using: Vec::new(),
-                filter: None,
-                order_by: Vec::new(),
-                limit: None,
-                returning: Vec::new(),
-                with: None,
-            };
-            let statement = Statement::Delete(Box::new(delete));
-            let text = "TRUNCATE".to_owned();
-            let parsed = Arc::new(Parsed { statement, text, placeholders: 0 });
-            let prepared = Arc::new(self.try_prepare(&parsed, &[]).await?);
-            self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
-        }
-        Ok(tagged("TRUNCATE TABLE"))
-    }
-
-    fn discard(&mut self, target: ast::DiscardTarget) -> Result<ExecResult> {
+    async fn discard(&mut self, target: ast::DiscardTarget) -> Result<ExecResult> {
         Ok(match target {
             ast::DiscardTarget::All => {
                 if self.txn.as_ref().is_some_and(|open| open.explicit) {
@@ -474,11 +291,16 @@ impl Session {
                 }
                 let parameters = self.info.env.vars.reset_all();
                 self.apply_variables()?;
+                self.info.effects.sequences.discard();
+                self.info.effects.locks.unlock_all().await;
                 let result = tagged("DISCARD ALL");
                 ExecResult { parameters, effect: Effect::DiscardAll, ..result }
             }
             ast::DiscardTarget::Plans => tagged("DISCARD PLANS"),
-            ast::DiscardTarget::Sequences => tagged("DISCARD SEQUENCES"),
+            ast::DiscardTarget::Sequences => {
+                self.info.effects.sequences.discard();
+                tagged("DISCARD SEQUENCES")
+            }
             ast::DiscardTarget::Temp => tagged("DISCARD TEMP"),
         })
     }
@@ -493,6 +315,13 @@ fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::DropDatabase(_) => "DROP DATABASE",
         Statement::DropTable(_) => "DROP TABLE",
         Statement::Truncate(_) => "TRUNCATE",
+        Statement::CreateIndex(_) => "CREATE INDEX",
+        Statement::DropIndex(_) => "DROP INDEX",
+        Statement::AlterTable(_) => "ALTER TABLE",
+        Statement::CreateSequence(_) => "CREATE SEQUENCE",
+        Statement::AlterSequence(_) => "ALTER SEQUENCE",
+        Statement::DropSequence(_) => "DROP SEQUENCE",
+        Statement::SetDatabaseDefault(_) => "ALTER DATABASE",
         Statement::SetClusterSetting { .. } => "SET CLUSTER SETTING",
         Statement::AddPrimaryKey(_) => "ALTER TABLE ... ADD PRIMARY KEY",
         Statement::Repartition(_) => "ALTER TABLE ... PARTITION BY",
@@ -505,7 +334,7 @@ fn schema_change(statement: &Statement) -> Option<&'static str> {
     })
 }
 
-fn unsupported_statement(statement: &Statement) -> SqlError {
+pub(super) fn unsupported_statement(statement: &Statement) -> SqlError {
     match statement {
         Statement::Unsupported(what) => {
             let error = SqlError::unsupported(&what.feature).with_position(what.pos.0);

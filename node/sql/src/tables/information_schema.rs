@@ -252,6 +252,8 @@ fn columns(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
                 nullable: true,
                 default: None,
                 hidden: false,
+                identity: None,
+                sequences: Vec::new(),
             };
             rows.push(column(info, t.schema, t.name, i, &c));
         }

@@ -7,7 +7,7 @@ use crdb_value::names::quote_ident;
 use crdb_value::system_names::PUBLIC;
 
 use super::registry;
-use crate::catalog::CatalogData;
+use crate::catalog::{CatalogData, split_relation_name};
 use crate::expr::Env;
 use crate::func::procs;
 
@@ -28,17 +28,7 @@ impl CatalogNames {
 impl RelationNames for CatalogNames {
     fn relation_oid(&self, name: &str) -> Option<u32> {
         let catalog = &self.catalog;
-        let mut quoted = false;
-        let parts: Vec<String> = name
-            .split(|c| {
-                quoted ^= c == '"';
-                c == '.' && !quoted
-            })
-            .map(|p| match p.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
-                Some(quoted) => quoted.replace("\"\"", "\""),
-                None => p.trim().to_lowercase(),
-            })
-            .collect();
+        let parts = split_relation_name(name);
         let (schema, relation) = match parts.as_slice() {
             [relation] => (None, relation),
             [schema, relation] | [_, schema, relation] => (Some(schema.as_str()), relation),
@@ -49,13 +39,17 @@ impl RelationNames for CatalogNames {
             if let Some(table) = catalog.table(database.id, relation) {
                 return Some(table.oid());
             }
+            if let Some(sequence) = catalog.sequence(database.id, relation) {
+                return Some(sequence.oid());
+            }
         }
         registry::find(schema, relation).map(|table| table.oid)
     }
 
     fn relation_name(&self, oid: u32) -> Option<String> {
         let stored = self.catalog.table_by_id(oid.into()).map(|table| quote_ident(&table.name));
-        stored.or_else(|| {
+        let sequence = || self.catalog.sequence_by_id(oid.into()).map(|it| quote_ident(&it.name));
+        stored.or_else(sequence).or_else(|| {
             registry::all().find(|table| table.oid == oid).map(|table| table.name.to_owned())
         })
     }

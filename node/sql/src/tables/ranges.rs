@@ -323,7 +323,7 @@ pub(crate) async fn range_of_row(
             object.table.name,
             values.len()
         ));
-        if !object.table.is_implicitly_partitioned() {
+        if !object.table.has_listed_prefixes() {
             return Err(error);
         }
         let columns = object.table.column_names(key);

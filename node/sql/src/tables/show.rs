@@ -94,7 +94,9 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
         }
         ast::Show::Regions => columns(&partitions::REGION_COLUMNS),
         ast::Show::Locality => columns(&[("locality", S::Text)]),
-        ast::Show::Types => return Err(unavailable(show)),
+        ast::Show::Types | ast::Show::Jobs(_) | ast::Show::Sequences | ast::Show::Statistics(_) => {
+            return Err(unavailable(show));
+        }
     })
 }
 

@@ -55,7 +55,13 @@ pub(crate) fn object(
             .with_position(name.pos.0)),
         },
         ZoneTarget::Table(name) => Ok(ZoneObject::Table(user_table(info, catalog, name)?)),
-        ZoneTarget::Index(of) => Ok(ZoneObject::Index(indexed_table(info, catalog, of)?)),
+        ZoneTarget::Index(of) => match &of.index {
+            Some(index) => {
+                ZoneObject::find_index(user_table(info, catalog, &of.table)?, &index.value)
+                    .map_err(|error| error.with_position(index.pos.0))
+            }
+            None => Ok(ZoneObject::Index(indexed_table(info, catalog, of)?)),
+        },
         ZoneTarget::Partition { name, of, .. } => {
             let found = ZoneObject::find_partition(indexed_table(info, catalog, of)?, &name.value);
             found.map_err(|error| error.with_position(name.pos.0))

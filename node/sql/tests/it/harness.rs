@@ -201,7 +201,11 @@ impl SqlPeers for Peers {
         async move {
             self.call_peer(node, |_| ()).await?;
             let cluster = self.cluster.upgrade().ok_or("the test is over")?;
-            cluster.nodes[at(node)].catalog().users(&query).await.map_err(|error| error.message)
+            cluster.nodes[at(node)]
+                .catalog()
+                .users(&query)
+                .await
+                .map_err(|error| error.message.clone())
         }
         .boxed()
     }

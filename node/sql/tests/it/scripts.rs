@@ -9,11 +9,26 @@ use std::sync::Arc;
 
 use crate::harness::{Cluster, block_on, run, show};
 
+/// The scripts that run in a cluster of the newest version. The others show what an older one does.
+const NEEDS_NEWEST_VERSION: &[&str] = &[
+    "advisory_locks",
+    "checks",
+    "conflicts",
+    "dialect",
+    "foreign_keys",
+    "index_placement",
+    "index_plans",
+    "indexes",
+    "rewrites",
+    "sequences",
+];
+
 fn script(name: &str) {
     let drawn = Cluster::with_random_limits(1, crdb_testkit::seed());
     for cluster in [Cluster::new(1), drawn] {
         match name {
             "zones" | "zone_errors" => cluster.set_regions(&["eu", "us"]),
+            _ if NEEDS_NEWEST_VERSION.contains(&name) => cluster.set_regions(&["eu", "us"]),
             "multi_region" => cluster.set_regions(&["a", "b", "c"]),
             _ if name.starts_with("partition") => {
                 cluster.set_regions(&["us-east-1", "us-west-1", "eu-central-1"])
@@ -50,9 +65,10 @@ macro_rules! scripts {
 }
 
 scripts! {
-    bulk_changes casts catalog clients cluster_settings correlation ddl errors evaluation functions
-    grouping joined_changes joins jsonb lateral multi_region numerics operators ordering
+    advisory_locks bulk_changes casts catalog checks clients cluster_settings conflicts correlation
+    ddl dialect errors evaluation foreign_keys functions grouping index_placement index_plans
+    indexes joined_changes joins jsonb lateral multi_region numerics operators ordering
     partition_keys partition_zones partitions patterns primary_key psql ranking records recursion
-    row_changes row_sources sets settings splits sqlstates subqueries system_functions texts
-    time_zones times types upsert zone_errors zones
+    rewrites row_changes row_sources sequences sets settings splits sqlstates subqueries
+    system_functions texts time_zones times types upsert zone_errors zones
 }

@@ -422,6 +422,8 @@ pub enum AssignmentTarget {
 /// DELETE.
 #[derive(Clone, Debug)]
 pub struct Delete {
+    /// Whether it stands for a TRUNCATE, so that every foreign key cascades. No SQL text sets it.
+    pub truncates: bool,
     /// The table, with its alias.
     pub table: TableRef,
     /// `USING`.

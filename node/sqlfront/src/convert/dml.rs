@@ -246,6 +246,7 @@ impl Converter<'_> {
             _ => return self.syntax(",", Pos::UNKNOWN),
         };
         Ok(Delete {
+            truncates: false,
             table,
             using: self.from(using.unwrap_or_default())?,
             filter: self.opt_expr(selection)?,

@@ -6,5 +6,6 @@
 //! Each job is a struct of the handles it uses. Its `run` method waits for the job's trigger, does
 //! one round, logs a failure, and repeats. It is dropped when the node stops.
 
+pub(super) mod adoption;
 pub(super) mod catalog;
 pub(super) mod residency;

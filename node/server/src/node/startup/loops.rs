@@ -17,6 +17,7 @@ use crate::node::cluster::quorum_watch::QuorumWatch;
 use crate::node::cluster::store_feed::StoreFeed;
 use crate::node::drain::DrainOrderLoop;
 use crate::node::error::NodeError;
+use crate::node::jobs::adoption::{JobAdoption, refresh_statistics};
 use crate::node::jobs::catalog::CatalogJob;
 use crate::node::jobs::residency::ResidencyJob;
 use crate::node::member::Member;
@@ -219,6 +220,15 @@ fn spawn_jobs(member: &Member) {
     let catalog =
         CatalogJob { sql: Arc::clone(&member.sql), interval: process.limits().catalog_upkeep };
     process.tasks.spawn_critical("catalog job", catalog.run());
+    let limits = process.limits();
+    let adoption = JobAdoption {
+        sql: Arc::clone(&member.sql),
+        interval: limits.job_adoption,
+        concurrency: limits.adopted_jobs,
+    };
+    process.tasks.spawn_critical("job adoption", adoption.run());
+    let statistics = refresh_statistics(Arc::clone(&member.sql), limits.catalog_upkeep);
+    process.tasks.spawn_critical("table statistics", statistics);
     let residency = ResidencyJob {
         node_id: member.node_id(),
         sql: Arc::clone(&member.sql),

@@ -9,16 +9,27 @@
 //!
 //! The first two do not apply to implicitly partitioned tables; see `unique`.
 //!
+//! Each batch of changed rows also updates the secondary indexes (`entries`), and queues the checks
+//! and actions of foreign keys (`foreign_key`, `cascade`).
+//!
 //! Each row's key is encoded once and passed along with the row. If a statement's query cannot see
 //! the statement's own writes, rows are written as they are read. Otherwise all rows are first
 //! buffered in the statement's memory.
 
+mod backfill;
+mod cascade;
 mod change;
+mod conflict;
+mod entries;
+mod foreign_key;
 mod insert;
 mod rows;
 mod unique;
 mod writer;
 
+pub(crate) use backfill::{backfill_indexes, validate_rows};
+pub(crate) use cascade::finish_statement;
 pub(crate) use change::{run_delete, run_update};
+pub(crate) use foreign_key::check_deferred;
 pub(crate) use insert::run_insert;
 pub(crate) use rows::{WriteOutcome, commit_statement};

@@ -4,13 +4,15 @@
 use crdb_keys::Key;
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 
+use super::entries::RowChange;
 use super::unique::{self, unique_violation};
-use super::writer::RowWriter;
+use super::writer::{RowWriter, write_dependents};
 use crate::catalog::TableDesc;
 use crate::encoding::{checked_row_key, decode_row_key, encode_row_key, format_implicit_key};
 use crate::exec::ExecCtx;
 use crate::exec::txn::NewKeys;
 use crate::expr::Expr;
+use crate::plan::TableRules;
 
 /// The result of a writing statement.
 #[derive(Default)]
@@ -50,23 +52,54 @@ fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: 
     }
 }
 
-/// Inserts rows. If `check_absent` is set, first checks that their keys do not exist.
+/// Inserts rows with their index entries. If `check_absent` is set, first checks that their keys do not
+/// exist.
 pub(super) async fn insert_rows(
     ctx: &mut ExecCtx<'_>,
-    table: &TableDesc,
+    rules: &TableRules,
     keys: Vec<Key>,
     rows: &[Row],
     check_absent: bool,
 ) -> Result<()> {
-    // A large transaction flushes instead of reading, because its commit would have to revalidate
-    // the reads among its own intents.
-    let sends = check_absent
-        && rows.len() >= ctx.limits.unchecked_insert_rows
-        && !table.is_implicitly_partitioned()
-        && ctx.txn.has_intents()?;
-    if check_absent && !sends {
+    let table = &rules.table;
+    let sends = check_absent && prefers_flush(ctx, table, rows.len())?;
+    let is_checked = check_absent && !sends;
+    if is_checked {
         unique::check_absent(ctx, table, &keys, rows).await?;
     }
+    if rules.has_dependents() {
+        let changes: Vec<_> =
+            rows.iter().map(|row| RowChange { old: None, new: Some(row) }).collect();
+        if let Err(error) = write_dependents(ctx, rules, &changes).await {
+            if let Some(key) = ctx.txn.duplicate.take() {
+                return Err(duplicate_key_error(ctx, table, rows, &key));
+            }
+            // A duplicate primary key is reported first, as in PostgreSQL.
+            if error.code == SqlState::UNIQUE_VIOLATION && !is_checked {
+                unique::check_absent(ctx, table, &keys, rows).await?;
+            }
+            return Err(error);
+        }
+    }
+    write_new_rows(ctx, table, keys, rows, sends).await
+}
+
+/// Whether new keys are better checked by flushing them than by reading them. The commit of a large
+/// transaction would have to revalidate the reads among its own intents.
+pub(super) fn prefers_flush(ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: usize) -> Result<bool> {
+    Ok(rows >= ctx.limits.unchecked_insert_rows
+        && !table.has_listed_prefixes()
+        && ctx.txn.has_intents()?)
+}
+
+/// Writes rows to keys of the primary index that must not exist. With `sends`, flushes them.
+pub(super) async fn write_new_rows(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: Vec<Key>,
+    rows: &[Row],
+    sends: bool,
+) -> Result<()> {
     for (row, key) in rows.iter().zip(keys) {
         ctx.yield_budget.spend().await?;
         if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
@@ -98,20 +131,44 @@ fn display_value(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> S
     if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
 }
 
-pub(super) fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> Result<()> {
-    for (column, value) in table.columns.iter().zip(row) {
-        if value.is_null() && !column.nullable {
-            let visible = table.columns.iter().zip(row).filter(|(c, _)| !c.hidden);
-            let values: Vec<String> =
-                visible.map(|(c, v)| display_value(ctx, v, c.spec.ty)).collect();
-            return Err(SqlError::new(
-                SqlState::NOT_NULL_VIOLATION,
-                format!("null value in column \"{}\" violates not-null constraint", column.name),
-            )
-            .with_detail(format!("Failing row contains ({}).", values.join(", ")))
-            .with_table(&table.name)
-            .with_column(&column.name));
+fn failing_row(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> String {
+    let visible = table.columns.iter().zip(row).filter(|(c, _)| !c.hidden);
+    let values: Vec<String> = visible.map(|(c, v)| display_value(ctx, v, c.spec.ty)).collect();
+    format!("Failing row contains ({}).", values.join(", "))
+}
+
+fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> Result<()> {
+    let Some((column, _)) =
+        table.columns.iter().zip(row).find(|(it, value)| value.is_null() && !it.nullable)
+    else {
+        return Ok(());
+    };
+    let message = format!("null value in column \"{}\" violates not-null constraint", column.name);
+    Err(SqlError::new(SqlState::NOT_NULL_VIOLATION, message)
+        .with_detail(failing_row(ctx, table, row))
+        .with_table(&table.name)
+        .with_column(&column.name))
+}
+
+/// Checks the NOT NULL and CHECK constraints of a row to be written.
+pub(super) fn check_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &[Datum]) -> Result<()> {
+    let table = &rules.table;
+    check_not_null(ctx, table, row)?;
+    for (name, condition) in &rules.checks {
+        if condition.eval(&ctx.eval(), row)?.as_bool() == Some(false) {
+            let message = format!(
+                "new row for relation \"{}\" violates check constraint \"{name}\"",
+                table.name
+            );
+            return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+                .with_detail(failing_row(ctx, table, row))
+                .with_table(&table.name)
+                .with_constraint(name));
         }
+    }
+    if let Some(layout) = &rules.second_layout {
+        check_not_null(ctx, layout, row)?;
+        ctx.row_key(layout, row)?;
     }
     Ok(())
 }
@@ -119,7 +176,7 @@ pub(super) fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]
 /// Returns a copy of `old` with the assignments of a SET clause applied.
 pub(super) fn apply_assignments(
     ctx: &ExecCtx<'_>,
-    table: &TableDesc,
+    rules: &TableRules,
     sets: &[(usize, Expr)],
     old: &[Datum],
     input: &[Datum],
@@ -131,7 +188,7 @@ pub(super) fn apply_assignments(
             *slot = value;
         }
     }
-    check_not_null(ctx, table, &new)?;
+    check_row(ctx, rules, &new)?;
     Ok(new)
 }
 

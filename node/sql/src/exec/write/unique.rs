@@ -14,8 +14,8 @@
 //! 1. Of two transactions that introduce the same declared key, each has read the key that the
 //!    other writes. The commit validates locking reads at every isolation level, so at most one of
 //!    them commits, even if a leaseholder loses its locks.
-//! 2. All transactions that use a table agree on its listed prefixes: they change only while the
-//!    table is offline (`schema::rekey`).
+//! 2. All transactions that use a table agree on its listed prefixes: while the list changes, only
+//!    values in both lists can be written (`schema::rewrite`).
 //! 3. Only a key that `unique_rowid()` or `gen_random_uuid()` has just generated skips the check.
 
 use std::collections::HashMap;
@@ -36,7 +36,7 @@ use crate::plan::RowLock;
 /// Returns bytes that are equal for two rows exactly if their declared keys are. `key` is the row's
 /// stored key.
 pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
-    if table.is_implicitly_partitioned() { encode_declared_key(table, row) } else { key.clone() }
+    if table.has_listed_prefixes() { encode_declared_key(table, row) } else { key.clone() }
 }
 
 /// Locks every key under which a row with one of the `identities` could be stored. Returns the key
@@ -48,7 +48,7 @@ pub(super) async fn lock_rows(
     identities: &[Key],
 ) -> Result<Option<HashMap<Key, (Key, Bytes)>>> {
     let mut found = HashMap::new();
-    if !table.is_implicitly_partitioned() {
+    if !table.has_listed_prefixes() || identities.is_empty() {
         let Some(values) = lock_keys(ctx, table, identities).await? else { return Ok(None) };
         for (key, value) in identities.iter().zip(values) {
             found.extend(value.map(|value| (key.clone(), (key.clone(), value))));
@@ -99,12 +99,15 @@ pub(super) async fn check_absent(
 
 /// Reads and locks keys, including absent ones. Returns `None` if the rows exceed the budget; the
 /// caller then retries with fewer keys.
-async fn lock_keys(
+pub(super) async fn lock_keys(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     keys: &[Key],
 ) -> Result<Option<Vec<Option<Bytes>>>> {
     ctx.cancel.check()?;
+    if keys.is_empty() {
+        return Ok(Some(Vec::new()));
+    }
     let mut batch = Batch::new();
     for key in keys {
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);

@@ -1,15 +1,18 @@
 //! The translation of row changes into KV writes.
 //!
-//! Statements decide which rows change. Only [`RowWriter`] knows which keys that touches: one key
-//! of the primary index per row.
+//! Statements decide which rows change. [`RowWriter`] writes their keys in the primary index, and
+//! [`write_dependents`] everything that follows from the change.
 
 use crdb_keys::Key;
 use crdb_value::{Datum, Result};
 
+use super::entries::{RowChange, write_entries};
+use super::foreign_key::queue_key_work;
 use crate::catalog::TableDesc;
 use crate::encoding::checked_row_value;
 use crate::exec::ExecCtx;
 use crate::exec::txn::NewKeys;
+use crate::plan::TableRules;
 
 /// Writes rows of one table into the buffer of a transaction. Each `key` is the row's primary key.
 pub(super) struct RowWriter<'t>(pub(super) &'t TableDesc);
@@ -40,4 +43,17 @@ impl RowWriter<'_> {
     pub(super) async fn delete(&self, ctx: &mut ExecCtx<'_>, key: Key) -> Result<()> {
         ctx.txn.delete(key).await
     }
+}
+
+/// Updates the secondary indexes for changed rows, and queues the work for foreign keys.
+pub(super) async fn write_dependents(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    changes: &[RowChange<'_>],
+) -> Result<()> {
+    if !rules.has_dependents() {
+        return Ok(());
+    }
+    Box::pin(write_entries(ctx, rules, changes)).await?;
+    Box::pin(queue_key_work(ctx, rules, changes)).await
 }

@@ -1,4 +1,5 @@
-//! Scans of a table's primary index.
+//! Scans of a table. Those that look up the rows for the entries of a secondary index continue in
+//! `index_join`.
 //!
 //! A locking scan locks while it reads if it returns every row that it reads: point lookups, and
 //! spans without a filter. Otherwise it reads first and then locks by key the rows that pass the
@@ -8,6 +9,9 @@
 //! batches, because a whole page of decoded rows does not fit in the CPU caches. It also prefetches
 //! the next page or set of keys, so that a remote node can work on it in the meantime.
 
+mod index_join;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -15,18 +19,26 @@ use crdb_keys::Span;
 use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
+use self::index_join::IndexJoin;
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, row_memory};
 use super::txn::{LookupResult, strength};
-use crate::encoding::RowDecoder;
+use crate::encoding::{RowDecoder, encode_row_key};
 use crate::kv::Batch;
-use crate::plan::{LockWait, Point, Scan};
+use crate::plan::{Access, LockWait, Point, RowLock, Scan};
 
 /// The operator for table scans and key lookups.
 pub(super) struct ScanOp<'p> {
     scan: &'p Scan,
+    /// The decoder for the index that supplies the rows.
     decoder: RowDecoder<'p>,
+    /// The state of an index join.
+    index_join: Option<IndexJoin>,
+    /// The keys in remote partitions, which are read only if the local ones have no row.
+    remote: Vec<Span>,
+    /// The number of spans for the next request that reads several.
+    span_batch: usize,
     /// Spans that replace those of the scan's constraint, if a join narrowed the scan.
     narrowed: Option<Vec<Span>>,
     state: State,
@@ -52,10 +64,17 @@ enum State {
 
 impl<'p> ScanOp<'p> {
     pub(super) fn new(scan: &'p Scan) -> Self {
-        let decoder = RowDecoder::new(&scan.table, &scan.needed);
+        let index_join = scan.is_index_join().then(|| IndexJoin::new(scan));
+        let decoder = match scan.index().filter(|_| index_join.is_none()) {
+            Some(index) => RowDecoder::of_index(&scan.table, &index.layout, &scan.needed),
+            None => RowDecoder::new(&scan.table, &scan.needed),
+        };
         Self {
             scan,
             decoder,
+            index_join,
+            remote: Vec::new(),
+            span_batch: 2,
             narrowed: None,
             state: State::Start,
             lookups: LookupSizer::default(),
@@ -70,7 +89,7 @@ impl<'p> ScanOp<'p> {
     pub(super) fn as_full_scan(&self) -> Option<&'p Scan> {
         let is_full = matches!(self.state, State::Start)
             && self.narrowed.is_none()
-            && self.scan.constraint.is_full()
+            && self.scan.is_full()
             && self.scan.limit.is_none();
         is_full.then_some(self.scan)
     }
@@ -89,7 +108,7 @@ impl<'p> ScanOp<'p> {
     }
 
     /// Returns the address of the scan's plan node, which identifies it in the scan cache.
-    fn identity(&self) -> usize {
+    pub(super) fn identity(&self) -> usize {
         std::ptr::from_ref(self.scan).addr()
     }
 
@@ -100,19 +119,13 @@ impl<'p> ScanOp<'p> {
         }
         if self.page.len() == 0
             && self.scan.lock.is_none()
+            && self.index_join.is_none()
             && let State::Spans(spans, None) = &mut self.state
-            && let Some(span) = spans.pop_if(|span| !span.is_point())
+            && spans.last().is_some_and(|span| !span.is_point())
         {
-            let (limits, reverse) = (&ctx.limits, self.scan.reverse);
-            let page_of = |span: &Span| {
-                let mut batch = Batch::new();
-                batch.scan(span, limits.scan_rows, limits.scan_bytes, reverse);
-                batch
-            };
-            self.page = ctx.txn.read(page_of(&span)).await?.page(0)?.into_rows(spans).into_iter();
-            if let Some(next) = spans.last().filter(|span| !span.is_point()) {
-                ctx.txn.read_ahead(page_of(next), None)?;
-            }
+            let mut spans = std::mem::take(spans);
+            self.page = self.read_page(ctx, &mut spans, ctx.limits.scan_rows).await?.into_iter();
+            self.state = State::Spans(spans, None);
             return self.decode_page(ctx).await.map(Some);
         }
         if self.page.len() > 0 {
@@ -144,6 +157,61 @@ impl<'p> ScanOp<'p> {
             retain_matching(ctx, &mut rows, filter).await?;
         }
         Ok(Some(rows))
+    }
+
+    /// Reads up to `rows` keys from the next spans, which are not points, and locks nothing. Short spans
+    /// are read together. After a long one, the next page is prefetched.
+    async fn read_page(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+        rows: u64,
+    ) -> Result<Vec<KeyValue>> {
+        let ranges = spans.iter().rev().take_while(|span| !span.is_point());
+        let count = match ranges.take(self.span_batch).count() {
+            count @ 2.. => count
+                .min(self.lookups.next(&ctx.limits))
+                .min(usize::try_from(rows).unwrap_or(count)),
+            count => count,
+        };
+        let (bytes, reverse) = (ctx.limits.scan_bytes, self.scan.reverse);
+        let page_of = |spans: &[Span]| {
+            let (mut batch, parts) = (Batch::new(), spans.len() as u64);
+            spans.iter().rev().for_each(|span| {
+                batch.scan(span, rows.div_ceil(parts), bytes.div_ceil(parts), reverse)
+            });
+            batch
+        };
+        let mut asked = spans.split_off(spans.len() - count);
+        // NOWAIT and SKIP LOCKED do not wait for intents either.
+        let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
+        let mut reply = ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?;
+        let mut pairs = Vec::new();
+        for at in 0..count {
+            let page = reply.page(at)?;
+            asked.pop();
+            if page.is_complete() {
+                pairs.append(&mut page.all_rows()?);
+                continue;
+            }
+            // The later responses would be out of order, so their spans are read again.
+            spans.append(&mut asked);
+            pairs.append(&mut page.into_rows(spans));
+            self.span_batch = 1;
+            if self.index_join.is_none()
+                && let Some(next) = spans.last().filter(|span| !span.is_point())
+            {
+                ctx.txn.read_ahead(page_of(std::slice::from_ref(next)), None)?;
+            }
+            return Ok(pairs);
+        }
+        if count > 1 {
+            pairs.iter().for_each(|pair| self.lookups.record_row_size(pair.value.len()));
+        }
+        if (pairs.len() as u64) < rows / 4 {
+            self.span_batch = (count * 4).min(ctx.limits.lookup_keys);
+        }
+        Ok(pairs)
     }
 
     /// Decodes the next rows of the page and returns those that pass the filter.
@@ -198,7 +266,10 @@ impl<'p> ScanOp<'p> {
     async fn start(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let mut spans = match self.narrowed.take() {
             Some(spans) => spans,
-            None => self.scan.constraint.spans(&self.scan.table, &ctx.eval(), self.scan.reverse)?,
+            None => match &self.scan.access {
+                Access::Union(branches) => Box::pin(union_keys(ctx, self.scan, branches)).await?,
+                _ => self.scan.spans(&ctx.eval())?,
+            },
         };
         // A single span is the common case, and too small to account for.
         if spans.len() > 1 {
@@ -208,6 +279,7 @@ impl<'p> ScanOp<'p> {
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
         spans.reverse();
         if ctx.outer.is_empty() {
+            self.defer_remote_keys(&mut spans);
             self.state = State::Spans(spans, limit);
             return Ok(());
         }
@@ -217,6 +289,7 @@ impl<'p> ScanOp<'p> {
             self.state = State::Cached(Arc::clone(rows), 0);
             return Ok(());
         }
+        self.defer_remote_keys(&mut spans);
         let mut all = Vec::new();
         let mut left = limit;
         let mut bytes = key.1.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum::<usize>();
@@ -234,6 +307,19 @@ impl<'p> ScanOp<'p> {
         Ok(())
     }
 
+    /// Moves the keys in remote partitions out of `spans`, if the scan tries the local ones first.
+    fn defer_remote_keys(&mut self, spans: &mut Vec<Span>) {
+        if self.scan.tries_local_first() {
+            let local = &self.scan.local_spans;
+            let is_local = |key: &Span| {
+                local
+                    .get(local.partition_point(|it| it.end <= key.start))
+                    .is_some_and(|it| it.contains_key(&key.start))
+            };
+            (*spans, self.remote) = std::mem::take(spans).into_iter().partition(is_local);
+        }
+    }
+
     /// Reads the next rows of `spans`, or returns `None` at their end.
     async fn read(
         &mut self,
@@ -241,10 +327,16 @@ impl<'p> ScanOp<'p> {
         spans: &mut Vec<Span>,
         left: &mut Option<u64>,
     ) -> Result<Option<Vec<Row>>> {
-        if spans.is_empty() || *left == Some(0) {
+        if spans.is_empty() {
+            *spans = std::mem::take(&mut self.remote);
+        }
+        let has_keys = self.index_join.as_ref().is_some_and(IndexJoin::has_keys);
+        if spans.is_empty() && !has_keys || *left == Some(0) {
             return Ok(None);
         }
-        let rows = if spans.last().is_some_and(Span::is_point) {
+        let rows = if self.index_join.is_some() {
+            Box::pin(self.read_through_index(ctx, spans, *left)).await?
+        } else if spans.last().is_some_and(Span::is_point) {
             let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
             if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
                 retain_matching(ctx, &mut rows, filter).await?;
@@ -275,14 +367,19 @@ impl<'p> ScanOp<'p> {
         if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
             let next = self.next_keys(ctx, behind);
             let budget = Some(LookupSizer::budget(&ctx.limits));
-            self.prefetched_keys =
-                ctx.txn.read_ahead(self.build_gets(&next), budget)?.then_some(next.len());
+            self.prefetched_keys = ctx
+                .txn
+                .read_ahead(build_gets(&next, self.scan.lock), budget)?
+                .then_some(next.len());
         }
         let Some(rows) = self.look_up(ctx, &keys).await? else {
             self.prefetched_keys = None;
             return Ok(Vec::new());
         };
         spans.truncate(spans.len() - keys.len());
+        if !rows.is_empty() {
+            self.remote.clear();
+        }
         Ok(rows)
     }
 
@@ -293,33 +390,41 @@ impl<'p> ScanOp<'p> {
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
-    fn build_gets(&self, keys: &[Bytes]) -> Batch {
-        let mut batch = Batch::new();
-        for key in keys {
-            batch.get_locked(key.clone(), strength(self.scan.lock), false);
-        }
-        batch
-    }
-
-    /// Looks up `keys` with the scan's lock, and returns the rows that exist. Returns `None` if the
-    /// rows exceed the budget; the caller then retries with fewer keys.
-    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
-        let (batch, budget) = (self.build_gets(keys), LookupSizer::budget(&ctx.limits));
-        let result = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
-        let mut reply = match result {
-            LookupResult::Found(reply) => reply,
-            LookupResult::OverBudget(largest) => {
-                self.lookups.record_row_size(largest);
-                return Ok(None);
-            }
-        };
-        let mut rows = Vec::with_capacity(keys.len());
+    /// Gets the `keys` that exist, and takes `lock` on them. Returns `None` if the values exceed the
+    /// budget; the caller then retries with fewer keys.
+    async fn get_pairs(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        keys: &[Bytes],
+        lock: Option<RowLock>,
+    ) -> Result<Option<Vec<KeyValue>>> {
+        let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(&ctx.limits));
+        // The scan's wait policy also applies to the reads that precede its locks.
+        let mut reply =
+            match ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await? {
+                LookupResult::Found(reply) => reply,
+                LookupResult::OverBudget(largest) => {
+                    self.lookups.record_row_size(largest);
+                    return Ok(None);
+                }
+            };
+        let mut pairs = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
-            ctx.yield_budget.spend().await?;
             // The row does not exist, or SKIP LOCKED skipped it.
             let Some(value) = reply.value(i)? else { continue };
             self.lookups.record_row_size(value.len());
-            rows.push(self.decoder.decode(key, &value)?);
+            pairs.push(KeyValue { key: key.clone(), value, ..KeyValue::default() });
+        }
+        Ok(Some(pairs))
+    }
+
+    /// Like [`Self::get_pairs`] with the scan's lock, and decodes the rows.
+    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
+        let Some(pairs) = self.get_pairs(ctx, keys, self.scan.lock).await? else { return Ok(None) };
+        let mut rows = Vec::with_capacity(pairs.len());
+        for pair in pairs {
+            ctx.yield_budget.spend().await?;
+            rows.push(self.decoder.decode(&pair.key, &pair.value)?);
         }
         Ok(Some(rows))
     }
@@ -377,8 +482,17 @@ impl<'p> ScanOp<'p> {
                 passing.push(pair.key);
             }
         }
+        self.lock_rows(ctx, &passing, wanted).await
+    }
+
+    /// Locks the rows with the keys `passing`, until `wanted` of them have passed the filter again.
+    async fn lock_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        mut passing: &[Bytes],
+        wanted: usize,
+    ) -> Result<Vec<Row>> {
         let mut rows = Vec::new();
-        let mut passing = passing.as_slice();
         while rows.len() < wanted && !passing.is_empty() {
             let most = self.lookups.next(&ctx.limits).min(wanted - rows.len());
             let (chunk, behind) = passing.split_at(most.min(passing.len()));
@@ -399,6 +513,34 @@ impl<'p> ScanOp<'p> {
             None => Ok(true),
         }
     }
+}
+
+/// Returns the gets for `keys`.
+fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
+    let mut batch = Batch::new();
+    for key in keys {
+        batch.get_locked(key.clone(), strength(lock), false);
+    }
+    batch
+}
+
+/// Returns the primary keys that any of `branches` finds, in the direction of `scan`.
+async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
+    let (mut keys, before) = (BTreeSet::new(), ctx.memory);
+    for branch in branches {
+        let mut op = ScanOp::new(branch);
+        while let Some(rows) = Box::pin(op.next(ctx)).await? {
+            for row in rows {
+                ctx.yield_budget.spend().await?;
+                let key = encode_row_key(&scan.table, &row);
+                ctx.reserve_memory(size_of::<Span>() + key.len())?;
+                keys.insert(key);
+            }
+        }
+    }
+    ctx.memory = before;
+    let spans = keys.into_iter().map(Span::point);
+    Ok(if scan.reverse { spans.rev().collect() } else { spans.collect() })
 }
 
 /// Reads one row by its full key without building operators, the fast path of most statements.

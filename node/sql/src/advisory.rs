@@ -1,0 +1,279 @@
+//! Advisory locks, which hold across the cluster.
+//!
+//! A lock is an intent that deletes an absent key. It is replicated, so it survives a lease change,
+//! and it expires with its transaction if the node dies. An exclusive lock of a transaction is that
+//! transaction's own intent. Every other lock has a KV transaction of its own.
+//!
+//! ```text
+//! exclusive   write <key>            then wait until there is no <key>/<holder>
+//! shared      write <key>/<holder>   then check that there is no <key>; if there is, undo and wait
+//! ```
+//!
+//! Invariant: each side writes before it reads, so of two conflicting requests at least one sees the
+//! other.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crdb_keys::{Key, Span, encoding as prim, layout};
+use crdb_kv::{ReadOptions, Txn, TxnError, TxnOptions};
+use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy};
+use crdb_value::{Result, SqlError, SqlState};
+use parking_lot::Mutex;
+
+use crate::kv::{Batch, txn_error};
+use crate::node::SqlNode;
+use crate::plan::AdvisoryMode;
+
+/// A request for a lock.
+#[derive(Clone)]
+pub(crate) struct LockRequest {
+    pub(crate) key: Key,
+    pub(crate) mode: AdvisoryMode,
+    /// Whether to wait for other holders.
+    pub(crate) waits: bool,
+    /// The session's `lock_timeout`, or zero for none.
+    pub(crate) timeout: Duration,
+}
+
+/// The advisory locks of one session.
+#[derive(Default)]
+pub(crate) struct AdvisoryLocks(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The locks with a KV transaction of their own, by key and by whether they are shared.
+    held: BTreeMap<(Key, bool), HeldLock>,
+    /// The keys on which the session's transaction may have an exclusive lock.
+    in_transaction: BTreeSet<Key>,
+}
+
+struct HeldLock {
+    txn: Txn,
+    /// The key of the intent.
+    intent: Key,
+    /// The number of unlock calls that release it.
+    count: u64,
+    /// Whether it also lasts until the session's transaction ends.
+    transactional: bool,
+}
+
+impl HeldLock {
+    fn add(&mut self, mode: AdvisoryMode) {
+        self.count += u64::from(!mode.transactional);
+        self.transactional |= mode.transactional;
+    }
+}
+
+impl LockRequest {
+    /// Reads under a lock. Returns false if that would have to wait and `waits` is false.
+    async fn lock(
+        &self,
+        txn: &mut Txn,
+        batch: Batch,
+        waits: bool,
+    ) -> std::result::Result<bool, TxnError> {
+        let wait_policy = if waits { WaitPolicy::WaitBlock } else { WaitPolicy::WaitError };
+        let options =
+            ReadOptions { wait_policy, lock_timeout: self.timeout, ..ReadOptions::default() };
+        match txn.read(batch.into_requests(), options).await {
+            Err(TxnError::LockConflict { timed_out: false, .. }) => Ok(false),
+            read => read.map(|_| true),
+        }
+    }
+
+    /// Takes the exclusive lock in `txn`. `own_share` is the session's own shared lock, if it has one.
+    async fn lock_exclusive(
+        &self,
+        txn: &mut Txn,
+        own_share: Option<&Key>,
+    ) -> std::result::Result<bool, TxnError> {
+        let mut batch = Batch::new();
+        batch.get_locked(self.key.clone(), LockStrength::LockExclusive, true);
+        if !self.lock(txn, batch, self.waits).await? {
+            return Ok(false);
+        }
+        write_intent(txn, &self.key).await?;
+        let holders =
+            Span::new(Span::point(self.key.clone()).end, layout::prefix_span(&self.key).end);
+        let spans = match own_share {
+            None => vec![holders],
+            Some(own) => vec![
+                Span::new(holders.start, own.clone()),
+                Span::new(Span::point(own.clone()).end, holders.end),
+            ],
+        };
+        let mut batch = Batch::new();
+        spans
+            .iter()
+            .for_each(|span| batch.scan_locked(span, 0, 0, false, LockStrength::LockExclusive));
+        self.lock(txn, batch, self.waits).await
+    }
+
+    /// Whether nobody has the exclusive lock. With `waits`, waits for that.
+    async fn is_free(&self, node: &SqlNode, waits: bool) -> std::result::Result<bool, TxnError> {
+        let mut probe = begin(node);
+        let mut batch = Batch::new();
+        batch.get_locked(self.key.clone(), LockStrength::LockShared, false);
+        let free = self.lock(&mut probe, batch, waits).await;
+        probe.rollback().await;
+        free
+    }
+}
+
+fn begin(node: &SqlNode) -> Txn {
+    node.txns.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() })
+}
+
+async fn write_intent(txn: &mut Txn, key: &Key) -> std::result::Result<(), TxnError> {
+    if txn.delete(key.clone()) == Err(TxnError::BufferFull) {
+        txn.flush().await?;
+        txn.delete(key.clone())?;
+    }
+    txn.flush().await
+}
+
+impl AdvisoryLocks {
+    /// Takes a lock, and returns false if it is held by others and the request does not wait. `own` is
+    /// the session's transaction.
+    pub(crate) async fn lock(
+        &self,
+        node: &SqlNode,
+        own: &mut Txn,
+        request: &LockRequest,
+    ) -> Result<bool> {
+        let LockRequest { key, mode, .. } = request;
+        let (other, in_transaction) = {
+            let mut state = self.0.lock();
+            if let Some(held) = state.held.get_mut(&(key.clone(), mode.shared)) {
+                held.add(*mode);
+                return Ok(true);
+            }
+            if state.held.len() >= node.limits.advisory_locks {
+                let message = format!(
+                    "a session can hold at most {} advisory locks",
+                    node.limits.advisory_locks
+                );
+                return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+            }
+            let other =
+                state.held.get(&(key.clone(), !mode.shared)).map(|held| held.intent.clone());
+            (other, state.in_transaction.contains(key))
+        };
+        if mode.transactional && !mode.shared {
+            let before = own.savepoint();
+            let locked = request.lock_exclusive(own, other.as_ref()).await.map_err(txn_error)?;
+            if locked {
+                self.0.lock().in_transaction.insert(key.clone());
+            } else {
+                own.rollback_to(before).await.map_err(txn_error)?;
+                own.unlock_since(before).await;
+            }
+            own.release(before);
+            return Ok(locked);
+        }
+        if in_transaction && !mode.shared {
+            return Err(SqlError::unsupported(
+                "an exclusive advisory lock of a session on a key that its transaction has locked",
+            )
+            .with_hint("Take the lock of the session first."));
+        }
+        loop {
+            let mut txn = begin(node);
+            let taken = match mode.shared {
+                true => {
+                    lock_shared(node, &mut txn, request, other.is_some() || in_transaction).await
+                }
+                false => request
+                    .lock_exclusive(&mut txn, other.as_ref())
+                    .await
+                    .map(|it| it.then(|| key.clone())),
+            };
+            if let Ok(Some(intent)) = taken {
+                txn.release_snapshot();
+                let mut held = HeldLock { txn, intent, count: 0, transactional: false };
+                held.add(*mode);
+                self.0.lock().held.insert((key.clone(), mode.shared), held);
+                return Ok(true);
+            }
+            txn.rollback().await;
+            let waited = match taken {
+                Ok(_) if !request.waits => return Ok(false),
+                Ok(_) => request.is_free(node, true).await.map(drop),
+                Err(error) => Err(error),
+            };
+            match waited {
+                Ok(()) | Err(TxnError::Retry { .. }) => {}
+                Err(error) => return Err(txn_error(error)),
+            }
+        }
+    }
+
+    /// Undoes one acquisition of a session's lock. Returns false if there was none.
+    pub(crate) async fn unlock(&self, key: Key, shared: bool) -> bool {
+        let found = {
+            let mut state = self.0.lock();
+            let held = state.held.get_mut(&(key, shared)).filter(|held| held.count > 0);
+            held.map(|held| held.count -= 1).is_some()
+        };
+        self.release_unused().await;
+        found
+    }
+
+    /// Releases all locks of the session, but not those of its transaction.
+    pub(crate) async fn unlock_all(&self) {
+        self.0.lock().held.values_mut().for_each(|held| held.count = 0);
+        self.release_unused().await;
+    }
+
+    /// Releases the locks of a transaction that has ended.
+    pub(crate) async fn end_transaction(&self) {
+        {
+            let mut state = self.0.lock();
+            state.in_transaction.clear();
+            if state.held.is_empty() {
+                return;
+            }
+            state.held.values_mut().for_each(|held| held.transactional = false);
+        }
+        Box::pin(self.release_unused()).await;
+    }
+
+    async fn release_unused(&self) {
+        let is_unused =
+            |_: &(Key, bool), held: &mut HeldLock| held.count == 0 && !held.transactional;
+        let unused: Vec<_> = self.0.lock().held.extract_if(.., is_unused).collect();
+        for (_, mut held) in unused {
+            held.txn.rollback().await;
+        }
+    }
+
+    /// Fails if a lock was lost, because the node could not send heartbeats for it. The lock is then
+    /// forgotten.
+    pub(crate) fn check_held(&self) -> Result<()> {
+        let lost = self.0.lock().held.extract_if(.., |_, held| held.txn.is_aborted()).count();
+        if lost == 0 {
+            return Ok(());
+        }
+        Err(SqlError::new(SqlState::ADMIN_SHUTDOWN, "the session has lost an advisory lock")
+            .with_detail(
+                "This node could not renew the lock in time, so another session may hold it.",
+            )
+            .with_hint("Stop the work that the lock protects, and connect again."))
+    }
+}
+
+/// Takes the shared lock in `txn`, and returns the key of its intent. With `is_exclusive`, the session
+/// already has the exclusive lock.
+async fn lock_shared(
+    node: &SqlNode,
+    txn: &mut Txn,
+    request: &LockRequest,
+    is_exclusive: bool,
+) -> std::result::Result<Option<Key>, TxnError> {
+    let mut intent = request.key.to_vec();
+    prim::encode_bytes_asc(&mut intent, &txn.meta().id);
+    let intent = Key::from(intent);
+    write_intent(txn, &intent).await?;
+    Ok((is_exclusive || request.is_free(node, false).await?).then_some(intent))
+}

@@ -1,0 +1,235 @@
+//! Analysis of the definitions of CHECK, UNIQUE and FOREIGN KEY constraints.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
+
+use super::Analyzer;
+use super::from::table_scope;
+use super::index::add_index;
+use super::names::{display_name, generated_name, table_name};
+use super::raw::{Unplanned, lower};
+use super::scope::Clause;
+use crate::catalog::elements::{Check, ForeignKey, IndexState, KeyAction, Validity};
+use crate::catalog::{CatalogData, DescState, TableDesc, undefined_table};
+use crate::context::SessionInfo;
+use crate::expr::Expr;
+
+/// Resolves a column to its id. `role` completes the error, as in `column "a" <role>does not exist`.
+pub(super) fn column_id(table: &TableDesc, name: &ast::Ident, role: &str) -> Result<u32> {
+    let column = table.columns.iter().find(|column| column.name == name.value);
+    column.map(|column| column.id).ok_or_else(|| {
+        SqlError::new(
+            SqlState::UNDEFINED_COLUMN,
+            format!("column \"{}\" {role}does not exist", name.value),
+        )
+        .with_position(name.pos.0)
+    })
+}
+
+impl Analyzer<'_> {
+    /// Analyzes the condition of a CHECK constraint over the row of `table`.
+    pub(super) fn check_condition(&self, table: &Arc<TableDesc>, e: &ast::Expr) -> Result<Expr> {
+        let mut analyzer = Analyzer::new(self.info, self.snapshot, Vec::new());
+        let condition = analyzer.condition(
+            &mut table_scope(table, ""),
+            e,
+            Clause::Plain("check constraints"),
+            "CHECK",
+        )?;
+        if condition.has(|part| matches!(part, Unplanned::Subquery(_))) {
+            return Err(SqlError::new(
+                SqlState::FEATURE_NOT_SUPPORTED,
+                "cannot use subquery in check constraint",
+            )
+            .with_position(e.pos().0));
+        }
+        lower(condition)
+    }
+}
+
+/// Adds a constraint or an index to a descriptor, without its OID. An index starts in `state`, and any
+/// other constraint with `validity`.
+pub(crate) fn add_constraint(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &mut TableDesc,
+    constraint: &ast::TableConstraint,
+    (state, validity): (IndexState, Validity),
+) -> Result<()> {
+    match constraint {
+        // The primary key is analyzed with the columns.
+        ast::TableConstraint::PrimaryKey { .. } => {}
+        ast::TableConstraint::Index(def) => add_index(info, catalog, table, def, state)?,
+        ast::TableConstraint::Check { name, expr, .. } => {
+            let condition = Analyzer::new(info, catalog, Vec::new())
+                .check_condition(&Arc::new(table.clone()), expr)?;
+            let mut read = Vec::new();
+            condition.columns(&mut read);
+            read.sort_unstable();
+            read.dedup();
+            let columns = read.iter().filter_map(|at| table.columns.get(*at));
+            let only =
+                columns.clone().filter(|_| read.len() == 1).map(|column| column.name.as_str());
+            let name = constraint_name(table, name.as_ref(), only, "check")?;
+            let columns = columns.map(|column| column.id).collect();
+            table.elements.checks.push(Check {
+                oid: 0,
+                name,
+                validity: validity.into(),
+                expression: expr.to_string(),
+                columns,
+            });
+        }
+        ast::TableConstraint::ForeignKey(def) => {
+            let key = foreign_key(info, catalog, table, def)?;
+            table.elements.foreign_keys.push(ForeignKey { validity: validity.into(), ..key });
+        }
+    }
+    Ok(())
+}
+
+fn constraint_name<'a>(
+    table: &'a TableDesc,
+    given: Option<&ast::Ident>,
+    parts: impl Iterator<Item = &'a str>,
+    suffix: &'a str,
+) -> Result<String> {
+    let is_taken =
+        |name: &str| table.primary.name == name || table.elements.names().any(|it| it == name);
+    match given {
+        None => Ok(generated_name(&table.name, parts, suffix, is_taken)),
+        Some(name) if is_taken(&name.value) => {
+            let message = format!(
+                "constraint \"{}\" for relation \"{}\" already exists",
+                name.value, table.name
+            );
+            Err(SqlError::new(SqlState("42710"), message))
+        }
+        Some(name) => Ok(name.value.clone()),
+    }
+}
+
+impl TableDesc {
+    /// Whether the primary key or a public index makes exactly these columns unique.
+    fn has_unique_key(&self, columns: &[u32]) -> bool {
+        self.is_primary_key(columns)
+            || self.elements.public_indexes().any(|index| index.is_unique_on(columns))
+    }
+}
+
+/// Lists the foreign keys that would have no unique key to reference if the table became `after`, each
+/// as its table's id and its OID.
+pub(crate) fn dependent_keys(catalog: &CatalogData, after: &TableDesc) -> Vec<(u64, u32)> {
+    let keys = catalog
+        .foreign_keys_to(after.id)
+        .filter(|(_, key)| !after.has_unique_key(&key.parent_columns));
+    keys.map(|(child, key)| (child.id, key.oid)).collect()
+}
+
+fn referenced_table<'a>(
+    info: &SessionInfo,
+    catalog: &'a CatalogData,
+    child: &'a TableDesc,
+    name: &ast::ObjectName,
+) -> Result<&'a TableDesc> {
+    let resolved = table_name(info, catalog, name)?;
+    if resolved.database != child.database {
+        return Err(SqlError::unsupported("a foreign key to a table in another database")
+            .with_position(name.pos().0));
+    }
+    if resolved.name == child.name {
+        return Ok(child);
+    }
+    let found = catalog
+        .table(resolved.database, &resolved.name)
+        .filter(|it| it.state != DescState::Dropping);
+    Ok(found.ok_or_else(|| undefined_table(&display_name(name)).with_position(name.pos().0))?)
+}
+
+fn foreign_key(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &TableDesc,
+    def: &ast::ForeignKey,
+) -> Result<ForeignKey> {
+    let invalid = |message: String| SqlError::new(SqlState::INVALID_FOREIGN_KEY, message);
+    let ids = |table: &TableDesc, names: &[ast::Ident]| -> Result<Vec<u32>> {
+        names
+            .iter()
+            .map(|name| column_id(table, name, "referenced in foreign key constraint "))
+            .collect()
+    };
+    let parent = referenced_table(info, catalog, table, &def.table)?;
+    let (columns, mut parent_columns) = (ids(table, &def.columns)?, ids(parent, &def.referenced)?);
+    if parent_columns.is_empty() {
+        let key = parent.declared_key().iter().filter_map(|part| parent.columns.get(part.column));
+        if key.clone().all(|column| column.hidden) {
+            let message =
+                format!("there is no primary key for referenced table \"{}\"", parent.name);
+            return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message));
+        }
+        parent_columns = key.map(|column| column.id).collect();
+    }
+    if parent_columns
+        .iter()
+        .enumerate()
+        .any(|(at, id)| parent_columns.iter().take(at).any(|it| it == id))
+    {
+        return Err(invalid(
+            "foreign key referenced-columns list must not contain duplicates".to_owned(),
+        ));
+    }
+    if !parent.has_unique_key(&parent_columns) {
+        return Err(invalid(format!(
+            "there is no unique constraint matching given keys for referenced table \"{}\"",
+            parent.name
+        )));
+    }
+    if columns.len() != parent_columns.len() {
+        return Err(invalid(
+            "number of referencing and referenced columns for foreign key disagree".to_owned(),
+        ));
+    }
+    let name = constraint_name(
+        table,
+        def.name.as_ref(),
+        def.columns.iter().map(ast::Ident::as_str),
+        "fkey",
+    )?;
+    for (own, other) in table.positions(&columns).into_iter().zip(parent.positions(&parent_columns))
+    {
+        let (Some(own), Some(other)) = (table.columns.get(own), parent.columns.get(other)) else {
+            continue;
+        };
+        if !have_same_keys(own.spec.ty, other.spec.ty) {
+            let (a, b) = (own.spec.ty.format_name(), other.spec.ty.format_name());
+            return Err(SqlError::new(
+                SqlState::DATATYPE_MISMATCH,
+                format!("foreign key constraint \"{name}\" cannot be implemented"),
+            )
+            .with_detail(format!(
+                "Key columns \"{}\" and \"{}\" are of incompatible types: {a} and {b}.",
+                own.name, other.name
+            )));
+        }
+    }
+    let action = |action: ast::ReferentialAction| KeyAction::from(action).into();
+    let key = ForeignKey {
+        name,
+        columns,
+        parent: parent.id,
+        parent_columns,
+        match_full: def.match_full,
+        on_delete: action(def.on_delete),
+        on_update: action(def.on_update),
+        ..ForeignKey::default()
+    };
+    Ok(key.with_timing(def.timing))
+}
+
+/// Whether equal values of two types have the same representation, also in keys.
+fn have_same_keys(a: SqlType, b: SqlType) -> bool {
+    a == b || a.is_int() && b.is_int() || a.is_string() && b.is_string()
+}

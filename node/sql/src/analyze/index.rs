@@ -1,0 +1,376 @@
+//! Analysis of secondary indexes: their definitions, their stored expressions, and index hints.
+//!
+//! Invariant: the value of an index's expression depends on its row alone. It is analyzed and
+//! evaluated in the node's neutral environment, whatever the session's settings are.
+
+use std::sync::Arc;
+
+use crdb_keys::Span;
+use crdb_settings::Dialect;
+use crdb_sqlfront::ast;
+use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
+use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
+
+use super::Analyzer;
+use super::from::table_scope;
+use super::names::generated_name;
+use super::raw::{Raw, Typed, lower};
+use super::scope::Clause;
+use crate::catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
+use crate::catalog::{
+    CatalogData, IndexLayout, RowPartitions, TableDesc, duplicate_relation, undefined_index,
+};
+use crate::context::SessionInfo;
+use crate::encoding::is_key_type;
+use crate::expr::{Env, EvalCtx, Expr};
+use crate::func::Arg;
+use crate::plan::{IndexHint, IndexPlan, Plan, Scan};
+
+/// The accepted operator classes. None changes the index, because strings always compare by bytes.
+const OPERATOR_CLASSES: &[&str] = &[
+    "bool_ops",
+    "bpchar_ops",
+    "bpchar_pattern_ops",
+    "bytea_ops",
+    "date_ops",
+    "float4_ops",
+    "float8_ops",
+    "int2_ops",
+    "int4_ops",
+    "int8_ops",
+    "interval_ops",
+    "name_ops",
+    "numeric_ops",
+    "oid_ops",
+    "text_ops",
+    "text_pattern_ops",
+    "time_ops",
+    "timestamp_ops",
+    "timestamptz_ops",
+    "uuid_ops",
+    "varchar_ops",
+    "varchar_pattern_ops",
+];
+
+/// Parses an expression of a descriptor.
+pub(super) fn parse_stored(text: &str) -> Result<ast::Expr> {
+    crdb_sqlfront::parse_expression(text).map_err(|error| {
+        SqlError::new(
+            SqlState::DATA_CORRUPTED,
+            format!("the stored expression {text} does not parse: {}", error.message),
+        )
+    })
+}
+
+/// Returns the constant that a `timestamptz` literal stands for in `env`, if `e` is such a literal.
+fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
+    let Raw::Cast { expr, from: SqlType::Unknown, to, .. } = e else { return None };
+    (matches!(**expr, Raw::Const(_)) && to.ty == SqlType::TimestampTz).then_some(())?;
+    let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
+    lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
+}
+
+/// Whether the result of one operation depends on more than its operands.
+fn is_mutable(e: &Raw) -> bool {
+    let has_zone = |ty: SqlType| ty == SqlType::TimestampTz;
+    let element = |ty: SqlType| if let SqlType::Array(element) = ty { *element } else { ty };
+    let has_styles = |ty: SqlType| {
+        ty.category() == Category::DateTime
+            || matches!(ty, SqlType::Interval | SqlType::Float4 | SqlType::Float8)
+            || ty.is_oid()
+    };
+    match e {
+        Raw::Call(function, _) => {
+            let reads_settings = |arg: &Arg| matches!(arg, Arg::Any | Arg::T(SqlType::TimestampTz));
+            function.0.volatile
+                || function.0.stable
+                || function.0.name != "timezone" && function.0.args.iter().any(reads_settings)
+        }
+        Raw::Binary(op, ..) => has_zone(op.left) != has_zone(op.right),
+        Raw::Cast { from, to, .. } => {
+            let (from, to) = (element(*from), element(to.ty));
+            let is_text = |ty: SqlType| ty.is_string() || ty == SqlType::Unknown;
+            has_zone(from) != has_zone(to)
+                || is_text(from) && has_styles(to)
+                || has_styles(from) && is_text(to)
+        }
+        Raw::Unplanned(..) => true,
+        _ => false,
+    }
+}
+
+impl Analyzer<'_> {
+    /// Analyzes an expression of an index over the row of `table`. With `is_new`, also checks that it
+    /// means the same in this session as in every other.
+    pub(super) fn index_expression(
+        &self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+        is_new: bool,
+    ) -> Result<Typed> {
+        let info = SessionInfo { env: self.info.node.neutral_env.clone(), ..self.info.clone() };
+        let mut analyzer = Analyzer::new(&info, self.snapshot, Vec::new());
+        let mut typed = analyzer.expr(&mut table_scope(table, ""), e, Clause::Plain(place))?;
+        typed.expr.rewrite(&mut |part| {
+            if let Some(time) = literal_time(part, &info.env)
+                && (!is_new || literal_time(part, &self.info.env).as_ref() == Some(&time))
+            {
+                *part = time;
+            }
+            Ok(())
+        })?;
+        if is_new && typed.expr.any(&mut |part| is_mutable(part)) {
+            return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, format!("functions in {place} must be marked IMMUTABLE"))
+.with_hint("The value must not depend on the time, the time zone or other tables. Write time literals with an offset.")
+.with_position(e.pos().0));
+        }
+        Ok(typed)
+    }
+
+    /// Analyzes the predicate of a partial index, like [`Self::index_expression`].
+    pub(super) fn index_predicate(
+        &mut self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        is_new: bool,
+    ) -> Result<Expr> {
+        let typed = self.index_expression(table, e, "index predicate", is_new)?;
+        if !matches!(typed.ty(), SqlType::Bool | SqlType::Unknown) {
+            let message =
+                format!("argument of WHERE must be type boolean, not type {}", typed.ty());
+            return Err(
+                SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(e.pos().0)
+            );
+        }
+        lower(self.coerce_implicit(typed, SqlType::Bool)?)
+    }
+
+    /// Plans the indexes of `table` for which `wanted` is true.
+    pub(super) fn index_plans(
+        &mut self,
+        table: &Arc<TableDesc>,
+        wanted: impl Fn(&SecondaryIndex) -> bool,
+    ) -> Result<Vec<Arc<IndexPlan>>> {
+        let mut plans = Vec::new();
+        let mut shared = None;
+        for index in table.elements.indexes.iter().filter(|index| wanted(index)) {
+            let partitions =
+                Arc::clone(shared.get_or_insert_with(|| Arc::new(RowPartitions::of(table))));
+            let plan = |text: &String| {
+                lower(
+                    self.index_expression(table, &parse_stored(text)?, "index expression", false)?
+                        .expr,
+                )
+            };
+            let expressions = index
+                .key
+                .iter()
+                .filter_map(|part| part.expression.as_ref())
+                .map(plan)
+                .collect::<Result<_>>()?;
+            let predicate = index
+                .predicate
+                .as_ref()
+                .map(|text| self.index_predicate(table, &parse_stored(text)?, false));
+            let layout = IndexLayout::new(table, index, &partitions);
+            plans.push(Arc::new(IndexPlan {
+                layout,
+                expressions,
+                predicate: predicate.transpose()?,
+                partitions,
+            }));
+        }
+        Ok(plans)
+    }
+
+    /// Returns a full scan of a table, which knows the table's indexes.
+    pub(super) fn table_scan(&mut self, table: &Arc<TableDesc>) -> Result<Scan> {
+        let mut scan = Scan::new(table, self.info.node.limits.points);
+        scan.indexes = self.index_plans(table, |index| index.state() == IndexState::Public)?;
+        if !table.primary.partitioning.partitions.is_empty()
+            && (table.has_listed_prefixes() || !scan.indexes.is_empty())
+        {
+            scan.local_spans = self.local_spans(table).into();
+        }
+        Ok(scan)
+    }
+
+    /// Lists the spans of the partitions whose zone configuration puts the lease on nodes like this one.
+    fn local_spans(&self, table: &Arc<TableDesc>) -> Vec<Span> {
+        let node = &self.info.node;
+        let stores = node.peers().map(|peers| peers.stores()).unwrap_or_default();
+        let Some(own) = stores.iter().find(|store| store.node_id == node.node_id) else {
+            return Vec::new();
+        };
+        let mut zones = table.partition_zones();
+        zones.retain(|(_, partition)| {
+            let config =
+                self.snapshot.zones.compiled(&partition.nearest_configured(self.snapshot).path());
+            match config.lease_preferences.first() {
+                Some(preferred) => preferred.allows(own),
+                None => {
+                    config.allows_voter(own)
+                        && stores.iter().any(|other| !config.allows_voter(other))
+                }
+            }
+        });
+        let mut spans: Vec<Span> = zones.into_iter().map(|(span, _)| span).collect();
+        spans.sort();
+        spans
+    }
+
+    fn index_key_part(
+        &self,
+        table: &Arc<TableDesc>,
+        part: &ast::IndexColumn,
+    ) -> Result<IndexKeyPart> {
+        let typed = self.index_expression(table, &part.expr, "index expression", true)?;
+        let (ty, position) = (typed.ty(), part.expr.pos().0);
+        if !is_key_type(ty) || ty == SqlType::Record {
+            return Err(SqlError::unsupported(format!("a value of type {ty} in an index key"))
+                .with_position(position)
+                .with_hint("Index an expression of a scalar type, such as (data ->> 'name')."));
+        }
+        let operator_class = part.operator_class.as_ref().map(|class| class.value.clone());
+        if let Some(class) =
+            operator_class.as_deref().filter(|class| !OPERATOR_CLASSES.contains(class))
+        {
+            let message =
+                format!("operator class \"{class}\" does not exist for access method \"btree\"");
+            return Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message).with_position(position));
+        }
+        let column = match typed.expr {
+            Raw::Column(at) => table.columns.get(at).map(|column| column.id),
+            _ => None,
+        };
+        let expression = column.is_none().then(|| part.expr.to_string());
+        Ok(IndexKeyPart {
+            column: column.unwrap_or(0),
+            expression,
+            type_oid: ty.oid(),
+            descending: part.descending,
+            operator_class,
+        })
+    }
+}
+
+/// Applies the index hint of a table in FROM.
+pub(super) fn apply_hint(plan: &mut Plan, hint: Option<&ast::Ident>) -> Result<()> {
+    let Some(name) = hint else { return Ok(()) };
+    let missing = || undefined_index(&name.value).with_position(name.pos.0);
+    let Plan::Scan(scan) = plan else { return Err(missing()) };
+    scan.hint =
+        Some(match scan.indexes.iter().find(|index| index.layout.desc.name == name.value) {
+            _ if name.value == scan.table.primary.name => IndexHint::Primary,
+            Some(index) => IndexHint::Secondary(Arc::clone(index)),
+            None if name.value == "primary" => IndexHint::Primary,
+            None => return Err(missing()),
+        });
+    Ok(())
+}
+
+/// Whether a new index of `table` cannot have this name. In PostgreSQL's dialect, index names are
+/// unique among all relations of a database.
+fn is_name_taken(info: &SessionInfo, catalog: &CatalogData, table: &TableDesc, name: &str) -> bool {
+    table.primary.name == name
+        || table.elements.names().any(|it| it == name)
+        || info.env.dialect == Dialect::PostgreSql
+            && (catalog.has_relation(table.database, name)
+                || catalog.tables_with_index(table.database, name).next().is_some())
+}
+
+impl TableDesc {
+    /// Adds an index, and gives it an id and a subzone.
+    fn push_index(&mut self, index: SecondaryIndex) {
+        let last_id = &mut self.primary.partitioning.last_id;
+        *last_id = (*last_id).max(PRIMARY_INDEX_SUBZONE).saturating_add(1);
+        let index = SecondaryIndex { subzone: *last_id, id: self.take_index_id(), ..index };
+        self.elements.indexes.push(index);
+    }
+}
+
+/// Adds an index to a descriptor in the state `state`, without its OID.
+pub(crate) fn add_index(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &mut TableDesc,
+    def: &ast::IndexDef,
+    state: IndexState,
+) -> Result<()> {
+    let (mut analyzer, shared) =
+        (Analyzer::new(info, catalog, Vec::new()), Arc::new(table.clone()));
+    let max = info.node.limits.index_columns;
+    if def.columns.len() + def.stored.len() > max {
+        return Err(SqlError::new(
+            SqlState::TOO_MANY_COLUMNS,
+            format!("cannot use more than {max} columns in an index"),
+        ));
+    }
+    let key: Vec<_> = def
+        .columns
+        .iter()
+        .map(|part| analyzer.index_key_part(&shared, part))
+        .collect::<Result<_>>()?;
+    let mut stored = Vec::new();
+    for name in &def.stored {
+        let id = super::constraint::column_id(table, name, "")?;
+        stored.extend((!stored.contains(&id)).then_some(id));
+    }
+    def.predicate
+        .iter()
+        .try_for_each(|predicate| analyzer.index_predicate(&shared, predicate, true).map(drop))?;
+    let is_taken = |name: &str| is_name_taken(info, catalog, table, name);
+    let name = match &def.name {
+        Some(name) if is_taken(&name.value) => return Err(duplicate_relation(&name.value)),
+        Some(name) => name.value.clone(),
+        None => {
+            let parts = def.columns.iter().map(|part| match &part.expr {
+                ast::Expr::Column(column) => column.column().as_str(),
+                ast::Expr::Function(call) => call.name.last().as_str(),
+                _ => "expr",
+            });
+            let parts = parts.chain(def.stored.iter().map(ast::Ident::as_str));
+            let suffix = if def.kind == ast::IndexKind::UniqueConstraint { "key" } else { "idx" };
+            generated_name(&table.name, parts, suffix, is_taken)
+        }
+    };
+    let predicate = def.predicate.as_ref().map(ToString::to_string);
+    let is_plain = predicate.is_none() && key.iter().all(|part| part.expression.is_none());
+    table.push_index(SecondaryIndex {
+        name,
+        state: state.into(),
+        unique: def.kind != ast::IndexKind::NonUnique,
+        is_constraint: is_plain && def.kind == ast::IndexKind::UniqueConstraint,
+        key,
+        stored,
+        predicate,
+        ..SecondaryIndex::default()
+    });
+    Ok(())
+}
+
+/// Adds or removes the index that keeps the declared primary key unique, as the partitions require.
+pub(super) fn sync_primary_key_index(table: &mut TableDesc) {
+    table.elements.indexes.retain(|index| !index.backs_primary_key);
+    if !table.has_unlisted_prefixes() {
+        return;
+    }
+    let key = table.declared_key().iter().filter_map(|part| {
+        let column = table.columns.get(part.column)?;
+        Some(IndexKeyPart {
+            column: column.id,
+            type_oid: column.spec.ty.oid(),
+            descending: part.descending,
+            ..IndexKeyPart::default()
+        })
+    });
+    let (name, key) = (table.primary.name.clone(), key.collect());
+    table.push_index(SecondaryIndex {
+        name,
+        unique: true,
+        key,
+        backs_primary_key: true,
+        ..SecondaryIndex::default()
+    });
+}

@@ -1,0 +1,235 @@
+//! Plans the rules of a write: the constraints and indexes of its table, and of all tables that its
+//! referential actions can reach.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crdb_value::Result;
+
+use super::Analyzer;
+use super::index::parse_stored;
+use crate::catalog::elements::{ForeignKey, IndexState, KeyAction};
+use crate::catalog::{CatalogData, TableDesc, TableUse};
+use crate::context::SessionInfo;
+use crate::expr::{CmpOp, Expr};
+use crate::plan::{
+    ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Reference, RowLock, TableRules, WriteRules,
+};
+
+/// The kinds of change that a statement can make to a table's rows.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Changes {
+    pub(super) inserts: bool,
+    pub(super) deletes: bool,
+    /// The ids of the columns that an update can set.
+    pub(super) columns: BTreeSet<u32>,
+    /// Whether the deletes stand for a TRUNCATE, under which every foreign key cascades.
+    pub(super) truncates: bool,
+}
+
+impl Changes {
+    /// Returns the changes of an update of the columns at these positions.
+    pub(super) fn update(table: &TableDesc, columns: impl IntoIterator<Item = usize>) -> Self {
+        let columns =
+            columns.into_iter().filter_map(|at| table.columns.get(at)).map(|column| column.id);
+        Self { columns: columns.collect(), ..Self::default() }
+    }
+
+    fn updates(&self, columns: &[u32]) -> bool {
+        columns.iter().any(|id| self.columns.contains(id))
+    }
+
+    fn on_delete(&self, key: &ForeignKey) -> KeyAction {
+        if self.truncates { KeyAction::Cascade } else { key.on_delete() }
+    }
+
+    /// Returns the changes that these changes of the referenced table cause in the referencing one.
+    fn caused_by(&self, key: &ForeignKey) -> Self {
+        let sets = |action| !matches!(action, KeyAction::NoAction | KeyAction::Restrict);
+        let deletes = self.deletes && self.on_delete(key) == KeyAction::Cascade;
+        let updates = self.deletes && !deletes && sets(self.on_delete(key))
+            || self.updates(&key.parent_columns) && sets(key.on_update());
+        let columns = key.columns.iter().copied().filter(|_| updates).collect();
+        Self { inserts: false, deletes, columns, truncates: self.truncates && deletes }
+    }
+}
+
+/// Plans the rules of a table for a schema change job, and lists the tables that they use.
+pub(crate) fn job_rules(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &Arc<TableDesc>,
+) -> Result<(TableRules, Arc<[TableUse]>)> {
+    let mut analyzer = Analyzer::new(info, catalog, Vec::new());
+    let rules = analyzer.table_rules(table, &Changes { inserts: true, ..Changes::default() })?;
+    Ok((rules, analyzer.uses.into_iter().collect()))
+}
+
+impl Analyzer<'_> {
+    pub(super) fn write_rules(
+        &mut self,
+        table: &Arc<TableDesc>,
+        changes: Changes,
+    ) -> Result<WriteRules> {
+        let mut written = BTreeMap::from([(table.id, (table, changes))]);
+        let (mut open, mut reenters_target) = (vec![table.id], false);
+        while let Some((id, (_, changes))) =
+            open.pop().and_then(|id| Some((id, written.get(&id)?.clone())))
+        {
+            for (child, key) in self.snapshot.foreign_keys_to(id) {
+                let caused = changes.caused_by(key);
+                if caused == Changes::default() {
+                    continue;
+                }
+                reenters_target |= child.id == table.id;
+                let (_, known) =
+                    written.entry(child.id).or_insert_with(|| (child, Changes::default()));
+                let before = known.clone();
+                (known.deletes, known.truncates) =
+                    (known.deletes | caused.deletes, known.truncates | caused.truncates);
+                known.columns.extend(caused.columns);
+                open.extend((*known != before).then_some(child.id));
+            }
+        }
+        let own = written.remove(&table.id).map(|(_, changes)| changes).unwrap_or_default();
+        let cascades = written
+            .values()
+            .map(|(table, changes)| self.table_rules(table, changes))
+            .collect::<Result<_>>()?;
+        Ok(WriteRules { target: self.table_rules(table, &own)?, cascades, reenters_target })
+    }
+
+    fn table_rules(&mut self, table: &Arc<TableDesc>, changes: &Changes) -> Result<TableRules> {
+        self.uses.insert(TableUse { table: table.id, writes: true });
+        let (elements, catalog) = (&table.elements, self.snapshot);
+        let mut rules = TableRules {
+            table: Arc::clone(table),
+            checks: Vec::new(),
+            second_layout: None,
+            indexes: self.index_writers(table, None)?,
+            foreign_keys: Vec::new(),
+            references: Vec::new(),
+        };
+        for check in
+            elements.checks.iter().filter(|_| changes.inserts || !changes.columns.is_empty())
+        {
+            rules.checks.push((
+                check.name.clone(),
+                self.check_condition(table, &parse_stored(&check.expression)?)?,
+            ));
+        }
+        rules.checks.sort_by(|(a, _), (b, _)| a.cmp(b));
+        if let Some(rewrite) =
+            elements.rewrite.as_ref().filter(|it| it.state() != IndexState::Planned)
+        {
+            let (layout, state) = (rewrite.layout()?, rewrite.state());
+            if layout.primary.id != table.primary.id {
+                let prefixes = layout.declared_key_prefixes();
+                rules.indexes.push(IndexWriter {
+                    layout: Arc::clone(&layout),
+                    index: None,
+                    state,
+                    prefixes,
+                });
+                rules.indexes.extend(self.index_writers(&layout, Some(state))?);
+            }
+            rules.second_layout = state.is_written().then_some(layout);
+        }
+        for key in elements
+            .foreign_keys
+            .iter()
+            .filter(|key| changes.inserts || changes.updates(&key.columns))
+        {
+            if let Some(parent) = catalog.table_by_id(key.parent) {
+                rules.foreign_keys.push(self.foreign_key_plan(table, parent, key)?);
+            }
+        }
+        if changes.deletes || !changes.columns.is_empty() {
+            let keys = catalog.foreign_keys_to(table.id);
+            for (child, key) in
+                keys.filter(|(_, key)| changes.deletes || changes.updates(&key.parent_columns))
+            {
+                rules.references.push(Arc::new(self.reference(child, table, key, changes)?));
+            }
+        }
+        Ok(rules)
+    }
+
+    /// Plans the maintenance of the secondary indexes of a layout, in their own state or in `state`.
+    fn index_writers(
+        &mut self,
+        layout: &Arc<TableDesc>,
+        state: Option<IndexState>,
+    ) -> Result<Vec<IndexWriter>> {
+        let plans = self.index_plans(layout, |index| index.state() != IndexState::Planned)?;
+        let writers = plans.into_iter().map(|index| IndexWriter {
+            layout: Arc::clone(layout),
+            state: state.unwrap_or(index.layout.desc.state()),
+            prefixes: index.layout.prefixes.clone(),
+            index: Some(index),
+        });
+        Ok(writers.collect())
+    }
+
+    fn foreign_key_plan(
+        &mut self,
+        child: &Arc<TableDesc>,
+        parent: &Arc<TableDesc>,
+        key: &ForeignKey,
+    ) -> Result<Arc<ForeignKeyPlan>> {
+        let (parent, child) = (
+            self.key_probe(parent, &key.parent_columns, None)?,
+            self.key_probe(child, &key.columns, None)?,
+        );
+        Ok(Arc::new(ForeignKeyPlan { desc: key.clone(), parent, child }))
+    }
+
+    fn reference(
+        &mut self,
+        child: &Arc<TableDesc>,
+        parent: &Arc<TableDesc>,
+        key: &ForeignKey,
+        changes: &Changes,
+    ) -> Result<Reference> {
+        let (on_delete, on_update) = (changes.on_delete(key), key.on_update());
+        let writes = changes.caused_by(key) != Changes::default();
+        let rows = writes
+            .then(|| self.key_probe(child, &key.columns, Some(RowLock::WRITE)))
+            .transpose()?;
+        let mut defaults = Vec::new();
+        if [on_delete, on_update].contains(&KeyAction::SetDefault) {
+            for column in
+                child.positions(&key.columns).into_iter().filter_map(|at| child.columns.get(at))
+            {
+                defaults.push(self.column_default(column)?);
+            }
+        }
+        Ok(Reference {
+            key: self.foreign_key_plan(child, parent, key)?,
+            on_delete,
+            on_update,
+            rows,
+            defaults,
+        })
+    }
+
+    /// Plans the search for rows by their values in `columns`. With a lock, it returns whole rows.
+    fn key_probe(
+        &mut self,
+        table: &Arc<TableDesc>,
+        columns: &[u32],
+        lock: Option<RowLock>,
+    ) -> Result<KeyProbe> {
+        self.uses.insert(TableUse { table: table.id, writes: false });
+        let columns = table.positions(columns);
+        let values: Vec<Expr> = columns.iter().copied().map(Expr::Column).collect();
+        let mut scan = self.table_scan(table)?;
+        scan.lock = lock;
+        scan.needed.fill(lock.is_some());
+        scan.filter_by_values(
+            &values,
+            Expr::InSlot { left: values.clone(), slot: 0, op: CmpOp::Eq, all: false },
+        );
+        Ok(KeyProbe { lookup: KeyLookup::new(&scan, values.iter()), columns, scan })
+    }
+}

@@ -1,0 +1,336 @@
+//! The elements of a table besides its columns and primary key, in their stored form: secondary
+//! indexes, constraints and statistics. All are written from `Version::INDEXES` on.
+//!
+//! Elements name columns by id, and hold expressions as SQL. Their OIDs come from the counter of
+//! descriptor ids.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use crdb_sqlfront::ast::{ConstraintTiming, ReferentialAction};
+use crdb_value::Result;
+use prost::{Enumeration, Message};
+
+use super::desc::corrupt_error;
+use super::{Descriptor, TableDesc};
+
+/// All elements of a table.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Elements {
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) indexes: Vec<SecondaryIndex>,
+    #[prost(message, repeated, tag = "2")]
+    pub(crate) checks: Vec<Check>,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) foreign_keys: Vec<ForeignKey>,
+    /// The job that is adding or dropping elements. A table has at most one.
+    #[prost(int64, optional, tag = "4")]
+    pub(crate) job: Option<i64>,
+    #[prost(message, optional, tag = "5")]
+    pub(crate) statistics: Option<Statistics>,
+    #[prost(message, optional, tag = "6")]
+    pub(crate) rewrite: Option<Rewrite>,
+    /// The ids of dropped columns, whose values old rows may still hold.
+    #[prost(uint32, repeated, tag = "7")]
+    pub(crate) dropped_columns: Vec<u32>,
+}
+
+/// A change of the primary key or the partitions. While it lasts, writes also maintain a second
+/// layout of the table: first the new one and, after the switch, the old one.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Rewrite {
+    /// The descriptor of the second layout. It has the same columns as the table.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub(crate) layout: Bytes,
+    /// The state of all indexes of the second layout.
+    #[prost(enumeration = "IndexState", tag = "2")]
+    pub(crate) state: i32,
+    /// The hidden key column that is dropped with the old layout.
+    #[prost(uint32, optional, tag = "3")]
+    pub(crate) dropped_column: Option<u32>,
+    /// Whether the partitions change.
+    #[prost(bool, tag = "4")]
+    pub(crate) repartitions: bool,
+}
+
+impl Rewrite {
+    pub(crate) fn layout(&self) -> Result<Arc<TableDesc>> {
+        match Descriptor::decode(&self.layout)? {
+            Descriptor::Table(table) => Ok(table),
+            _ => Err(corrupt_error("descriptor", "its second layout is not a table")),
+        }
+    }
+}
+
+impl IndexState {
+    /// Whether statements add entries.
+    pub(crate) fn is_written(self) -> bool {
+        matches!(self, Self::Public | Self::WriteOnly | Self::DropWriteOnly)
+    }
+
+    /// Whether the index is being added.
+    pub(crate) fn is_building(self) -> bool {
+        matches!(self, Self::Planned | Self::DeleteOnly | Self::WriteOnly)
+    }
+
+    /// Returns the state of the next catalog version, or `None` if that removes the index.
+    pub(crate) fn next(self) -> Option<Self> {
+        match self {
+            Self::Planned => Some(Self::DeleteOnly),
+            Self::DeleteOnly => Some(Self::WriteOnly),
+            Self::WriteOnly | Self::Public => Some(Self::Public),
+            Self::DropWriteOnly => Some(Self::DropDeleteOnly),
+            Self::DropDeleteOnly => None,
+        }
+    }
+}
+
+/// The schema change state of a secondary index. Adjacent states can be in use at the same time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum IndexState {
+    /// Read and written.
+    Public = 0,
+    /// Not touched by statements, while its ranges move to the zones of the table's partitions.
+    Planned = 1,
+    /// Entries are deleted but not added.
+    DeleteOnly = 2,
+    /// Written but not read, while the backfill runs.
+    WriteOnly = 3,
+    /// Like `WriteOnly`, in a drop.
+    DropWriteOnly = 4,
+    /// Like `DeleteOnly`, in a drop.
+    DropDeleteOnly = 5,
+}
+
+/// A secondary index.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct SecondaryIndex {
+    /// The index id in keys. TRUNCATE and a change of the primary index allocate a new one.
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) oid: u32,
+    #[prost(string, tag = "3")]
+    pub(crate) name: String,
+    #[prost(enumeration = "IndexState", tag = "4")]
+    pub(crate) state: i32,
+    #[prost(bool, tag = "5")]
+    pub(crate) unique: bool,
+    /// Whether it was declared as a UNIQUE constraint.
+    #[prost(bool, tag = "6")]
+    pub(crate) is_constraint: bool,
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) key: Vec<IndexKeyPart>,
+    /// The columns of INCLUDE.
+    #[prost(uint32, repeated, tag = "8")]
+    pub(crate) stored: Vec<u32>,
+    /// The condition of a partial index.
+    #[prost(string, optional, tag = "9")]
+    pub(crate) predicate: Option<String>,
+    /// The subzone number for the index's own zone configuration.
+    #[prost(uint32, tag = "10")]
+    pub(crate) subzone: u32,
+    /// Whether it keeps the declared primary key unique, because the values of the implicit partition
+    /// columns cannot be listed. It then has the primary key's name, and the catalog hides it.
+    #[prost(bool, tag = "11")]
+    pub(crate) backs_primary_key: bool,
+}
+
+/// A column or expression in the key of a secondary index.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct IndexKeyPart {
+    /// The column, or 0 for an expression.
+    #[prost(uint32, tag = "1")]
+    pub(crate) column: u32,
+    #[prost(string, optional, tag = "2")]
+    pub(crate) expression: Option<String>,
+    #[prost(uint32, tag = "3")]
+    pub(crate) type_oid: u32,
+    #[prost(bool, tag = "4")]
+    pub(crate) descending: bool,
+    /// The declared operator class. It changes nothing, because strings always compare by bytes.
+    #[prost(string, optional, tag = "5")]
+    pub(crate) operator_class: Option<String>,
+}
+
+/// The state of a CHECK or FOREIGN KEY constraint. New rows must satisfy it in every state.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum Validity {
+    /// All rows satisfy it.
+    Valid = 0,
+    /// It was added with NOT VALID.
+    NotValid = 1,
+    /// A job checks the existing rows, and removes the constraint if that fails.
+    Adding = 2,
+    /// A job checks the existing rows, and restores `NotValid` if that fails.
+    Validating = 3,
+}
+
+impl Validity {
+    /// Whether a job has yet to check the existing rows.
+    pub(crate) fn is_pending(self) -> bool {
+        matches!(self, Self::Adding | Self::Validating)
+    }
+}
+
+/// A CHECK constraint.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Check {
+    #[prost(uint32, tag = "1")]
+    pub(crate) oid: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    #[prost(enumeration = "Validity", tag = "3")]
+    pub(crate) validity: i32,
+    #[prost(string, tag = "4")]
+    pub(crate) expression: String,
+    /// The columns that the expression reads.
+    #[prost(uint32, repeated, tag = "5")]
+    pub(crate) columns: Vec<u32>,
+}
+
+/// A FOREIGN KEY constraint, stored with the referencing table, the *child*.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct ForeignKey {
+    #[prost(uint32, tag = "1")]
+    pub(crate) oid: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    #[prost(enumeration = "Validity", tag = "3")]
+    pub(crate) validity: i32,
+    #[prost(uint32, repeated, tag = "4")]
+    pub(crate) columns: Vec<u32>,
+    /// The referenced table.
+    #[prost(uint64, tag = "5")]
+    pub(crate) parent: u64,
+    #[prost(uint32, repeated, tag = "6")]
+    pub(crate) parent_columns: Vec<u32>,
+    #[prost(bool, tag = "7")]
+    pub(crate) match_full: bool,
+    #[prost(enumeration = "KeyAction", tag = "8")]
+    pub(crate) on_delete: i32,
+    #[prost(enumeration = "KeyAction", tag = "9")]
+    pub(crate) on_update: i32,
+    #[prost(bool, tag = "10")]
+    pub(crate) deferrable: bool,
+    #[prost(bool, tag = "11")]
+    pub(crate) initially_deferred: bool,
+}
+
+/// The stored form of a referential action.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum KeyAction {
+    NoAction = 0,
+    Restrict = 1,
+    Cascade = 2,
+    SetNull = 3,
+    SetDefault = 4,
+}
+
+impl From<ReferentialAction> for KeyAction {
+    fn from(action: ReferentialAction) -> Self {
+        match action {
+            ReferentialAction::NoAction => Self::NoAction,
+            ReferentialAction::Restrict => Self::Restrict,
+            ReferentialAction::Cascade => Self::Cascade,
+            ReferentialAction::SetNull => Self::SetNull,
+            ReferentialAction::SetDefault => Self::SetDefault,
+        }
+    }
+}
+
+impl ForeignKey {
+    pub(crate) fn with_timing(self, timing: ConstraintTiming) -> Self {
+        Self {
+            deferrable: timing != ConstraintTiming::NotDeferrable,
+            initially_deferred: timing == ConstraintTiming::InitiallyDeferred,
+            ..self
+        }
+    }
+}
+
+/// The result of the last ANALYZE of a table.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Statistics {
+    #[prost(uint64, tag = "1")]
+    pub(crate) rows: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) collected_nanos: u64,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) columns: Vec<ColumnStatistics>,
+}
+
+/// The statistics of one column.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct ColumnStatistics {
+    #[prost(uint32, tag = "1")]
+    pub(crate) column: u32,
+    /// The estimated number of distinct values other than NULL.
+    #[prost(uint64, tag = "2")]
+    pub(crate) distinct: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) nulls: u64,
+}
+
+impl Elements {
+    /// Lists the indexes that statements may read.
+    pub(crate) fn public_indexes(&self) -> impl Iterator<Item = &SecondaryIndex> + Clone {
+        self.indexes.iter().filter(|index| index.state() == IndexState::Public)
+    }
+
+    /// Lists the public indexes that users declared.
+    pub(crate) fn visible_indexes(&self) -> impl Iterator<Item = &SecondaryIndex> {
+        self.public_indexes().filter(|index| !index.backs_primary_key)
+    }
+
+    /// Lists the names of all indexes and constraints.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
+        let constraints = self.checks.iter().map(|it| &it.name);
+        let constraints = constraints.chain(self.foreign_keys.iter().map(|it| &it.name));
+        self.indexes.iter().map(|it| &it.name).chain(constraints).map(String::as_str)
+    }
+
+    /// Lists the OIDs of all indexes and constraints.
+    pub(crate) fn oids(&self) -> impl Iterator<Item = u32> {
+        let constraints = self.checks.iter().map(|it| it.oid);
+        let constraints = constraints.chain(self.foreign_keys.iter().map(|it| it.oid));
+        self.indexes.iter().map(|it| it.oid).chain(constraints)
+    }
+
+    /// Whether a job is adding something that it would have to remove if it failed.
+    pub(crate) fn has_additions(&self) -> bool {
+        self.has_pending_constraints() || self.states().any(IndexState::is_building)
+    }
+
+    /// Whether a job has yet to validate a constraint.
+    pub(crate) fn has_pending_constraints(&self) -> bool {
+        self.checks.iter().any(|it| it.validity().is_pending())
+            || self.foreign_keys.iter().any(|it| it.validity().is_pending())
+    }
+
+    /// Lists the states of the indexes and of the second layout.
+    pub(crate) fn states(&self) -> impl Iterator<Item = IndexState> {
+        self.indexes
+            .iter()
+            .map(SecondaryIndex::state)
+            .chain(self.rewrite.iter().map(Rewrite::state))
+    }
+
+    /// Whether a job has to finish a change of an element.
+    pub(crate) fn is_changing(&self) -> bool {
+        self.has_pending_constraints() || self.states().any(|state| state != IndexState::Public)
+    }
+}
+
+impl SecondaryIndex {
+    /// Whether the index makes exactly these columns unique in all rows, in any order.
+    pub(crate) fn is_unique_on(&self, columns: &[u32]) -> bool {
+        self.unique
+            && self.predicate.is_none()
+            && self.key.len() == columns.len()
+            && columns.iter().all(|id| self.key.iter().any(|part| part.column == *id))
+    }
+}

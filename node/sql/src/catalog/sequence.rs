@@ -1,0 +1,93 @@
+//! The descriptor of a sequence, and the arithmetic of its values.
+//!
+//! A sequence's state is a counter under its own id, which `nextval` increments outside any
+//! transaction. The last value is the counter plus a fixed origin, so a new sequence needs no
+//! initial write.
+
+use crdb_keys::{Key, encoding as prim, layout};
+use crdb_value::SqlType;
+use prost::Message;
+
+/// A sequence. Written from `Version::INDEXES` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct SequenceDesc {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: u64,
+    #[prost(uint64, tag = "2")]
+    pub(crate) database: u64,
+    #[prost(string, tag = "3")]
+    pub(crate) name: String,
+    #[prost(uint32, tag = "4")]
+    pub(crate) type_oid: u32,
+    #[prost(sint64, tag = "5")]
+    pub(crate) start: i64,
+    #[prost(sint64, tag = "6")]
+    pub(crate) increment: i64,
+    #[prost(sint64, tag = "7")]
+    pub(crate) min: i64,
+    #[prost(sint64, tag = "8")]
+    pub(crate) max: i64,
+    /// The number of values that a session reserves at once.
+    #[prost(sint64, tag = "9")]
+    pub(crate) cache: i64,
+    #[prost(bool, tag = "10")]
+    pub(crate) cycle: bool,
+    /// The column that the sequence is dropped with.
+    #[prost(message, optional, tag = "11")]
+    pub(crate) owner: Option<SequenceOwner>,
+    /// The `start` at its creation, which together with the next field fixes the origin.
+    #[prost(sint64, tag = "12")]
+    pub(crate) first_start: i64,
+    /// The `increment` at its creation.
+    #[prost(sint64, tag = "13")]
+    pub(crate) first_increment: i64,
+    /// The catalog version that wrote this descriptor. Sessions discard older cached values.
+    #[prost(uint64, tag = "14")]
+    pub(crate) modified: u64,
+}
+
+/// The column that owns a sequence.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct SequenceOwner {
+    #[prost(uint64, tag = "1")]
+    pub(crate) table: u64,
+    #[prost(uint32, tag = "2")]
+    pub(crate) column: u32,
+}
+
+impl SequenceDesc {
+    pub(crate) fn oid(&self) -> u32 {
+        u32::try_from(self.id).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn ty(&self) -> SqlType {
+        SqlType::from_oid(self.type_oid).unwrap_or(SqlType::Int8)
+    }
+
+    /// The key of the counter.
+    pub(crate) fn counter_key(&self) -> Key {
+        self.key(0)
+    }
+
+    /// The key of the counter's value at the last restart. While the two are equal, no value has
+    /// been drawn since. The keys form one row, so no split separates them.
+    pub(crate) fn restart_key(&self) -> Key {
+        self.key(1)
+    }
+
+    fn key(&self, family: u64) -> Key {
+        let mut key = layout::index_prefix(self.id, 1);
+        prim::encode_int_asc(&mut key, 0);
+        prim::encode_uvarint(&mut key, family);
+        key.into()
+    }
+
+    /// The value that a counter of 0 stands for.
+    pub(crate) fn origin(&self) -> i128 {
+        i128::from(self.first_start) - i128::from(self.first_increment)
+    }
+
+    pub(crate) fn contains(&self, value: i128) -> bool {
+        (self.min.into()..=self.max.into()).contains(&value)
+    }
+}

@@ -1,0 +1,141 @@
+//! The foreign key work that writes have caused and that is still to be done.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use crdb_value::{Result, Row, RowSet};
+
+use super::context::row_memory;
+use crate::memory::out_of_memory;
+use crate::plan::{ForeignKeyPlan, Reference};
+
+/// The event after which a key value has to be checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum KeyEvent {
+    /// A referenced row with the value was deleted or changed, under RESTRICT.
+    Restricted,
+    /// A referenced row with the value was deleted or changed.
+    Removed,
+    /// A referencing row with the value was written.
+    Referenced,
+}
+
+/// Values of one foreign key that have to be checked, in the order of their events.
+pub(super) struct KeyChecks {
+    pub(super) key: Arc<ForeignKeyPlan>,
+    pub(super) event: KeyEvent,
+    pub(super) values: Vec<Row>,
+}
+
+/// Changes of referenced rows for which a referential action has to run.
+pub(super) struct KeyActions {
+    pub(super) reference: Arc<Reference>,
+    /// The old key of each row and, unless the row was deleted, its new key.
+    pub(super) changes: Vec<(Row, Option<Row>)>,
+}
+
+/// The foreign key work of a statement.
+#[derive(Default)]
+pub(super) struct PendingKeys {
+    /// The checks, by event and by the OID of the constraint.
+    pub(super) checks: BTreeMap<(KeyEvent, u32), KeyChecks>,
+    /// The checks that failed before the statement's end, and are repeated then.
+    pub(super) failed: Vec<KeyChecks>,
+    /// The actions, by the OID of the constraint and by whether the rows were deleted.
+    pub(super) actions: BTreeMap<(u32, bool), KeyActions>,
+    /// The number of values that were added since the last early checks.
+    pub(super) added: usize,
+    /// The memory of all values.
+    pub(super) bytes: usize,
+}
+
+impl PendingKeys {
+    pub(super) fn is_empty(&self) -> bool {
+        self.checks.is_empty() && self.failed.is_empty() && self.actions.is_empty()
+    }
+
+    pub(super) fn add_check(&mut self, key: &Arc<ForeignKeyPlan>, event: KeyEvent, value: Row) {
+        let new = || KeyChecks { key: Arc::clone(key), event, values: Vec::new() };
+        let values = &mut self.checks.entry((event, key.desc.oid)).or_insert_with(new).values;
+        if values.last() != Some(&value) {
+            self.bytes += row_memory(&value);
+            self.added += 1;
+            values.push(value);
+        }
+    }
+
+    pub(super) fn add_action(&mut self, reference: &Arc<Reference>, old: Row, new: Option<Row>) {
+        self.bytes += row_memory(&old) + new.as_deref().map_or(0, row_memory);
+        self.added += 1;
+        let empty = || KeyActions { reference: Arc::clone(reference), changes: Vec::new() };
+        let actions =
+            self.actions.entry((reference.key.desc.oid, new.is_none())).or_insert_with(empty);
+        actions.changes.push((old, new));
+    }
+}
+
+/// The deferred foreign key checks of a transaction.
+///
+/// It holds only values that violated their constraint at the end of a statement. They stay until the
+/// commit even if they pass earlier, because a rollback to a savepoint can restore the violation.
+#[derive(Default)]
+pub(crate) struct DeferredChecks {
+    pub(super) checks: Vec<(KeyChecks, RowSet)>,
+    bytes: usize,
+    /// The mode from SET CONSTRAINTS ALL, true for DEFERRED.
+    all: Option<bool>,
+    /// The modes that were set for single constraints since, by OID.
+    named: BTreeMap<u32, bool>,
+}
+
+impl DeferredChecks {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.checks.is_empty()
+    }
+
+    /// Forgets the checks, but not the modes.
+    pub(crate) fn clear(&mut self) {
+        self.checks.clear();
+        self.bytes = 0;
+    }
+
+    /// Sets the mode of the constraints with these OIDs, or of all if there are none.
+    pub(crate) fn set_mode(&mut self, constraints: &[u32], deferred: bool) {
+        if constraints.is_empty() {
+            self.all = Some(deferred);
+            self.named.clear();
+        }
+        self.named.extend(constraints.iter().map(|oid| (*oid, deferred)));
+    }
+
+    pub(super) fn defers(&self, checks: &KeyChecks) -> bool {
+        let key = &checks.key.desc;
+        let mode = self.named.get(&key.oid).copied().or(self.all);
+        key.deferrable
+            && checks.event != KeyEvent::Restricted
+            && mode.unwrap_or(key.initially_deferred)
+    }
+
+    /// Adds checks. Fails if all of them together exceed `max_bytes`.
+    pub(super) fn add(&mut self, checks: KeyChecks, max_bytes: usize) -> Result<()> {
+        let KeyChecks { key, event, values } = checks;
+        let is_same =
+            |(it, _): &(KeyChecks, RowSet)| it.key.desc.oid == key.desc.oid && it.event == event;
+        if !values.is_empty() && !self.checks.iter().any(is_same) {
+            self.checks.push((
+                KeyChecks { key: Arc::clone(&key), event, values: Vec::new() },
+                RowSet::default(),
+            ));
+        }
+        let Some((kept, seen)) = self.checks.iter_mut().find(|it| is_same(it)) else {
+            return Ok(());
+        };
+        for value in values {
+            if seen.insert(value.clone()) {
+                self.bytes += 2 * row_memory(&value);
+                kept.values.push(value);
+            }
+        }
+        if self.bytes > max_bytes { Err(out_of_memory(max_bytes)) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,102 @@
+//! The sequence functions: `nextval`, `currval`, `lastval` and `setval`.
+
+use std::sync::Arc;
+
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
+
+use super::ExecCtx;
+use crate::catalog::SequenceDesc;
+use crate::context::SessionInfo;
+use crate::plan::BlockingFn;
+
+fn find(info: &SessionInfo, oid: u32) -> Result<&Arc<SequenceDesc>> {
+    let found = info.env.catalog.as_ref().and_then(|catalog| catalog.sequence_by_id(oid.into()));
+    found.ok_or_else(|| {
+        match info.env.format.names.as_ref().and_then(|names| names.relation_name(oid)) {
+            Some(name) => {
+                SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{name}\" is not a sequence"))
+            }
+            None => SqlError::new(
+                SqlState::UNDEFINED_TABLE,
+                format!("relation with OID {oid} does not exist"),
+            ),
+        }
+    })
+}
+
+fn check_writable(info: &SessionInfo, function: &str) -> Result<()> {
+    if !info.env.txn.read_only {
+        return Ok(());
+    }
+    let message = format!("cannot execute {function}() in a read-only transaction");
+    Err(SqlError::new(SqlState::READ_ONLY_TRANSACTION, message))
+}
+
+fn undefined_error(what: &str) -> SqlError {
+    SqlError::new(
+        SqlState::OBJECT_NOT_IN_STATE,
+        format!("{what} is not yet defined in this session"),
+    )
+}
+
+/// Calls a sequence function. No argument is NULL.
+pub(super) async fn call(
+    info: &SessionInfo,
+    function: BlockingFn,
+    args: &[Datum],
+) -> Result<Datum> {
+    let (node, values) = (&info.node, &info.effects.sequences);
+    let Some((Datum::Oid(oid), args)) = args.split_first() else {
+        let last = values.last_sequence().and_then(|sequence| values.current_value(sequence));
+        return last.map(Datum::Int).ok_or_else(|| undefined_error("lastval"));
+    };
+    let sequence = find(info, *oid)?;
+    match (function, args) {
+        (BlockingFn::NextValue, _) => {
+            check_writable(info, "nextval")?;
+            values.next_value(node, sequence).await.map(Datum::Int)
+        }
+        (BlockingFn::SetValue, [Datum::Int(value), rest @ ..]) => {
+            check_writable(info, "setval")?;
+            let is_called = rest.first().and_then(Datum::as_bool).unwrap_or(true);
+            info.effects.mark_irreversible();
+            node.set_sequence(sequence, *value, is_called).await?;
+            values.record_set(sequence.id, is_called.then_some(*value));
+            Ok(Datum::Int(*value))
+        }
+        (BlockingFn::SequenceState, _) => {
+            let (last, is_called) = node.sequence_state(sequence).await?;
+            Ok(Datum::array(SqlType::Int8, vec![Datum::Int(last), Datum::Int(is_called.into())]))
+        }
+        _ => {
+            let undefined =
+                || undefined_error(&format!("currval of sequence \"{}\"", sequence.name));
+            values.current_value(sequence.id).map(Datum::Int).ok_or_else(undefined)
+        }
+    }
+}
+
+impl ExecCtx<'_> {
+    /// Allocates the values for `rows` rows that each draw once from all of `sequences`, with one
+    /// request for each sequence.
+    pub(super) async fn reserve_values(&self, mut sequences: Vec<u32>, rows: usize) -> Result<()> {
+        if sequences.len() * rows < 2 || self.info.env.txn.read_only {
+            return Ok(());
+        }
+        sequences.sort_unstable();
+        for calls in sequences.chunk_by(PartialEq::eq) {
+            // The call itself reports a relation that is not a sequence, or an exhausted one.
+            let Some(sequence) = calls.first().and_then(|oid| find(self.info, *oid).ok()) else {
+                continue;
+            };
+            let count = (calls.len() * rows) as u64;
+            match Box::pin(self.info.effects.sequences.reserve(&self.info.node, sequence, count))
+                .await
+            {
+                Err(error) if error.code != SqlState::SEQUENCE_LIMIT => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,111 @@
+//! The work of schema change jobs on a chunk of existing rows: writing their index entries, and
+//! validating new constraints. The caller has read the rows in the same serializable transaction.
+
+use std::collections::HashSet;
+
+use crdb_keys::Key;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+
+use super::foreign_key::{orphan_error, referencing_value, retain_orphans};
+use crate::catalog::TableDesc;
+use crate::catalog::elements::IndexState;
+use crate::encoding::IndexEntry;
+use crate::exec::ExecCtx;
+use crate::kv::Batch;
+use crate::plan::{IndexWriter, TableRules};
+
+/// Writes the entries of `rows` in the indexes that are being built.
+pub(crate) async fn backfill_indexes(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    rows: &[Row],
+) -> Result<()> {
+    for index in rules.indexes.iter().filter(|index| index.state == IndexState::WriteOnly) {
+        let mut entries = Vec::with_capacity(rows.len());
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            entries.extend(index.entry(ctx, row)?.map(|entry| (entry, row)));
+        }
+        entries.sort_by(|(a, _), (b, _)| a.key.cmp(&b.key));
+        check_unique(ctx, index, &entries).await?;
+        for (entry, _) in entries {
+            ctx.txn.put(entry.key, entry.value).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails if another row has the unique key of one of the `entries`. A statement may already have
+/// written the row's own entry.
+async fn check_unique(
+    ctx: &mut ExecCtx<'_>,
+    index: &IndexWriter,
+    entries: &[(IndexEntry, &Row)],
+) -> Result<()> {
+    let mut seen: HashSet<&Key> = HashSet::new();
+    if let Some((_, row)) = entries
+        .iter()
+        .find(|(entry, _)| entry.unique_part.as_ref().is_some_and(|it| !seen.insert(it)))
+    {
+        return Err(duplicate_error(ctx, index, row));
+    }
+    for chunk in entries.chunks(ctx.limits.lookup_keys.div_ceil(index.prefixes.len().max(1))) {
+        let rivals = chunk.iter().flat_map(|it| index.rival_keys(&it.0).map(move |key| (key, it)));
+        let rivals: Vec<_> = rivals.collect();
+        let mut batch = Batch::new();
+        rivals.iter().for_each(|(key, _)| batch.get(key.clone()));
+        if batch.is_empty() {
+            continue;
+        }
+        let mut reply = ctx.txn.read(batch).await?;
+        for (at, (key, (entry, row))) in rivals.into_iter().enumerate() {
+            if reply.value(at)?.is_some_and(|value| key != entry.key || value != entry.value) {
+                return Err(duplicate_error(ctx, index, row));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn duplicate_error(ctx: &ExecCtx<'_>, index: &IndexWriter, row: &[Datum]) -> SqlError {
+    SqlError::new(
+        SqlState::UNIQUE_VIOLATION,
+        format!("could not create unique index \"{}\"", index.name()),
+    )
+    .with_detail(format!("Key {} is duplicated.", index.format_key(ctx, row)))
+    .with_table(&index.layout.name)
+    .with_constraint(index.name())
+}
+
+/// Fails if one of `rows` violates a constraint that is being validated.
+pub(crate) async fn validate_rows(
+    ctx: &mut ExecCtx<'_>,
+    rules: &TableRules,
+    rows: &[Row],
+) -> Result<()> {
+    let TableDesc { name: table, elements, .. } = &*rules.table;
+    let is_pending =
+        |name: &str| elements.checks.iter().any(|it| it.name == name && it.validity().is_pending());
+    for (name, condition) in rules.checks.iter().filter(|(name, _)| is_pending(name)) {
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            if condition.eval(&ctx.eval(), row)?.as_bool() == Some(false) {
+                let message = format!(
+                    "check constraint \"{name}\" of relation \"{table}\" is violated by some row"
+                );
+                return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+                    .with_table(table)
+                    .with_constraint(name));
+            }
+        }
+    }
+    for key in rules.foreign_keys.iter().filter(|key| key.desc.validity().is_pending()) {
+        let values = rows.iter().filter_map(|row| referencing_value(ctx, key, row).transpose());
+        let mut values: Vec<Row> = values.collect::<Result<_>>()?;
+        retain_orphans(ctx, key, &mut values).await?;
+        if let Some(value) = values.first() {
+            return Err(orphan_error(ctx, key, value));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,125 @@
+//! A job while this node runs it: the claim, and checkpoints.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdb_keys::{Key, layout};
+use crdb_value::Result;
+
+use super::{Claim, JobRecord, JobStatus};
+use crate::kv::retry_error;
+use crate::node::SqlNode;
+
+/// A write of a job's record that goes with a catalog version.
+pub(crate) struct JobWrite {
+    pub(crate) key: Key,
+    /// The bytes that the record must have, or `None` for a new job.
+    pub(crate) expected: Option<Bytes>,
+    pub(crate) value: Bytes,
+}
+
+impl JobWrite {
+    pub(crate) fn create(record: &JobRecord) -> Self {
+        Self { key: layout::active_job_key(record.id), expected: None, value: record.to_bytes() }
+    }
+}
+
+/// A job that this node has claimed.
+pub(crate) struct ClaimedJob<'a> {
+    node: &'a SqlNode,
+    token: u64,
+    /// The record with the progress since the last checkpoint.
+    pub(crate) record: JobRecord,
+    /// The bytes of the last checkpoint.
+    stored: Bytes,
+    /// Whether the claim is given up at the first checkpoint, because a statement should not wait longer.
+    pub(crate) is_brief: bool,
+    /// The `lock_timeout` of the statement that runs the job, or zero for none.
+    pub(crate) lock_timeout: Duration,
+    /// Whether a wait has exceeded `lock_timeout`.
+    pub(crate) has_timed_out: bool,
+}
+
+impl SqlNode {
+    /// Whether any node may claim a job.
+    pub(crate) fn is_claimable(&self, job: &JobRecord) -> bool {
+        let timeout = crdb_keys::nanos(self.limits.job_claim_timeout);
+        let has_expired = job.modified_nanos.saturating_add(timeout) < self.clock.wall_nanos();
+        job.status() != JobStatus::Paused && (job.claim.is_none() || has_expired)
+    }
+
+    /// Claims a job under `token`, unless it is paused, archived or claimed by another runner.
+    pub(crate) async fn claim_job(&self, id: i64, token: u64) -> Result<Option<ClaimedJob<'_>>> {
+        let Some((mut record, Some(mut stored))) = self.read_job(id).await? else {
+            return Ok(None);
+        };
+        if record.claim.is_none_or(|claim| claim.token != token) {
+            if !self.is_claimable(&record) {
+                return Ok(None);
+            }
+            if !record.is_finished() {
+                record.claim = Some(Claim { node: self.node_id.get(), token });
+                let Some(claimed) = self.replace_job(&stored, &mut record).await? else {
+                    return Ok(None);
+                };
+                stored = claimed;
+            }
+        }
+        Ok(Some(ClaimedJob {
+            node: self,
+            token,
+            record,
+            stored,
+            is_brief: false,
+            lock_timeout: Duration::ZERO,
+            has_timed_out: false,
+        }))
+    }
+}
+
+impl ClaimedJob<'_> {
+    /// Stores the record, which renews the claim. Fails with 40001 if another writer has changed it.
+    pub(crate) async fn save(&mut self) -> Result<()> {
+        let saved = self.node.replace_job(&self.stored, &mut self.record).await?;
+        self.stored = saved.ok_or_else(|| retry_error("the job has changed"))?;
+        Ok(())
+    }
+
+    /// Stores the progress if that is due. Fails like [`Self::save`], and if the claim was given up.
+    pub(crate) async fn checkpoint(&mut self) -> Result<()> {
+        let interval = crdb_keys::nanos(self.node.limits.job_checkpoint_interval);
+        if self.node.clock.wall_nanos() < self.record.modified_nanos.saturating_add(interval) {
+            return Ok(());
+        }
+        if self.is_brief {
+            self.release().await?;
+            return Err(retry_error("the job continues in the background"));
+        }
+        self.save().await
+    }
+
+    /// Gives up the claim, so that any node can adopt the job at once.
+    pub(crate) async fn release(&mut self) -> Result<()> {
+        self.record.claim = None;
+        self.save().await
+    }
+
+    /// Reads the record again, and returns whether the claim still holds.
+    pub(crate) async fn reload(&mut self) -> Result<bool> {
+        let Some((record, Some(stored))) = self.node.read_job(self.record.id).await? else {
+            return Ok(false);
+        };
+        (self.record, self.stored) = (record, stored);
+        Ok(self.record.claim.is_some_and(|claim| claim.token == self.token))
+    }
+
+    /// Returns the write that replaces the last checkpoint with `record`.
+    pub(crate) fn write(&self, record: &JobRecord) -> JobWrite {
+        JobWrite { expected: Some(self.stored.clone()), ..JobWrite::create(record) }
+    }
+
+    /// Archives a job whose stored record is finished.
+    pub(crate) async fn archive(self) -> Result<()> {
+        self.node.archive_job(self.record.id, self.stored).await
+    }
+}

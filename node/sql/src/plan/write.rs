@@ -1,0 +1,168 @@
+//! The plans of INSERT, UPDATE and DELETE, with the indexes and constraints that they maintain.
+
+use std::sync::Arc;
+
+use super::{ApplyItem, IndexPlan, KeyLookup, QueryPlan, Scan};
+use crate::catalog::TableDesc;
+use crate::catalog::elements::{ForeignKey, IndexState, KeyAction};
+use crate::expr::Expr;
+
+/// The action for an inserted row whose key already exists.
+#[derive(Clone, Debug)]
+pub(crate) enum Conflict {
+    /// Fail with a unique violation.
+    Fail,
+    /// Replace the old row. Unless `whole` is set, columns that are not named keep their values.
+    Upsert { whole: bool },
+    /// Skip the new row.
+    DoNothing,
+    /// Update the old row. The expressions read the old row followed by the new row.
+    DoUpdate { sets: Vec<(usize, Expr)>, filter: Option<Expr> },
+}
+
+/// The plan of an INSERT or UPSERT.
+#[derive(Clone, Debug)]
+pub(crate) struct InsertPlan {
+    pub(crate) table: Arc<TableDesc>,
+    pub(crate) rules: WriteRules,
+    pub(crate) query: QueryPlan,
+    /// For each table column, the query column that supplies its value.
+    pub(crate) sources: Vec<Option<usize>>,
+    /// The defaults of the columns that the query does not supply.
+    pub(crate) defaults: Vec<Option<ColumnDefault>>,
+    pub(crate) conflict: Conflict,
+    /// Whether a conflict on the primary key is resolved by `conflict`.
+    pub(crate) resolves_primary_key: bool,
+    /// The unique indexes whose conflicts `conflict` resolves, as positions in the target's rules.
+    pub(crate) arbiters: Vec<usize>,
+    /// The RETURNING list, over the written row.
+    pub(crate) returning: Option<Vec<Expr>>,
+}
+
+/// The plan of an UPDATE.
+#[derive(Clone, Debug)]
+pub(crate) struct UpdatePlan {
+    pub(crate) table: Arc<TableDesc>,
+    pub(crate) rules: WriteRules,
+    /// Returns each row to update, followed by the other columns that the assignments read.
+    pub(crate) query: QueryPlan,
+    /// Each assigned column with its new value, over the query's row.
+    pub(crate) sets: Vec<(usize, Expr)>,
+    /// The RETURNING list, over the new row followed by the query's extra columns.
+    pub(crate) returning: Option<Vec<Expr>>,
+}
+
+/// The plan of a DELETE.
+#[derive(Clone, Debug)]
+pub(crate) struct DeletePlan {
+    pub(crate) table: Arc<TableDesc>,
+    pub(crate) rules: WriteRules,
+    /// Returns each row to delete in its leading columns.
+    pub(crate) query: QueryPlan,
+    pub(crate) returning: Option<Vec<Expr>>,
+}
+
+/// The default of a column.
+#[derive(Clone, Debug)]
+pub(crate) struct ColumnDefault {
+    /// The calls of blocking functions, such as `nextval`.
+    pub(crate) calls: Vec<ApplyItem>,
+    /// The value, over the results of `calls`.
+    pub(crate) value: Expr,
+}
+
+/// The rules of all tables that a statement can write.
+#[derive(Clone, Debug)]
+pub(crate) struct WriteRules {
+    pub(crate) target: TableRules,
+    /// The other tables that referential actions can write.
+    pub(crate) cascades: Vec<TableRules>,
+    /// Whether a referential action can write the target table.
+    pub(crate) reenters_target: bool,
+}
+
+impl WriteRules {
+    pub(crate) fn of(&self, table: u64) -> Option<&TableRules> {
+        [&self.target].into_iter().chain(&self.cascades).find(|it| it.table.id == table)
+    }
+}
+
+/// The indexes and constraints that a change of one table's rows involves.
+#[derive(Clone, Debug)]
+pub(crate) struct TableRules {
+    pub(crate) table: Arc<TableDesc>,
+    /// The CHECK constraints, sorted by name.
+    pub(crate) checks: Vec<(String, Expr)>,
+    /// The second layout of a rewrite, whose key must also accept new rows.
+    pub(crate) second_layout: Option<Arc<TableDesc>>,
+    pub(crate) indexes: Vec<IndexWriter>,
+    /// The table's own foreign keys.
+    pub(crate) foreign_keys: Vec<Arc<ForeignKeyPlan>>,
+    /// The foreign keys that reference the table.
+    pub(crate) references: Vec<Arc<Reference>>,
+}
+
+impl TableRules {
+    /// Whether a change of a row affects other keys, for which its old values are needed.
+    pub(crate) fn has_dependents(&self) -> bool {
+        !(self.indexes.is_empty() && self.foreign_keys.is_empty() && self.references.is_empty())
+    }
+}
+
+/// An index that writes maintain besides the primary one.
+#[derive(Clone, Debug)]
+pub(crate) struct IndexWriter {
+    /// The layout that the index belongs to: the table, or the second layout of its rewrite.
+    pub(crate) layout: Arc<TableDesc>,
+    /// The secondary index, or `None` for the primary index of a second layout.
+    pub(crate) index: Option<Arc<IndexPlan>>,
+    pub(crate) state: IndexState,
+    /// The prefixes under which a unique key can be.
+    pub(crate) prefixes: Vec<Vec<u8>>,
+}
+
+impl IndexWriter {
+    pub(crate) fn name(&self) -> &str {
+        self.index.as_ref().map_or(&self.layout.primary.name, |index| &index.layout.desc.name)
+    }
+
+    /// Whether the index is unique, and its key or predicate reads one of `columns`.
+    pub(crate) fn is_unique_over(&self, columns: &[usize]) -> bool {
+        let Some(index) = &self.index else {
+            return columns.iter().any(|column| self.layout.is_key_column(*column));
+        };
+        let mut read: Vec<usize> = index.layout.key.iter().map(|part| part.column).collect();
+        index.expressions.iter().chain(&index.predicate).for_each(|e| e.columns(&mut read));
+        index.layout.desc.unique && read.iter().any(|column| columns.contains(column))
+    }
+}
+
+/// A foreign key with the plans for finding rows on both of its sides.
+#[derive(Debug)]
+pub(crate) struct ForeignKeyPlan {
+    pub(crate) desc: ForeignKey,
+    pub(crate) parent: KeyProbe,
+    pub(crate) child: KeyProbe,
+}
+
+/// The plan for finding the rows of a table that have given values in some columns.
+#[derive(Debug)]
+pub(crate) struct KeyProbe {
+    pub(crate) columns: Vec<usize>,
+    /// A scan whose filter keeps the rows with values in slot 0.
+    pub(crate) scan: Scan,
+    /// The spans for the values, or `None` if no index starts with the columns.
+    pub(crate) lookup: Option<KeyLookup>,
+}
+
+/// A foreign key, as seen from the table that it references.
+#[derive(Debug)]
+pub(crate) struct Reference {
+    pub(crate) key: Arc<ForeignKeyPlan>,
+    pub(crate) on_delete: KeyAction,
+    pub(crate) on_update: KeyAction,
+    /// The plan for locking whole referencing rows, if an action changes them.
+    pub(crate) rows: Option<KeyProbe>,
+    /// The defaults of the referencing columns, for SET DEFAULT.
+    pub(crate) defaults: Vec<Option<ColumnDefault>>,
+}

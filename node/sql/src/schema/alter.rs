@@ -1,0 +1,285 @@
+//! The first step of CREATE INDEX, DROP INDEX and the changes of constraints: the descriptor gets the
+//! element in its initial state, and a job does the rest (`elements`).
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_settings::{Dialect, Version};
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::change::Decision;
+use super::ddl::wrong_kind_error;
+use super::table_edits::TableEdits;
+use super::wait::CatalogWait;
+use crate::activity::CancelFlag;
+use crate::analyze::{add_constraint, add_index, dependent_keys};
+use crate::catalog::elements::{IndexState, Validity};
+use crate::catalog::{DescState, TableDesc, TableName, undefined_index, undefined_table};
+use crate::context::SessionInfo;
+use crate::jobs::{Claim, JobKind, JobRecord, JobWrite};
+use crate::node::SqlNode;
+use crate::planted::PlantedSqlBug;
+
+/// A statement that may start a schema change job.
+pub(crate) struct SchemaStatement<'a> {
+    pub(crate) info: &'a SessionInfo,
+    pub(crate) text: &'a str,
+    /// The id for its job.
+    pub(crate) job: i64,
+    /// The token under which it claims the job.
+    pub(crate) token: u64,
+    pub(crate) lock_timeout: Duration,
+    pub(crate) cancel: &'a CancelFlag,
+}
+
+/// The element that a statement drops.
+#[derive(Clone, Copy)]
+pub(crate) enum ElementName<'a> {
+    Index(&'a str),
+    Constraint(&'a str),
+}
+
+fn undefined_constraint(table: &TableDesc, name: &str) -> SqlError {
+    SqlError::new(
+        SqlState::UNDEFINED_OBJECT,
+        format!("constraint \"{name}\" of relation \"{}\" does not exist", table.name),
+    )
+}
+
+impl SqlNode {
+    /// Applies `edit` to a table once it has no other job, and runs a job if the edit needs one. Returns the
+    /// notices.
+    pub(super) async fn alter_table(
+        self: &Arc<Self>,
+        statement: &SchemaStatement<'_>,
+        name: &TableName,
+        edit: &(dyn Fn(&mut TableEdits<'_>, &TableDesc) -> Result<()> + Sync),
+    ) -> Result<Vec<String>> {
+        self.require_version(Version::INDEXES, "indexes and constraints").await?;
+        self.finish_abandoned_job(name).await?;
+        let (((has_job, has_zones), mut notices), version) = self
+            .change_catalog(|snapshot, now| {
+                let table = match snapshot
+                    .table(name.database, &name.name)
+                    .filter(|it| it.state != DescState::Dropping)
+                {
+                    Some(table)
+                        if table.state == DescState::Offline || table.elements.job.is_some() =>
+                    {
+                        return Ok(Decision::Wait);
+                    }
+                    Some(table) => table,
+                    None if snapshot.sequence(name.database, &name.name).is_some() => {
+                        return Err(wrong_kind_error(name, "table"));
+                    }
+                    None => return Err(undefined_table(&name.shown)),
+                };
+                let mut edits = TableEdits::new(snapshot, now);
+                edit(&mut edits, table)?;
+                let Some(new) = edits.edited(table.id) else {
+                    return Ok(edits.decide((false, false)));
+                };
+                if new.has_offline_parent(snapshot) {
+                    return Ok(Decision::Wait);
+                }
+                let (has_job, is_revertible) =
+                    (new.elements.is_changing(), new.elements.has_additions());
+                let has_zones = new.elements.rewrite.is_some()
+                    || [table, new].iter().any(|it| !it.primary.partitioning.partitions.is_empty());
+                if has_job {
+                    let text =
+                        statement.text.chars().take(self.limits.statement_text_bytes).collect();
+                    let mut job = JobRecord::new(
+                        statement.job,
+                        JobKind::SchemaChange,
+                        text,
+                        &statement.info.env.user,
+                        now,
+                    );
+                    job.claim = Some(Claim { node: self.node_id.get(), token: statement.token });
+                    (job.table, job.is_revertible) = (table.id, is_revertible);
+                    edits.change.jobs.push(JobWrite::create(&job));
+                    edits.edit(table).elements.job = Some(job.id);
+                }
+                Ok(edits.decide((has_job, has_zones)))
+            })
+            .await?;
+        if has_zones {
+            self.announce_zones(version).await;
+        }
+        let mut version = version;
+        if has_job {
+            let job = self.follow_job(statement).await?;
+            notices.extend(job.notices);
+            version = job.catalog_version;
+        }
+        CatalogWait::new(version).run(self).await.map(|()| notices)
+    }
+
+    /// Returns the state in which a new index of `table` starts.
+    pub(super) fn first_index_state(&self, table: &TableDesc) -> IndexState {
+        match table.primary.partitioning.partitions.is_empty() {
+            _ if self.has_bug(PlantedSqlBug::SkipDeleteOnly) => IndexState::WriteOnly,
+            true => IndexState::DeleteOnly,
+            false => IndexState::Planned,
+        }
+    }
+
+    /// Runs CREATE INDEX, and returns the notices.
+    pub(crate) async fn create_index(
+        self: &Arc<Self>,
+        statement: &SchemaStatement<'_>,
+        name: &TableName,
+        create: &ast::CreateIndex,
+    ) -> Result<Vec<String>> {
+        let info = statement.info;
+        self.alter_table(statement, name, &|edits, table| {
+            let snapshot = edits.snapshot;
+            let exists = |name: &&ast::Ident| {
+                let mut tables = snapshot.tables_with_index(table.database, &name.value);
+                tables.any(|it| it.id == table.id || info.env.dialect == Dialect::PostgreSql)
+            };
+            if let Some(name) =
+                create.index.name.as_ref().filter(|name| create.if_not_exists && exists(name))
+            {
+                edits.notices.push(format!("relation \"{}\" already exists, skipping", name.value));
+                return Ok(());
+            }
+            add_index(
+                info,
+                snapshot,
+                edits.edit(table),
+                &create.index,
+                self.first_index_state(table),
+            )
+        })
+        .await
+    }
+
+    /// Runs one action of an ALTER TABLE, and returns the notices.
+    pub(crate) async fn alter_constraint(
+        self: &Arc<Self>,
+        statement: &SchemaStatement<'_>,
+        name: &TableName,
+        action: &ast::AlterTableAction,
+    ) -> Result<Vec<String>> {
+        self.alter_table(statement, name, &|edits, table| match action {
+            ast::AlterTableAction::AddConstraint { constraint, not_valid } => {
+                if *not_valid && matches!(**constraint, ast::TableConstraint::Index(_)) {
+                    return Err(SqlError::new(
+                        SqlState::FEATURE_NOT_SUPPORTED,
+                        "UNIQUE constraints cannot be marked NOT VALID",
+                    ));
+                }
+                let states = (
+                    self.first_index_state(table),
+                    if *not_valid { Validity::NotValid } else { Validity::Adding },
+                );
+                add_constraint(
+                    statement.info,
+                    edits.snapshot,
+                    edits.edit(table),
+                    constraint,
+                    states,
+                )
+            }
+            ast::AlterTableAction::DropConstraint { name, if_exists, behavior } => drop_element(
+                edits,
+                table,
+                ElementName::Constraint(&name.value),
+                *if_exists,
+                *behavior,
+            ),
+            ast::AlterTableAction::ValidateConstraint(name) => validate(edits, table, &name.value),
+        })
+        .await
+    }
+
+    /// Runs DROP INDEX for one index, and returns the notices.
+    pub(crate) async fn drop_index(
+        self: &Arc<Self>,
+        statement: &SchemaStatement<'_>,
+        table: &TableName,
+        index: ElementName<'_>,
+        drop: &ast::DropIndex,
+    ) -> Result<Vec<String>> {
+        self.alter_table(statement, table, &|edits, table| {
+            drop_element(edits, table, index, drop.if_exists, drop.behavior)
+        })
+        .await
+    }
+}
+
+fn validate(edits: &mut TableEdits<'_>, table: &TableDesc, name: &str) -> Result<()> {
+    let mut elements = table.elements.clone();
+    let checks = elements.checks.iter_mut().map(|it| (&it.name, &mut it.validity));
+    let mut all =
+        checks.chain(elements.foreign_keys.iter_mut().map(|it| (&it.name, &mut it.validity)));
+    match all.find(|(it, _)| *it == name) {
+        Some((_, validity)) if *validity == i32::from(Validity::NotValid) => {
+            *validity = Validity::Validating.into()
+        }
+        Some(_) => return Ok(()),
+        None if table.primary.name == name || table.elements.names().any(|it| it == name) => {
+            let message = format!(
+                "constraint \"{name}\" of relation \"{}\" is not a foreign key or check constraint",
+                table.name
+            );
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+        }
+        None => return Err(undefined_constraint(table, name)),
+    }
+    edits.edit(table).elements = elements;
+    Ok(())
+}
+
+fn drop_element(
+    edits: &mut TableEdits<'_>,
+    table: &TableDesc,
+    element: ElementName<'_>,
+    if_exists: bool,
+    behavior: ast::DropBehavior,
+) -> Result<()> {
+    let (ElementName::Index(name) | ElementName::Constraint(name)) = element;
+    let (is_index, cascade) =
+        (matches!(element, ElementName::Index(_)), behavior == ast::DropBehavior::Cascade);
+    if name == table.primary.name {
+        return Err(SqlError::unsupported("dropping a primary key")
+            .with_hint("Copy the rows into a new table."));
+    }
+    let index = table.elements.indexes.iter().find(|it| it.name == name);
+    match index {
+        Some(index) if is_index && index.is_constraint && !cascade => {
+            let constraint = format!("constraint {name} on table {}", table.name);
+            Err(SqlError::new(
+                SqlState::DEPENDENT_OBJECTS,
+                format!("cannot drop index {name} because {constraint} requires it"),
+            )
+            .with_hint(format!("You can drop {constraint} instead.")))
+        }
+        Some(index) if is_index || index.is_constraint => {
+            let (snapshot, new) = (edits.snapshot, edits.edit(table));
+            new.elements
+                .indexes
+                .iter_mut()
+                .filter(|it| it.id == index.id)
+                .for_each(|it| it.set_state(IndexState::DropWriteOnly));
+            let (keys, kind) =
+                (dependent_keys(snapshot, new), if is_index { "index" } else { "constraint" });
+            edits.drop_foreign_keys(&keys, &format!("{kind} {name}"), cascade)
+        }
+        None if !is_index && table.elements.names().any(|it| it == name) => {
+            let elements = &mut edits.edit(table).elements;
+            elements.checks.retain(|it| it.name != name);
+            elements.foreign_keys.retain(|it| it.name != name);
+            Ok(())
+        }
+        _ => {
+            let error =
+                if is_index { undefined_index(name) } else { undefined_constraint(table, name) };
+            edits.notices.push(format!("{}, skipping", error.message));
+            if if_exists { Ok(()) } else { Err(error) }
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! The pass of a schema change job over the existing rows of its table.
+//!
+//! Each chunk is one serializable transaction that reads rows, writes their new entries and validates
+//! new constraints. If a statement changes one of the rows at the same time, one of the two is ordered
+//! after the other or retried, so a backfill never writes the entry of an old or deleted row.
+
+use std::sync::Arc;
+
+use crdb_keys::{Key, Span, layout};
+use crdb_kv::TxnOptions;
+use crdb_proto::kv::TxnPriority;
+use crdb_value::{Result, Row, SqlState};
+
+use super::rekey::check_fits_key;
+use crate::activity::{CancelFlag, WriteFlag};
+use crate::analyze::job_rules;
+use crate::catalog::TableDesc;
+use crate::context::SessionInfo;
+use crate::encoding::RowDecoder;
+use crate::exec::{ExecCtx, StatementTxn, backfill_indexes, commit_statement, validate_rows};
+use crate::jobs::ClaimedJob;
+use crate::kv::{Batch, retry_error, sql};
+use crate::node::SqlNode;
+use crate::plan::TableRules;
+use crate::planted::PlantedSqlBug;
+
+/// The size of the next chunk, which adapts to conflicts.
+#[derive(Clone, Copy)]
+struct ChunkSize {
+    rows: u64,
+    /// The number of conflicts since the last chunk that committed.
+    conflicts: u32,
+}
+
+/// Returns the spans of a table's rows that its job has to process, in key order.
+fn spans_to_process(table: &TableDesc) -> Result<Vec<Span>> {
+    let layout = table.elements.rewrite.as_ref().map(|rewrite| rewrite.layout()).transpose()?;
+    let Some(layout) = layout.filter(|it| it.primary.id == table.primary.id) else {
+        return Ok(vec![layout::index_span(table.id, table.primary.id)]);
+    };
+    let (kept, mut removed) = (layout.declared_key_prefixes(), table.declared_key_prefixes());
+    removed.retain(|prefix| kept.binary_search(prefix).is_err());
+    Ok(removed.iter().map(|prefix| layout::prefix_span(prefix)).collect())
+}
+
+impl SqlNode {
+    /// Backfills the write-only indexes of a table and validates its new constraints, from the job's
+    /// checkpoint on.
+    pub(super) async fn process_rows(
+        self: &Arc<Self>,
+        job: &mut ClaimedJob<'_>,
+        table: &TableDesc,
+    ) -> Result<()> {
+        let activity = if table.elements.has_pending_constraints() {
+            "validating rows"
+        } else {
+            "backfilling"
+        };
+        let mut size = ChunkSize { rows: self.limits.backfill_rows, conflicts: 0 };
+        for span in spans_to_process(table)? {
+            while job.record.resume_key < span.end {
+                let rest = Span::new(
+                    job.record.resume_key.clone().max(span.start.clone()),
+                    span.end.clone(),
+                );
+                match Box::pin(self.process_chunk(job.record.id, table, &rest, size)).await {
+                    Ok((rows, next)) => {
+                        (job.record.done, job.record.resume_key) = (job.record.done + rows, next);
+                        activity.clone_into(&mut job.record.running_status);
+                        size = ChunkSize {
+                            rows: (size.rows * 2).min(self.limits.backfill_rows),
+                            conflicts: 0,
+                        };
+                    }
+                    Err(error) if error.retry.is_some() => {
+                        size =
+                            ChunkSize { rows: size.rows.div_ceil(4), conflicts: size.conflicts + 1 }
+                    }
+                    Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
+                        "waiting for a row that a transaction has locked"
+                            .clone_into(&mut job.record.running_status);
+                    }
+                    Err(error) => return Err(error),
+                }
+                if job.record.total == 0 && job.record.resume_key < span.end {
+                    job.record.total = self.estimate_keys(&span).await?.max(1);
+                }
+                job.checkpoint().await?;
+            }
+        }
+        // The planner needs statistics for the new index.
+        self.count_changed_rows(table, job.record.done);
+        Ok(())
+    }
+
+    /// Returns the number of live keys in the ranges that overlap a span.
+    async fn estimate_keys(&self, span: &Span) -> Result<u64> {
+        let ranges = crate::ranges::load(self, span, true).await?;
+        Ok(ranges
+            .iter()
+            .filter_map(|range| range.status.as_ref()?.stats)
+            .map(|stats| stats.live_count)
+            .sum())
+    }
+
+    /// Processes the first rows of `span` in one transaction. Returns their number and the next key.
+    async fn process_chunk(
+        self: &Arc<Self>,
+        job: i64,
+        table: &TableDesc,
+        span: &Span,
+        size: ChunkSize,
+    ) -> Result<(u64, Key)> {
+        let snapshot = self.catalog().pin().await?;
+        let current = snapshot.table_by_id(table.id).filter(|it| it.modified == table.modified);
+        let current = current.ok_or_else(|| retry_error("the table has changed"))?;
+        let info = SessionInfo::of_job(self, snapshot.data());
+        let (rules, uses) = job_rules(&info, &snapshot, current)?;
+        let pin = snapshot.pin_tables(job.unsigned_abs().into(), uses);
+        drop(snapshot);
+        // Statements win conflicts, until a hot row has made several attempts fail.
+        let insists = size.conflicts > self.limits.optimistic_tries;
+        let priority = if insists { TxnPriority::PriorityNormal } else { TxnPriority::PriorityLow };
+        let mut kv =
+            self.txns.begin(TxnOptions { priority, implicit: true, ..TxnOptions::default() });
+        kv.bind_deadline(pin.lease());
+        kv.set_lock_timeout(self.limits.job_lock_timeout);
+        let (cancel, write_flag) = (CancelFlag::new(), WriteFlag::default());
+        let mut txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
+        txn.locks_reads = insists;
+        let outcome = self
+            .run_chunk(
+                &mut ExecCtx::new(&info, &[], &cancel, &write_flag, txn),
+                &rules,
+                span,
+                size.rows,
+            )
+            .await;
+        if outcome.is_err() {
+            kv.rollback().await;
+        }
+        outcome
+    }
+
+    async fn run_chunk(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        rules: &TableRules,
+        span: &Span,
+        rows: u64,
+    ) -> Result<(u64, Key)> {
+        let (mut batch, mut rest) = (Batch::new(), Vec::new());
+        batch.scan(span, rows, self.limits.rekey_bytes, false);
+        let mut reply = match self.has_bug(PlantedSqlBug::BackfillRevivesRows) {
+            true => sql(self.kv.send(batch, None, None).await)?,
+            false => ctx.txn.read(batch).await?,
+        };
+        ctx.txn.locks_reads = false;
+        let wanted = vec![true; rules.table.columns.len()];
+        let decoder = RowDecoder::new(&rules.table, &wanted);
+        let mut rows: Vec<Row> = Vec::new();
+        for pair in reply.page(0)?.into_rows(&mut rest) {
+            ctx.yield_budget.spend().await?;
+            let row = decoder.decode(&pair.key, &pair.value)?;
+            rules.second_layout.iter().try_for_each(|layout| check_fits_key(layout, &row))?;
+            rows.push(row);
+        }
+        validate_rows(ctx, rules, &rows).await?;
+        backfill_indexes(ctx, rules, &rows).await?;
+        commit_statement(ctx, None, &[]).await?;
+        Ok((rows.len() as u64, rest.pop().map_or_else(|| span.end.clone(), |rest| rest.start)))
+    }
+}

@@ -1,0 +1,230 @@
+//! CREATE DATABASE, CREATE TABLE and ALTER DATABASE. None of them waits for a transaction.
+//!
+//! A transaction that wrote a table before a new foreign key referenced it does not know that key. A new
+//! table with such a key therefore starts in the state `Creating`. Until those transactions have ended,
+//! statements that write the new table wait.
+
+use std::collections::BTreeMap;
+
+use crdb_settings::Version;
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::change::{Change, Decision, mark_table};
+use super::rekey::implicit_notice;
+use super::wait::{CatalogWait, waiting_error};
+use crate::activity::format_id;
+use crate::catalog::{
+    CatalogData, DatabaseDesc, DescState, NewTable, ROOT, Snapshot, TableDesc, duplicate_relation,
+};
+use crate::node::SqlNode;
+
+impl TableDesc {
+    /// Lists the other tables that this one references.
+    pub(super) fn parents(&self) -> impl Iterator<Item = u64> {
+        self.elements.foreign_keys.iter().map(|key| key.parent).filter(|id| *id != self.id)
+    }
+
+    /// Whether a table that this one references is being truncated or rewritten offline.
+    pub(super) fn has_offline_parent(&self, catalog: &CatalogData) -> bool {
+        self.parents()
+            .filter_map(|id| catalog.table_by_id(id))
+            .any(|it| it.state == DescState::Offline)
+    }
+}
+
+impl Change {
+    /// Gives a new table and its sequences their ids, and stores the sequences.
+    fn number_table(&mut self, new: NewTable, snapshot: &Snapshot, now: u64) -> TableDesc {
+        let state = if new.desc.parents().next().is_some() {
+            DescState::Creating
+        } else {
+            DescState::Public
+        };
+        let mut desc =
+            TableDesc { id: self.take_id(), ..mark_table(&new.desc, state, snapshot, now) };
+        for key in
+            desc.elements.foreign_keys.iter_mut().filter(|key| key.parent == NewTable::OWN_ID)
+        {
+            key.parent = desc.id;
+        }
+        for mut sequence in new.sequences {
+            sequence.id = self.take_id();
+            if let Some(owner) = &mut sequence.owner {
+                owner.table = desc.id;
+                desc.columns
+                    .iter_mut()
+                    .filter(|it| it.id == owner.column)
+                    .for_each(|it| it.sequences.push(sequence.id));
+            }
+            self.put_sequence(snapshot, sequence);
+        }
+        self.assign_oids(&mut desc);
+        self.set_name(desc.database, &desc.name, Some(desc.id));
+        desc
+    }
+}
+
+impl SqlNode {
+    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it.
+    pub(crate) async fn create_database(&self, name: &str, if_not_exists: bool) -> Result<bool> {
+        let (created, version) = self
+            .change_catalog(|snapshot, now| {
+                if let Some(found) = snapshot.database_in_any_state(name) {
+                    return match (found.state, if_not_exists) {
+                        (DescState::Public, true) => Ok(Decision::Done(false)),
+                        (DescState::Public, false) => Err(SqlError::new(
+                            SqlState::DUPLICATE_DATABASE,
+                            format!("database \"{name}\" already exists"),
+                        )),
+                        _ => Ok(Decision::Wait),
+                    };
+                }
+                let mut change = Change::new(snapshot);
+                let desc = DatabaseDesc {
+                    id: change.take_id(),
+                    name: name.to_owned(),
+                    defaults: BTreeMap::new(),
+                    state: DescState::Public,
+                    modified: snapshot.version() + 1,
+                    modified_nanos: now,
+                };
+                change.set_name(ROOT, name, Some(desc.id));
+                change.put_database(&desc);
+                Ok(Decision::Publish(change, true))
+            })
+            .await?;
+        CatalogWait::new(version).run(self).await?;
+        Ok(created)
+    }
+
+    /// Edits the defaults of session variables in a database.
+    pub(crate) async fn alter_database_defaults(
+        &self,
+        name: &str,
+        edit: impl Fn(&mut BTreeMap<String, String>),
+    ) -> Result<()> {
+        self.require_version(Version::INDEXES, "defaults of a database").await?;
+        let ((), version) = self
+            .change_catalog(|snapshot, now| {
+                let missing = || {
+                    SqlError::new(
+                        SqlState::INVALID_CATALOG_NAME,
+                        format!("database \"{name}\" does not exist"),
+                    )
+                };
+                let mut database =
+                    DatabaseDesc::clone(snapshot.database(name).ok_or_else(missing)?);
+                edit(&mut database.defaults);
+                let mut change = Change::new(snapshot);
+                change.put_database(&DatabaseDesc {
+                    modified: snapshot.version() + 1,
+                    modified_nanos: now,
+                    ..database
+                });
+                Ok(Decision::Publish(change, ()))
+            })
+            .await?;
+        CatalogWait::new(version).run(self).await
+    }
+
+    /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog version.
+    pub(crate) async fn create_table(
+        &self,
+        analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
+        if_not_exists: bool,
+    ) -> Result<Vec<String>> {
+        let draft = analyze(&*self.catalog().pin().await?)?;
+        if draft.desc.needs_indexes_version() || !draft.sequences.is_empty() {
+            self.require_version(Version::INDEXES, "indexes, constraints and sequences").await?;
+        }
+        let TableDesc { database, name, primary, .. } = &draft.desc;
+        let partitioned = !primary.partitioning.partitions.is_empty();
+        let placement = if partitioned { Some(self.placement().await?) } else { None };
+        let ((notices, creating), version) = self
+            .change_catalog(|snapshot, now| {
+                if snapshot.table(*database, name).is_some_and(|it| it.state == DescState::Dropping)
+                {
+                    return Ok(Decision::Wait);
+                }
+                if snapshot.has_relation(*database, name) {
+                    let skipped =
+                        (vec![format!("relation \"{name}\" already exists, skipping")], None);
+                    return if if_not_exists {
+                        Ok(Decision::Done(skipped))
+                    } else {
+                        Err(duplicate_relation(name))
+                    };
+                }
+                let new = analyze(snapshot)?;
+                if new.desc.has_offline_parent(snapshot) {
+                    return Ok(Decision::Wait);
+                }
+                let mut change = Change::new(snapshot);
+                let mut desc = change.number_table(new, snapshot, now);
+                let mut notices = Vec::from_iter(implicit_notice(&desc));
+                if let Some(placement) = &placement {
+                    notices.extend(placement.apply(snapshot, &mut desc, &mut change));
+                }
+                change.put_table(&desc);
+                Ok(Decision::Publish(
+                    change,
+                    (notices, (desc.state == DescState::Creating).then_some(desc.id)),
+                ))
+            })
+            .await?;
+        if partitioned {
+            self.announce_zones(version).await;
+        }
+        CatalogWait::new(version).run(self).await?;
+        if let Some(table) = creating {
+            self.try_finish_creation(table).await?;
+        }
+        Ok(notices)
+    }
+
+    /// Makes a table in the state `Creating` public if nothing prevents that, and otherwise describes the
+    /// transactions that do.
+    pub(super) async fn try_finish_creation(&self, id: u64) -> Result<Vec<String>> {
+        let catalog = self.catalog().pin().await?.data();
+        let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
+        else {
+            return Ok(Vec::new());
+        };
+        let blockers =
+            CatalogWait::new(table.modified).writers_of(table.parents()).blockers(self).await?;
+        if blockers.is_empty() {
+            self.change_catalog(|snapshot, _| {
+                let Some(table) =
+                    snapshot.table_by_id(id).filter(|it| it.state == DescState::Creating)
+                else {
+                    return Ok(Decision::Done(()));
+                };
+                let mut change = Change::new(snapshot);
+                change
+                    .put_table(&TableDesc { state: DescState::Public, ..TableDesc::clone(table) });
+                Ok(Decision::Publish(change, ()))
+            })
+            .await?;
+        }
+        Ok(blockers)
+    }
+
+    /// Waits until `session` may write a table in the state `Creating`. Its own transaction does not count,
+    /// because its checks see its own writes.
+    pub(crate) async fn wait_for_creation(&self, table: u64, session: u128) -> Result<()> {
+        let (started, own) = (self.clock.wall_nanos(), format_id(session));
+        loop {
+            let mut blockers = self.try_finish_creation(table).await?;
+            blockers.retain(|blocker| !blocker.contains(&own));
+            if blockers.is_empty() {
+                return Ok(());
+            }
+            if self.catalog().elapsed_since(started) > self.limits.schema_change_wait {
+                return Err(waiting_error(&blockers).with_detail(
+                    "They wrote a referenced table before the new table was created.",
+                ));
+            }
+            self.catalog().pause(started).await;
+        }
+    }
+}

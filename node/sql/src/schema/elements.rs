@@ -1,0 +1,192 @@
+//! The steps of a schema change job. The table's descriptor holds its state, so any node can run the
+//! next step.
+//!
+//! ```text
+//! add an index   planned ─ place ─▶ delete-only ─▶ write-only ─ backfill ─▶ public
+//!                   └──── failure ───────┴──────────────┴─▶ as in a drop
+//! drop an index  write-only ─▶ delete-only ─▶ removed; a job deletes its keys
+//! constraint     adding ─ validate ─▶ valid
+//! ```
+//!
+//! Invariants:
+//! 1. Before a step, no transaction writes the table at an older version. So a statement that adds an
+//!    entry never runs beside one that would not delete it.
+//! 2. Before the first step of a drop, no transaction even reads it at an older version.
+//! 3. A backfill or validation starts only when all writers maintain the new element.
+
+use std::sync::Arc;
+
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::change::{Change, Decision, mark_table};
+use super::wait::{CatalogWait, waiting_error};
+use crate::catalog::elements::{IndexState, SecondaryIndex, Validity};
+use crate::catalog::{CatalogData, DescState, Retained, Snapshot, TableDesc, ZoneObject};
+use crate::jobs::{ClaimedJob, JobStatus};
+use crate::node::SqlNode;
+
+impl IndexState {
+    /// Returns the state after a step, or `None` if the step removes the index.
+    pub(super) fn after_step(self, reverts: bool) -> Option<Self> {
+        match self {
+            // No statement has added an entry yet.
+            Self::Planned | Self::DeleteOnly if reverts => None,
+            Self::WriteOnly if reverts => Some(Self::DropDeleteOnly),
+            state => state.next(),
+        }
+    }
+}
+
+impl Validity {
+    /// Returns the state after a step, or `None` if the step removes the constraint.
+    fn after_step(self, reverts: bool) -> Option<Self> {
+        match self {
+            Self::Adding if reverts => None,
+            Self::Validating if reverts => Some(Self::NotValid),
+            Self::Adding | Self::Validating => Some(Self::Valid),
+            other => Some(other),
+        }
+    }
+}
+
+impl Change {
+    /// Moves the indexes and constraints of `table` to their next states.
+    fn step_elements(&mut self, snapshot: &Snapshot, table: &mut TableDesc, reverts: bool) {
+        let elements = &mut table.elements;
+        elements.checks.retain_mut(|it| {
+            it.validity().after_step(reverts).map(|next| it.set_validity(next)).is_some()
+        });
+        elements.foreign_keys.retain_mut(|it| {
+            it.validity().after_step(reverts).map(|next| it.set_validity(next)).is_some()
+        });
+        let is_removed = |it: &mut SecondaryIndex| {
+            it.state().after_step(reverts).map(|next| it.set_state(next)).is_none()
+        };
+        for index in elements.indexes.extract_if(.., is_removed).collect::<Vec<_>>() {
+            let mut keys = table.clone();
+            keys.primary.id = Retained::NO_PRIMARY_INDEX;
+            keys.elements.indexes = vec![index.clone()];
+            self.drop_zone(
+                snapshot,
+                ZoneObject::SecondaryIndex(Arc::new(keys.clone()), index.subzone).path().id(),
+            );
+            if index.state() == IndexState::DropDeleteOnly {
+                self.retain_partitions(snapshot, (&keys, &snapshot.zones), table, 0);
+                self.drop_rows(table.id, Some(index.id));
+            }
+        }
+    }
+}
+
+impl SqlNode {
+    /// Does the work of a schema change's current state, and publishes the next state.
+    pub(super) async fn step_schema_change(
+        self: &Arc<Self>,
+        job: &mut ClaimedJob<'_>,
+    ) -> Result<()> {
+        self.catalog().adopt_latest().await?;
+        let catalog = self.catalog().pin().await?.data();
+        let is_own = |it: &&Arc<TableDesc>| {
+            it.state != DescState::Dropping && it.elements.job == Some(job.record.id)
+        };
+        let Some(table) = catalog.table_by_id(job.record.table).filter(is_own) else {
+            job.record.revert(&SqlError::new(
+                SqlState::UNDEFINED_TABLE,
+                "the table was dropped during the schema change",
+            ));
+            job.record.finish();
+            return job.save().await;
+        };
+        let reverts = job.record.status() == JobStatus::Reverting && table.elements.has_additions();
+        if !reverts {
+            self.do_step_work(job, &catalog, table).await?;
+        }
+        let switches = !reverts
+            && table
+                .elements
+                .rewrite
+                .as_ref()
+                .is_some_and(|it| it.repartitions && it.state() == IndexState::WriteOnly);
+        let placement = if switches { Some(self.placement().await?) } else { None };
+        let ((), version) = self
+            .change_catalog(|snapshot, now| {
+                let Some(table) =
+                    snapshot.table_by_id(table.id).filter(|it| it.modified == table.modified)
+                else {
+                    return Ok(Decision::Done(()));
+                };
+                let (mut change, mut record) = (Change::new(snapshot), job.record.clone());
+                let mut new = mark_table(table, table.state, snapshot, now);
+                change.step_elements(snapshot, &mut new, reverts);
+                record.notices.extend(change.step_rewrite(
+                    snapshot,
+                    &mut new,
+                    reverts,
+                    placement.as_ref(),
+                )?);
+                (record.modified_nanos, record.catalog_version) = (now, new.modified);
+                record.is_revertible &= new.elements.has_additions();
+                record.resume_key.clear();
+                record.running_status.clear();
+                if !new.elements.is_changing() {
+                    new.elements.job = None;
+                    record.finish();
+                }
+                change.put_table(&new);
+                change.jobs.push(job.write(&record));
+                Ok(Decision::Publish(change, ()))
+            })
+            .await?;
+        if switches {
+            self.announce_zones(version).await;
+        }
+        Ok(())
+    }
+
+    async fn do_step_work(
+        self: &Arc<Self>,
+        job: &mut ClaimedJob<'_>,
+        catalog: &CatalogData,
+        table: &Arc<TableDesc>,
+    ) -> Result<()> {
+        let has_state = |state| table.elements.states().any(|it| it == state);
+        if has_state(IndexState::Planned) {
+            return self.place_new_indexes(job, catalog, table).await;
+        }
+        let keys = table.elements.foreign_keys.iter().filter(|key| key.validity().is_pending());
+        let wait = CatalogWait::new(table.modified)
+            .writers_of(keys.map(|key| key.parent).chain([table.id]))
+            .users_of(has_state(IndexState::DropWriteOnly).then_some(table.id));
+        self.wait_in_job(job, wait).await?;
+        if has_state(IndexState::WriteOnly) || table.elements.has_pending_constraints() {
+            self.process_rows(job, table).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits for transactions without a time limit, other than the statement's `lock_timeout`. The job's
+    /// status names them.
+    pub(super) async fn wait_in_job(
+        &self,
+        job: &mut ClaimedJob<'_>,
+        mut wait: CatalogWait,
+    ) -> Result<()> {
+        let started = self.clock.wall_nanos();
+        loop {
+            let blockers = wait.blockers(self).await?;
+            if blockers.is_empty() {
+                return Ok(());
+            }
+            job.has_timed_out |= !job.lock_timeout.is_zero()
+                && self.catalog().elapsed_since(started) > job.lock_timeout;
+            if job.has_timed_out {
+                return Err(
+                    waiting_error(&blockers).with_detail("The wait has exceeded lock_timeout.")
+                );
+            }
+            job.record.running_status = format!("waiting for {}", blockers.join(", "));
+            job.checkpoint().await?;
+            self.pause_job(started).await;
+        }
+    }
+}

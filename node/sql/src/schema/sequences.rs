@@ -1,0 +1,161 @@
+//! CREATE, ALTER and DROP SEQUENCE.
+
+use crdb_keys::layout;
+use crdb_settings::Version;
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
+
+use super::change::{Change, Decision};
+use super::ddl::wrong_kind_error;
+use super::table_edits::TableEdits;
+use super::wait::CatalogWait;
+use crate::analyze::{apply_options, new_sequence};
+use crate::catalog::{
+    DescState, SequenceDesc, Snapshot, TableName, duplicate_relation, undefined_table,
+};
+use crate::context::SessionInfo;
+use crate::node::SqlNode;
+
+impl Change {
+    pub(super) fn put_sequence(&mut self, snapshot: &Snapshot, sequence: SequenceDesc) {
+        let sequence = SequenceDesc { modified: snapshot.version() + 1, ..sequence };
+        self.set_name(sequence.database, &sequence.name, Some(sequence.id));
+        self.writes.push((layout::descriptor_key(sequence.id), Some(sequence.encode_descriptor())));
+    }
+}
+
+fn find<'a>(snapshot: &'a Snapshot, name: &TableName) -> Result<Option<&'a SequenceDesc>> {
+    match snapshot.table(name.database, &name.name) {
+        Some(table) if table.state != DescState::Dropping => {
+            Err(wrong_kind_error(name, "sequence"))
+        }
+        _ => Ok(snapshot.sequence(name.database, &name.name).map(|it| &**it)),
+    }
+}
+
+impl SqlNode {
+    /// Runs CREATE SEQUENCE, and returns the notices.
+    pub(crate) async fn create_sequence(
+        &self,
+        info: &SessionInfo,
+        name: &TableName,
+        create: &ast::CreateSequence,
+    ) -> Result<Vec<String>> {
+        self.require_version(Version::INDEXES, "sequences").await?;
+        let (notices, version) = self
+            .change_catalog(|snapshot, _| {
+                if snapshot.databases().all(|it| it.id != name.database) {
+                    return Err(SqlError::new(
+                        SqlState::INVALID_CATALOG_NAME,
+                        "the database was dropped meanwhile",
+                    ));
+                }
+                if snapshot.has_relation(name.database, &name.name) {
+                    let skipped =
+                        vec![format!("relation \"{}\" already exists, skipping", name.name)];
+                    return if create.if_not_exists {
+                        Ok(Decision::Done(skipped))
+                    } else {
+                        Err(duplicate_relation(&name.name))
+                    };
+                }
+                let sequence = new_sequence(
+                    info,
+                    snapshot,
+                    (name.database, &name.name),
+                    SqlType::Int8,
+                    &create.options,
+                )?;
+                let mut change = Change::new(snapshot);
+                let id = change.take_id();
+                change.put_sequence(snapshot, SequenceDesc { id, ..sequence });
+                Ok(Decision::Publish(change, Vec::new()))
+            })
+            .await?;
+        CatalogWait::new(version).run(self).await.map(|()| notices)
+    }
+
+    /// Runs ALTER SEQUENCE.
+    pub(crate) async fn alter_sequence(
+        &self,
+        info: &SessionInfo,
+        name: &TableName,
+        options: &ast::SequenceOptions,
+    ) -> Result<()> {
+        let catalog = self.catalog().pin().await?;
+        let before = find(&catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?.clone();
+        drop(catalog);
+        let (last, is_called) = self.sequence_state(&before).await?;
+        let (new, version) = self
+            .change_catalog(|snapshot, _| {
+                let old = find(snapshot, name)?.ok_or_else(|| undefined_table(&name.shown))?;
+                let new = apply_options(info, snapshot, old, options)?;
+                let owner = old.owner.and_then(|it| {
+                    snapshot
+                        .table_by_id(it.table)?
+                        .columns
+                        .iter()
+                        .find(|column| column.id == it.column)
+                });
+                if new.owner != old.owner
+                    && owner
+                        .is_some_and(|it| it.identity.is_some() && it.sequences.contains(&old.id))
+                {
+                    return Err(SqlError::new(
+                        SqlState::FEATURE_NOT_SUPPORTED,
+                        "cannot change ownership of identity sequence",
+                    ));
+                }
+                if options.restart.is_none() && !new.contains(last.into()) {
+                    let message = format!(
+                        "the current value ({last}) is outside of the new bounds ({}..{})",
+                        new.min, new.max
+                    );
+                    return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+                        .with_hint("Add RESTART."));
+                }
+                let mut change = Change::new(snapshot);
+                change.put_sequence(snapshot, new.clone());
+                Ok(Decision::Publish(change, new))
+            })
+            .await?;
+        CatalogWait::new(version).run(self).await?;
+        match options.restart {
+            Some(value) => self.set_sequence(&new, value.unwrap_or(new.start), false).await,
+            // The counter stands one increment before the first value.
+            None if !is_called && new.increment != before.increment => {
+                self.set_sequence(&new, last, false).await
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Runs DROP SEQUENCE, and returns the notices.
+    pub(crate) async fn drop_sequences(
+        &self,
+        names: &[TableName],
+        if_exists: bool,
+        cascade: bool,
+    ) -> Result<Vec<String>> {
+        self.has_version(Version::INDEXES).await?;
+        let (((), notices), version) = self
+            .change_catalog(|snapshot, now| {
+                let mut edits = TableEdits::new(snapshot, now);
+                for (at, name) in names.iter().enumerate() {
+                    let missing = format!("sequence \"{}\" does not exist", name.shown);
+                    match find(snapshot, name)? {
+                        _ if names
+                            .iter()
+                            .take(at)
+                            .any(|it| (it.database, &it.name) == (name.database, &name.name)) => {}
+                        Some(sequence) => edits.drop_sequences(&[sequence], cascade)?,
+                        None if if_exists => edits.notices.push(format!("{missing}, skipping")),
+                        None => return Err(SqlError::new(SqlState::UNDEFINED_TABLE, missing)),
+                    }
+                }
+                Ok(edits.decide(()))
+            })
+            .await?;
+        CatalogWait::new(version).run(self).await.map(|()| notices)
+    }
+}

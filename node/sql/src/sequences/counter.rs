@@ -1,0 +1,186 @@
+//! The operations on a sequence's counter. None of them is part of a transaction.
+
+use bytes::Bytes;
+use crdb_kv::SendError;
+use crdb_value::{Result, SqlError, SqlState};
+
+use crate::catalog::SequenceDesc;
+use crate::kv::{Batch, sql, to_sql_error};
+use crate::node::SqlNode;
+
+/// Consecutive values of one sequence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Run {
+    pub(super) first: i64,
+    pub(super) step: i64,
+    pub(super) count: u64,
+}
+
+impl Run {
+    /// Removes and returns up to `count` leading values.
+    pub(super) fn take(&mut self, count: u64) -> Self {
+        let taken = Self { count: count.min(self.count), ..*self };
+        (self.first, self.count) = (taken.end(), self.count - taken.count);
+        taken
+    }
+
+    /// Returns the value after the last one, which wraps around at the end of the type.
+    pub(super) fn end(self) -> i64 {
+        self.first.wrapping_add(self.step.wrapping_mul(self.count.cast_signed()))
+    }
+}
+
+impl SequenceDesc {
+    /// Returns those of the `count` values after `last` that are within the bounds, if any.
+    fn run_after(&self, last: i128, count: u64) -> Option<Run> {
+        let step = i128::from(self.increment);
+        let first = i64::try_from(last + step).ok().filter(|it| self.contains((*it).into()))?;
+        let available = (i128::from(self.last_bound()) - i128::from(first)) / step + 1;
+        Some(Run {
+            first,
+            step: self.increment,
+            count: u64::try_from(available).unwrap_or(count).min(count),
+        })
+    }
+
+    /// The bound that the values approach.
+    fn last_bound(&self) -> i64 {
+        if self.increment > 0 { self.max } else { self.min }
+    }
+
+    /// Encodes the counter for a last value.
+    fn counter_for(&self, last: i128) -> Result<Bytes> {
+        let counter = i64::try_from(last - self.origin()).map_err(|_| {
+            let message = format!(
+                "sequence \"{}\" cannot move more than 2^63 from its first start value",
+                self.name
+            );
+            SqlError::new(SqlState::SEQUENCE_LIMIT, message)
+        })?;
+        Ok(counter.to_string().into())
+    }
+
+    fn exhausted_error(&self) -> SqlError {
+        let bound = if self.increment > 0 { "maximum" } else { "minimum" };
+        let message = format!(
+            "nextval: reached {bound} value of sequence \"{}\" ({})",
+            self.name,
+            self.last_bound()
+        );
+        SqlError::new(SqlState::SEQUENCE_LIMIT, message)
+    }
+}
+
+fn decode_counter(stored: Option<&[u8]>) -> Result<i128> {
+    let Some(stored) = stored else { return Ok(0) };
+    let counter = std::str::from_utf8(stored).ok().and_then(|text| text.parse().ok());
+    counter.ok_or_else(|| {
+        SqlError::new(SqlState::DATA_CORRUPTED, "the counter of a sequence is damaged")
+    })
+}
+
+impl SqlNode {
+    /// Allocates between one and `count` values. A request with an unknown outcome is sent again,
+    /// which can only leave a gap.
+    pub(super) async fn allocate_values(&self, sequence: &SequenceDesc, count: u64) -> Result<Run> {
+        let count = count.min(i64::MAX.unsigned_abs() / sequence.increment.unsigned_abs()).max(1);
+        let delta = sequence.increment.saturating_mul(count.cast_signed());
+        let mut sends = 0;
+        loop {
+            let mut batch = Batch::new();
+            batch.increment(sequence.counter_key(), delta);
+            sends += 1;
+            match self.kv.send(batch, None, None).await {
+                Ok(mut reply) => {
+                    let last =
+                        sequence.origin() + i128::from(reply.counter(0)?) - i128::from(delta);
+                    match sequence.run_after(last, count) {
+                        Some(run) => return Ok(run),
+                        None => break,
+                    }
+                }
+                Err(SendError::Ambiguous { .. }) if sends < self.limits.schema_change_sends => {}
+                // The counter would overflow.
+                Err(SendError::Invalid { .. }) => break,
+                Err(error) => return Err(counter_error(error)),
+            }
+        }
+        self.allocate_at_bound(sequence).await
+    }
+
+    /// Allocates one value by compare-and-set, and starts the next cycle if the sequence has none left.
+    async fn allocate_at_bound(&self, sequence: &SequenceDesc) -> Result<Run> {
+        let mut batch = Batch::new();
+        batch.get(sequence.counter_key());
+        let mut stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+        loop {
+            let last = sequence.origin() + decode_counter(stored.as_deref())?;
+            let first = match sequence.run_after(last, 1) {
+                Some(run) => run.first,
+                None if !sequence.cycle => return Err(sequence.exhausted_error()),
+                None if sequence.increment > 0 => sequence.min,
+                None => sequence.max,
+            };
+            let mut batch = Batch::new();
+            batch.conditional_put(
+                sequence.counter_key(),
+                sequence.counter_for(first.into())?,
+                stored,
+            );
+            match self.kv.send(batch, None, None).await {
+                Ok(_) => return Ok(Run { first, step: sequence.increment, count: 1 }),
+                Err(SendError::ConditionFailed { actual, .. }) => stored = actual.map(Bytes::from),
+                Err(error) => return Err(counter_error(error)),
+            }
+        }
+    }
+
+    /// Sets the last value of a sequence. Unless it `is_called`, the next `nextval` returns it.
+    pub(crate) async fn set_sequence(
+        &self,
+        sequence: &SequenceDesc,
+        value: i64,
+        is_called: bool,
+    ) -> Result<()> {
+        if !sequence.contains(value.into()) {
+            let SequenceDesc { name, min, max, .. } = sequence;
+            let message = format!(
+                "setval: value {value} is out of bounds for sequence \"{name}\" ({min}..{max})"
+            );
+            return Err(SqlError::new(SqlState("22003"), message));
+        }
+        let before = sequence.counter_for(i128::from(value) - i128::from(sequence.increment))?;
+        let counter = if is_called { sequence.counter_for(value.into())? } else { before.clone() };
+        let mut batch = Batch::new();
+        batch.put(sequence.counter_key(), counter);
+        batch.put(sequence.restart_key(), before);
+        sql(self.kv.send(batch, None, None).await).map(drop)
+    }
+
+    /// Reads the `last_value` and `is_called` of a sequence.
+    pub(crate) async fn sequence_state(&self, sequence: &SequenceDesc) -> Result<(i64, bool)> {
+        let mut batch = Batch::new();
+        batch.get(sequence.counter_key());
+        batch.get(sequence.restart_key());
+        let mut reply = sql(self.kv.send(batch, None, None).await)?;
+        let counter = decode_counter(reply.value(0)?.as_deref())?;
+        let is_called = counter != decode_counter(reply.value(1)?.as_deref())?;
+        let step = i128::from(sequence.increment);
+        let mut last = sequence.origin() + counter + if is_called { 0 } else { step };
+        // Failed calls have moved the counter past the bound.
+        let excess = (last - i128::from(sequence.last_bound())) * step.signum();
+        if excess > 0 {
+            last -= (excess + step.abs() - 1) / step.abs() * step;
+        }
+        Ok((i64::try_from(last).unwrap_or(sequence.last_bound()), is_called))
+    }
+}
+
+/// Converts a failure to allocate values. The caller's transaction has not committed, whatever
+/// happened to the counter.
+fn counter_error(error: SendError) -> SqlError {
+    match error {
+        SendError::Ambiguous { message } => to_sql_error(SendError::Unavailable { message }),
+        error => to_sql_error(error),
+    }
+}

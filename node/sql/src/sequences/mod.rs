@@ -1,0 +1,11 @@
+//! The values of sequences: their counters in the KV layer, and what a session has drawn from them.
+//!
+//! Invariants:
+//! 1. Unless a sequence cycles or is set back, no value is returned to a client twice.
+//! 2. An automatic retry draws the values of the failed attempt again, so that a replayed statement
+//!    returns what the client has already seen. Values that it leaves over are discarded.
+
+mod counter;
+mod session;
+
+pub(crate) use session::SessionSequences;

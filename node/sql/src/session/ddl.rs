@@ -1,0 +1,365 @@
+//! The statements that change the schema: name resolution, and their results.
+
+use std::sync::Arc;
+
+use crdb_settings::Version;
+use crdb_sqlfront::ast::{DropBehavior, SetValue, Statement};
+use crdb_sqlfront::{Parsed, ast};
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::utility::{tagged, unsupported_statement};
+use super::{CancelFlag, ExecResult, Notice, Session, literal_text};
+use crate::analyze::{apply_partitioning, new_table, table_name, user_table, with_primary_key};
+use crate::catalog::{TableDesc, TableName, undefined_index};
+use crate::expr::Vars;
+use crate::schema::{ElementName, SchemaStatement};
+
+pub(super) fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
+    ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
+}
+
+/// The text and the cancel flag of a running statement.
+#[derive(Clone, Copy)]
+struct Source<'a> {
+    text: &'a str,
+    cancel: &'a CancelFlag,
+}
+
+impl Session {
+    /// Runs a schema change, outside a transaction.
+    pub(super) async fn change_schema(
+        &mut self,
+        parsed: &Parsed,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let (node, source) = (Arc::clone(&self.info.node), Source { text: &parsed.text, cancel });
+        let started = node.clock.wall_nanos();
+        self.begin_statement().await?;
+        let (tag, outcome) = match &parsed.statement {
+            Statement::CreateDatabase(create) => {
+                ("CREATE DATABASE", self.create_database(create).await)
+            }
+            Statement::DropDatabase(drop) => ("DROP DATABASE", self.drop_database(drop).await),
+            Statement::SetDatabaseDefault(set) => {
+                ("ALTER DATABASE", self.set_database_default(set).await)
+            }
+            Statement::CreateTable(create) => {
+                let (info, if_not_exists) = (&self.info, create.if_not_exists);
+                let created = node
+                    .create_table(&|catalog| new_table(info, catalog, create), if_not_exists)
+                    .await;
+                return created.map(|notices| with_notices("CREATE TABLE", notices));
+            }
+            Statement::DropTable(drop) => {
+                let names = self.table_names(&drop.names, drop.if_exists).await?;
+                (
+                    "DROP TABLE",
+                    node.drop_tables(
+                        &names,
+                        drop.if_exists,
+                        drop.behavior == DropBehavior::Cascade,
+                    )
+                    .await,
+                )
+            }
+            Statement::CreateIndex(create) => {
+                let name = self.relation_name(&create.table).await?;
+                (
+                    "CREATE INDEX",
+                    node.create_index(&self.schema_statement(source), &name, create).await,
+                )
+            }
+            Statement::DropIndex(drop) => ("DROP INDEX", self.drop_indexes(drop, source).await),
+            Statement::AlterTable(alter) => ("ALTER TABLE", self.alter_table(alter, source).await),
+            Statement::AddPrimaryKey(add) => {
+                ("ALTER TABLE", self.add_primary_key(add, source).await)
+            }
+            Statement::Repartition(alter) => (
+                if alter.of.index.is_some() { "ALTER INDEX" } else { "ALTER TABLE" },
+                self.repartition(alter, source).await,
+            ),
+            Statement::CreateSequence(create) => {
+                let name = self.relation_name(&create.name).await?;
+                ("CREATE SEQUENCE", node.create_sequence(&self.info, &name, create).await)
+            }
+            Statement::AlterSequence(alter) => {
+                let (name, exists) = self.altered_name(&alter.name, alter.if_exists).await?;
+                let altered = if exists {
+                    node.alter_sequence(&self.info, &name, &alter.options).await
+                } else {
+                    Ok(())
+                };
+                ("ALTER SEQUENCE", altered.map(|()| skipped(&name, exists)))
+            }
+            Statement::DropSequence(drop) => {
+                let names = self.table_names(&drop.names, drop.if_exists).await?;
+                (
+                    "DROP SEQUENCE",
+                    node.drop_sequences(
+                        &names,
+                        drop.if_exists,
+                        drop.behavior == DropBehavior::Cascade,
+                    )
+                    .await,
+                )
+            }
+            other => return Err(unsupported_statement(other)),
+        };
+        // Only a statement that was interrupted cancels its job.
+        if outcome.as_ref().is_ok() || cancel.check().is_ok() {
+            self.running_job = None;
+            node.delete_dropped_rows(started).await;
+        }
+        outcome.map(|notices| with_notices(tag, notices))
+    }
+
+    /// Describes the statement to `schema`, and remembers the job that it may start.
+    fn schema_statement<'a>(
+        &'a mut self,
+        Source { text, cancel }: Source<'a>,
+    ) -> SchemaStatement<'a> {
+        let env = &self.info.node.env;
+        let (job, token) = *self.running_job.insert((env.unique_row_id(), env.random_u64()));
+        SchemaStatement {
+            info: &self.info,
+            text,
+            job,
+            token,
+            lock_timeout: self.lock_timeout,
+            cancel,
+        }
+    }
+
+    async fn relation_name(&mut self, name: &ast::ObjectName) -> Result<TableName> {
+        let snapshot = self.begin_statement().await?;
+        table_name(&self.info, &snapshot, name)
+    }
+
+    /// Resolves the name in an ALTER, and returns false with it if IF EXISTS skips the statement.
+    async fn altered_name(
+        &mut self,
+        name: &ast::ObjectName,
+        if_exists: bool,
+    ) -> Result<(TableName, bool)> {
+        let snapshot = self.begin_statement().await?;
+        let name = table_name(&self.info, &snapshot, name)?;
+        let exists = !if_exists || snapshot.has_relation(name.database, &name.name);
+        Ok((name, exists))
+    }
+
+    pub(super) async fn table_names(
+        &mut self,
+        names: &[ast::ObjectName],
+        if_exists: bool,
+    ) -> Result<Vec<TableName>> {
+        let snapshot = self.begin_statement().await?;
+        let mut found = Vec::new();
+        for name in names {
+            match table_name(&self.info, &snapshot, name) {
+                Ok(name) => found.push(name),
+                Err(error) if if_exists && error.code == SqlState::INVALID_CATALOG_NAME => {}
+                Err(error) if error.code == SqlState::INVALID_CATALOG_NAME => {
+                    return Err(crate::catalog::undefined_table(&crate::analyze::display_name(
+                        name,
+                    )));
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(found)
+    }
+
+    async fn create_database(&self, create: &ast::CreateDatabase) -> Result<Vec<String>> {
+        let name = &create.name.value;
+        let created = self.info.node.create_database(name, create.if_not_exists).await?;
+        Ok(Vec::from_iter(
+            (!created).then(|| format!("database \"{name}\" already exists, skipping")),
+        ))
+    }
+
+    async fn drop_database(&self, drop: &ast::DropDatabase) -> Result<Vec<String>> {
+        let name = &drop.name.value;
+        if name == "system" {
+            return Err(SqlError::new(
+                SqlState::INSUFFICIENT_PRIVILEGE,
+                "the database \"system\" cannot be dropped",
+            ));
+        }
+        let dropped = self
+            .info
+            .node
+            .drop_database(name, drop.if_exists, drop.behavior == DropBehavior::Restrict)
+            .await?;
+        Ok(Vec::from_iter(
+            (!dropped).then(|| format!("database \"{name}\" does not exist, skipping")),
+        ))
+    }
+
+    async fn set_database_default(&self, set: &ast::SetDatabaseDefault) -> Result<Vec<String>> {
+        let value = match (&set.name, &set.value) {
+            (Some(name), _) if name == "database" => {
+                return Err(SqlError::new(
+                    SqlState("55P02"),
+                    "parameter \"database\" cannot have a default",
+                ));
+            }
+            (Some(name), SetValue::Values(values)) => {
+                let text = values.iter().map(literal_text).collect::<Result<Vec<_>>>()?.join(", ");
+                Some(
+                    Vars::default()
+                        .check(name, &text)
+                        .map_err(|error| error.with_position(set.pos.0))?,
+                )
+            }
+            _ => None,
+        };
+        let edit =
+            |defaults: &mut std::collections::BTreeMap<String, String>| match (&set.name, &value) {
+                (Some(name), Some(value)) => drop(defaults.insert(name.clone(), value.clone())),
+                (Some(name), None) => drop(defaults.remove(name)),
+                (None, _) => defaults.clear(),
+            };
+        self.info.node.alter_database_defaults(&set.database.value, edit).await.map(|()| Vec::new())
+    }
+
+    /// Runs the actions of an ALTER TABLE one after the other.
+    async fn alter_table(
+        &mut self,
+        alter: &ast::AlterTable,
+        source: Source<'_>,
+    ) -> Result<Vec<String>> {
+        let node = Arc::clone(&self.info.node);
+        let (name, exists) = self.altered_name(&alter.table, alter.if_exists).await?;
+        let mut notices = skipped(&name, exists);
+        for action in alter.actions.iter().filter(|_| exists) {
+            notices.extend(
+                node.alter_constraint(&self.schema_statement(source), &name, action).await?,
+            );
+        }
+        Ok(notices)
+    }
+
+    async fn drop_indexes(
+        &mut self,
+        drop: &ast::DropIndex,
+        source: Source<'_>,
+    ) -> Result<Vec<String>> {
+        let (node, mut notices) = (Arc::clone(&self.info.node), Vec::new());
+        for written in &drop.names {
+            let index = written.index.as_ref().unwrap_or(written.table.last()).as_str();
+            match self.indexed_table(written).await? {
+                Some(table) => notices.extend(
+                    node.drop_index(
+                        &self.schema_statement(source),
+                        &table,
+                        ElementName::Index(index),
+                        drop,
+                    )
+                    .await?,
+                ),
+                None if drop.if_exists => {
+                    notices.push(format!("index \"{index}\" does not exist, skipping"))
+                }
+                None => return Err(undefined_index(index)),
+            }
+        }
+        Ok(notices)
+    }
+
+    /// Finds the table of an index that is named with or without its table.
+    async fn indexed_table(&mut self, written: &ast::TableOrIndex) -> Result<Option<TableName>> {
+        let snapshot = self.begin_statement().await?;
+        let name = table_name(&self.info, &snapshot, &written.table)?;
+        if written.index.is_some() {
+            return Ok(snapshot.has_relation(name.database, &name.name).then_some(name));
+        }
+        let mut tables = snapshot.tables_with_index(name.database, &name.name);
+        match (tables.next(), tables.next()) {
+            (Some(_), Some(_)) => Err(SqlError::new(
+                SqlState::AMBIGUOUS_PARAMETER,
+                format!("index name \"{}\" is ambiguous", name.name),
+            )
+            .with_hint("Name its table too, as in table@index.")),
+            (table, _) => Ok(table.map(|it| TableName {
+                database: it.database,
+                name: it.name.clone(),
+                shown: it.name.clone(),
+            })),
+        }
+    }
+
+    async fn add_primary_key(
+        &mut self,
+        add: &ast::AddPrimaryKey,
+        source: Source<'_>,
+    ) -> Result<Vec<String>> {
+        let node = Arc::clone(&self.info.node);
+        let (name, exists) = self.altered_name(&add.table, add.if_exists).await?;
+        if !exists {
+            return Ok(skipped(&name, exists));
+        }
+        node.rewrite_table(
+            &self.schema_statement(source),
+            &name,
+            &|table| with_primary_key(table, add),
+            None,
+        )
+        .await
+    }
+
+    async fn repartition(
+        &mut self,
+        alter: &ast::Repartition,
+        source: Source<'_>,
+    ) -> Result<Vec<String>> {
+        let node = Arc::clone(&self.info.node);
+        let (name, exists) = self.altered_name(&alter.of.table, alter.if_exists).await?;
+        if !exists {
+            return Ok(skipped(&name, exists));
+        }
+        // Holding the snapshot would make the schema change wait for this very statement.
+        let catalog = self.begin_statement().await?.data();
+        let (placement, statement) = (node.placement().await?, self.schema_statement(source));
+        let new_key = |table: &TableDesc| {
+            alter.of.index.iter().try_for_each(|index| table.check_index(&index.value))?;
+            apply_partitioning(statement.info, &catalog, table, alter.partition_by.as_ref())
+        };
+        node.rewrite_table(&statement, &name, &new_key, Some(&placement)).await
+    }
+
+    /// Runs ANALYZE. It is not part of the open transaction.
+    pub(super) async fn analyze_tables(
+        &mut self,
+        names: &[ast::ObjectName],
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let node = Arc::clone(&self.info.node);
+        if !node.has_version(Version::INDEXES).await? {
+            return Ok(with_notices(
+                "ANALYZE",
+                vec![format!("ANALYZE has no effect before cluster version {}", Version::INDEXES)],
+            ));
+        }
+        let catalog = self.begin_statement_at(None).await?.data();
+        let mut tables: Vec<_> = names
+            .iter()
+            .map(|name| user_table(&self.info, &catalog, name))
+            .collect::<Result<_>>()?;
+        if let Some(database) =
+            catalog.database(&self.info.env.database).filter(|_| names.is_empty())
+        {
+            tables.extend(catalog.tables(database.id).cloned());
+        }
+        for table in tables {
+            node.analyze_table(&table, cancel).await?;
+        }
+        Ok(tagged("ANALYZE"))
+    }
+}
+
+/// Returns the notice for a relation that IF EXISTS skips, unless it `exists`.
+fn skipped(name: &TableName, exists: bool) -> Vec<String> {
+    Vec::from_iter(
+        (!exists).then(|| format!("relation \"{}\" does not exist, skipping", name.shown)),
+    )
+}

@@ -1,0 +1,46 @@
+//! PAUSE, RESUME and CANCEL JOB.
+
+use crdb_sqlfront::ast::{CancelIds, ControlJobs, JobCommand};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::{CancelFlag, ExecResult, Session};
+use crate::analyze::constant;
+use crate::context::Params;
+
+impl Session {
+    /// Applies a command to jobs, and stops at the first failure. NULL ids are skipped.
+    pub(super) async fn control_jobs(
+        &mut self,
+        control: &ControlJobs,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let ids = match &control.ids {
+            CancelIds::One(id) => {
+                let snapshot = self.begin_statement().await?;
+                vec![constant(&self.info, &snapshot, id, TypeSpec::plain(SqlType::Int8), params)?]
+            }
+            CancelIds::Query(query) => match self.run_nested_query(query, params, cancel).await? {
+                (columns, rows) if matches!(&*columns, [only] if only.ty.is_int()) => rows.concat(),
+                _ => {
+                    let message = "the query for job IDs must have one column of type INT";
+                    return Err(SqlError::new(SqlState::DATATYPE_MISMATCH, message)
+                        .with_position(control.pos.0));
+                }
+            },
+        };
+        let mut count = 0;
+        for id in ids {
+            if let Datum::Int(id) = id {
+                self.info.node.control_job(id, control.command).await?;
+                count += 1;
+            }
+        }
+        let verb = match control.command {
+            JobCommand::Pause => "PAUSE",
+            JobCommand::Resume => "RESUME",
+            JobCommand::Cancel => "CANCEL",
+        };
+        Ok(ExecResult { tag: format!("{verb} JOBS {count}"), ..ExecResult::default() })
+    }
+}

@@ -1,0 +1,187 @@
+//! One attempt at a planned statement, within a KV transaction that the session provides.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_kv::Txn;
+use crdb_value::{Datum, Result, Row, SqlError};
+
+use super::open_result::OpenResult;
+use super::txn::no_transaction;
+use super::{CancelFlag, ExecResult};
+use crate::activity::WriteFlag;
+use crate::context::SessionInfo;
+use crate::exec::{
+    Cursor, DeferredChecks, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement,
+    finish_statement, run_delete, run_insert, run_update,
+};
+use crate::memory::{Account, HeldMemory};
+use crate::plan::{CachedPlan, Profile, QueryPlan, StatementPlan};
+
+/// The inputs for running one plan.
+pub(super) struct PlanRun<'a> {
+    pub(super) info: &'a SessionInfo,
+    pub(super) write_flag: &'a WriteFlag,
+    pub(super) params: &'a [Datum],
+    pub(super) cancel: &'a CancelFlag,
+    pub(super) lock_timeout: Duration,
+    /// Whether this is the only statement of its transaction.
+    pub(super) autocommit: bool,
+    /// See [`StatementTxn::locks_reads`].
+    pub(super) locks_reads: bool,
+    /// The bytes of rows that a query may buffer before it returns a partial result.
+    pub(super) buffer: usize,
+}
+
+/// The result of running a plan.
+pub(super) enum PlanResult {
+    Complete(ExecResult),
+    /// The first rows of a query, and the unfinished query.
+    Partial(ExecResult, OpenResult),
+}
+
+fn explain_result(lines: &[String]) -> ExecResult {
+    let rows = lines.iter().map(|line| vec![Datum::text(line.as_str())]).collect();
+    ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
+}
+
+impl PlanRun<'_> {
+    /// Runs a plan. An autocommit statement also commits, unless it returns a partial result. Any other gets
+    /// the `deferred` checks of its transaction.
+    pub(super) async fn plan(
+        &self,
+        plan: &Arc<CachedPlan>,
+        kv_slot: &mut Option<Txn>,
+        deferred: Option<&mut DeferredChecks>,
+    ) -> Result<PlanResult> {
+        let result = match &plan.statement {
+            StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
+            StatementPlan::Explain(lines) => explain_result(lines),
+            StatementPlan::ExplainAnalyze(plan) => {
+                Box::pin(self.explain_analyze(plan, kv_slot, deferred)).await?
+            }
+            statement => {
+                let mut ctx = self.ctx(kv_slot)?;
+                let result = self.write(&mut ctx, statement, deferred).await?;
+                if result.rows.is_empty() {
+                    result
+                } else {
+                    ExecResult { memory: ctx.into_memory(), ..result }
+                }
+            }
+        };
+        Ok(PlanResult::Complete(result))
+    }
+
+    async fn write(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        plan: &StatementPlan,
+        deferred: Option<&mut DeferredChecks>,
+    ) -> Result<ExecResult> {
+        let (tag, rules, outcome) = match plan {
+            StatementPlan::Insert(insert) => {
+                ("INSERT 0", &insert.rules, run_insert(ctx, insert).await?)
+            }
+            StatementPlan::Update(update) => {
+                ("UPDATE", &update.rules, run_update(ctx, update).await?)
+            }
+            StatementPlan::Delete(delete) => {
+                ("DELETE", &delete.rules, run_delete(ctx, delete).await?)
+            }
+            _ => return Err(SqlError::internal("a query or utility statement was run as a write")),
+        };
+        let WriteOutcome { count, rows, unchecked } = outcome;
+        finish_statement(ctx, rules, deferred).await?;
+        if self.autocommit {
+            commit_statement(ctx, Some(&rules.target.table), &unchecked).await?;
+        }
+        self.info.node.count_changed_rows(&rules.target.table, count as u64);
+        Ok(ExecResult {
+            rows,
+            tag: format!("{tag} {count}"),
+            committed: self.autocommit,
+            ..ExecResult::default()
+        })
+    }
+
+    /// Runs a statement, and returns its plan with the rows that each operator produced.
+    async fn explain_analyze(
+        &self,
+        plan: &StatementPlan,
+        kv_slot: &mut Option<Txn>,
+        deferred: Option<&mut DeferredChecks>,
+    ) -> Result<ExecResult> {
+        let (mut ctx, started) = (self.ctx(kv_slot)?, self.info.node.clock.wall_nanos());
+        ctx.profile = Some(Profile::default());
+        let committed = match plan {
+            StatementPlan::Query(query) => {
+                ctx.discard_query(query).await?;
+                self.release_locks(&mut ctx, query).await.map(|()| false)?
+            }
+            plan => self.write(&mut ctx, plan, deferred).await?.committed,
+        };
+        let elapsed =
+            Duration::from_nanos(self.info.node.clock.wall_nanos().saturating_sub(started));
+        let mut lines = plan.explain(ctx.profile.as_ref());
+        lines.insert(0, format!("execution time: {:.3} ms", elapsed.as_secs_f64() * 1e3));
+        Ok(ExecResult { committed, ..explain_result(&lines) })
+    }
+
+    fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
+        let kv = kv_slot.as_mut().ok_or_else(no_transaction)?;
+        let mut txn = StatementTxn::new(kv, self.autocommit, self.lock_timeout);
+        txn.locks_reads = self.locks_reads;
+        Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
+    }
+
+    /// Runs a query until it ends or its rows exceed the buffer.
+    async fn query(
+        &self,
+        plan: &Arc<CachedPlan>,
+        query: &QueryPlan,
+        kv_slot: &mut Option<Txn>,
+    ) -> Result<PlanResult> {
+        let selected = |rows: Vec<Row>, memory| {
+            let tag = format!("SELECT {}", rows.len());
+            ExecResult { rows, tag, memory, ..ExecResult::default() }
+        };
+        let mut ctx = self.ctx(kv_slot)?;
+        if let Some(rows) = ctx.run_fast_path(query).await? {
+            self.release_locks(&mut ctx, query).await?;
+            return Ok(PlanResult::Complete(selected(rows, ctx.into_memory())));
+        }
+        drop(ctx);
+        let account = || Account::new(&self.info.memory, &self.info.node.limits);
+        let (mut rows, mut bytes, mut memory) = (Vec::new(), 0, account());
+        let mut cursor = Cursor::new(self.query_context(plan));
+        while let Some(mut batch) = cursor.next(kv_slot).await? {
+            bytes += batch.bytes;
+            memory.resize_to(bytes)?;
+            rows.append(&mut batch.rows);
+            if bytes > self.buffer {
+                let first = selected(rows, HeldMemory::of(memory));
+                return Ok(PlanResult::Partial(first, OpenResult::new(cursor, account())));
+            }
+        }
+        self.release_locks(&mut self.ctx(kv_slot)?, query).await?;
+        Ok(PlanResult::Complete(selected(rows, HeldMemory::of(memory))))
+    }
+
+    /// Releases the locks of an autocommit query.
+    async fn release_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
+        if self.autocommit && query.locks { commit_statement(ctx, None, &[]).await } else { Ok(()) }
+    }
+
+    /// Copies the state that a cursor needs to outlive this call.
+    fn query_context(&self, plan: &Arc<CachedPlan>) -> QueryContext {
+        QueryContext {
+            info: self.info.clone(),
+            plan: Arc::clone(plan),
+            params: self.params.into(),
+            cancel: self.cancel.clone(),
+            write_flag: self.write_flag.clone(),
+            lock_timeout: self.lock_timeout,
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! TRUNCATE, as a schema change that gives a table new indexes, or as a DELETE of all rows.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast::{DropBehavior, Statement};
+use crdb_sqlfront::{Parsed, ast};
+use crdb_value::Result;
+use crdb_value::system_names::PUBLIC;
+
+use super::ddl::with_notices;
+use super::{CancelFlag, ExecResult, Session};
+use crate::catalog::{CatalogData, DescState, TableDesc, TableName, ZoneObject};
+use crate::schema::truncated_tables;
+
+/// The tables that a TRUNCATE empties.
+struct Targets {
+    catalog: Arc<CatalogData>,
+    tables: Vec<Arc<TableDesc>>,
+    /// The notices about tables that CASCADE has added.
+    notices: Vec<String>,
+}
+
+impl Session {
+    async fn truncate_targets(&mut self, truncate: &ast::Truncate) -> Result<Targets> {
+        let names = self.table_names(&truncate.names, false).await?;
+        let catalog = self.begin_statement().await?.data();
+        let tables =
+            truncated_tables(&catalog, &names, truncate.behavior == DropBehavior::Cascade)?;
+        let added = tables.iter().filter(|table| names.iter().all(|it| it.name != table.name));
+        let notices =
+            added.map(|table| format!("truncate cascades to table \"{}\"", table.name)).collect();
+        Ok(Targets { catalog, tables, notices })
+    }
+
+    /// Whether a TRUNCATE restarts a sequence, which a rollback could not undo.
+    pub(super) async fn restarts_sequences(&mut self, truncate: &ast::Truncate) -> Result<bool> {
+        if !truncate.restart_identity {
+            return Ok(false);
+        }
+        let Targets { catalog, tables, .. } = self.truncate_targets(truncate).await?;
+        Ok(tables.iter().any(|table| catalog.owned_sequences(table).next().is_some()))
+    }
+
+    /// Runs TRUNCATE outside a transaction.
+    pub(super) async fn truncate(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let node = Arc::clone(&self.info.node);
+        let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
+        let mut subzones = tables.iter().flat_map(ZoneObject::table_and_subzones);
+        let is_placed = subzones.any(|it| {
+            matches!(it, ZoneObject::Partition(..) | ZoneObject::SecondaryIndex(..))
+                && catalog.zones.is_stored(it.path().id())
+        });
+        let mut result = with_notices("TRUNCATE TABLE", notices);
+        // A new index would start in a range without the constraints of its zone. A table that is still being
+        // created or changed cannot get new indexes.
+        if is_placed
+            || tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
+        {
+            self.open(self.defaults, false);
+            self.truncate_rows(truncate, cancel).await?;
+            result.committed = self.has_written();
+            self.commit(cancel).await?;
+        } else {
+            let started = node.clock.wall_nanos();
+            let name = |it: &Arc<TableDesc>| TableName {
+                database: it.database,
+                name: it.name.clone(),
+                shown: it.name.clone(),
+            };
+            node.truncate_tables(&tables.iter().map(name).collect::<Vec<_>>()).await?;
+            node.delete_dropped_rows(started).await;
+        }
+        for sequence in tables
+            .iter()
+            .filter(|_| truncate.restart_identity)
+            .flat_map(|it| catalog.owned_sequences(it))
+        {
+            node.set_sequence(sequence, sequence.start, false).await?;
+            self.info.effects.sequences.record_set(sequence.id, None);
+        }
+        Ok(result)
+    }
+
+    /// Runs TRUNCATE as a DELETE in the open transaction.
+    pub(super) async fn truncate_rows(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
+        // Tables that reference others tend to come later, and emptying them first leaves less to cascade.
+        for table in tables.iter().rev() {
+            let database = catalog.database_of(table).map_or("", |it| &it.name);
+            let name = ast::ObjectName {
+                parts: [database, PUBLIC, &table.name].map(ast::Ident::synthetic).into(),
+            };
+            let delete = ast::Delete {
+                truncates: true,
+                table: ast::TableRef { name, alias: None, index_hint: None, ordinality: false },
+                using: Vec::new(),
+                filter: None,
+                order_by: Vec::new(),
+                limit: None,
+                returning: Vec::new(),
+                with: None,
+            };
+            let statement = Statement::Delete(Box::new(delete));
+            let parsed =
+                Arc::new(Parsed { statement, text: "TRUNCATE".to_owned(), placeholders: 0 });
+            let prepared = Arc::new(self.try_prepare(&parsed, &[]).await?);
+            self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
+        }
+        Ok(with_notices("TRUNCATE TABLE", notices))
+    }
+}
