@@ -60,7 +60,7 @@ impl SessionInfo {
         }
         static NO_TABLES: SystemTables = SystemTables {
             find: |_, _, _| None,
-            rows: |_, _| Box::pin(async { Err(unavailable()) }),
+            rows: |_, _, _| Box::pin(async { Err(unavailable()) }),
             show_columns: |_| Err(unavailable()),
             show_rows: |_, _, _| Box::pin(async { Err(unavailable()) }),
         };
@@ -81,12 +81,21 @@ impl SessionInfo {
 /// A future of rows that may have to be fetched from ranges or other nodes.
 pub(crate) type FetchedRows<'a> = BoxFuture<'a, Result<Vec<Row>>>;
 
+/// The values of a virtual table's key column that a query can use. Rows with other values may be
+/// left out.
+#[derive(Debug)]
+pub(crate) struct KeyValues {
+    pub(crate) column: usize,
+    pub(crate) values: Vec<Datum>,
+}
+
 /// Callbacks for virtual tables and SHOW. Computing their rows needs the analyzer, so they live in
 /// a higher layer and the session passes them down.
 pub(crate) struct SystemTables {
     /// Finds a virtual table by database, schema and name.
     pub(crate) find: fn(&str, Option<&str>, &str) -> Option<VirtualDesc>,
-    pub(crate) rows: for<'a> fn(&'a SessionInfo, &'a VirtualDesc) -> FetchedRows<'a>,
+    pub(crate) rows:
+        for<'a> fn(&'a SessionInfo, &'a VirtualDesc, &'a [KeyValues]) -> FetchedRows<'a>,
     pub(crate) show_columns: fn(&Show) -> Result<Vec<Column>>,
     pub(crate) show_rows: for<'a> fn(&'a SessionInfo, &'a Show, Params<'a>) -> FetchedRows<'a>,
 }

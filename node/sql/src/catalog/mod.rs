@@ -18,6 +18,7 @@
 //!    after the switch to a new one, and the switch neither loses nor resurrects a row.
 
 mod bootstrap;
+pub(crate) mod definition;
 mod desc;
 pub(crate) mod elements;
 mod history;
@@ -25,10 +26,12 @@ mod index_layout;
 mod key_owners;
 mod lease;
 pub(crate) mod partition;
+pub(crate) mod operator_class;
 mod pins;
 mod relation;
 mod retained;
 mod sequence;
+pub(crate) mod shown;
 mod snapshot;
 mod version;
 mod zone_object;
@@ -56,7 +59,7 @@ pub use partition::Partitioning;
 use pins::VersionPins;
 pub(crate) use pins::{TablePin, TableUse};
 pub(crate) use relation::{
-    NewTable, TableName, VirtualDesc, duplicate_relation, index_definition, index_oid, key_list,
+    NewTable, TableName, VirtualDesc, duplicate_relation, index_oid,
     split_relation_name, undefined_index, undefined_table,
 };
 pub(crate) use retained::Retained;

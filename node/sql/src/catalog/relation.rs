@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use crdb_value::names::quote_ident;
-use crdb_value::system_names::PUBLIC;
 use crdb_value::{SqlError, SqlState, SqlType};
 
 use super::{CatalogData, SequenceDesc, TableDesc};
@@ -19,6 +17,8 @@ pub(crate) struct VirtualDesc {
     pub(crate) schema: &'static str,
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [(&'static str, SqlType)],
+    /// The positions of the columns whose values can select the objects to list.
+    pub(crate) keys: Vec<usize>,
 }
 
 /// A table name from a statement: the database id, the name, and its form in messages.
@@ -57,31 +57,6 @@ pub(crate) fn split_relation_name(name: &str) -> Vec<String> {
 
 pub(crate) fn index_oid(table: &TableDesc) -> u32 {
     table.oid() | INDEX_BIT
-}
-
-/// Returns the CREATE INDEX statement for a table's primary index.
-pub(crate) fn index_definition(database: &str, table: &TableDesc) -> String {
-    format!(
-        "CREATE UNIQUE INDEX {} ON {}.{PUBLIC}.{} USING btree ({})",
-        quote_ident(&table.primary.name),
-        quote_ident(database),
-        quote_ident(&table.name),
-        key_list(table)
-    )
-}
-
-/// The columns of a table's primary key with their directions.
-pub(crate) fn key_list(table: &TableDesc) -> String {
-    let parts: Vec<String> = table
-        .declared_key()
-        .iter()
-        .filter_map(|k| {
-            let column = table.columns.get(k.column)?;
-            let direction = if k.descending { "DESC" } else { "ASC" };
-            Some(format!("{} {direction}", quote_ident(&column.name)))
-        })
-        .collect();
-    parts.join(", ")
 }
 
 impl CatalogData {

@@ -9,14 +9,12 @@ use super::ExecCtx;
 use super::aggregate::AggregateOp;
 use super::op::{BuildFn, Op, Operator};
 use super::sort::sort_input;
-use crate::catalog::VirtualDesc;
 use crate::context::Params;
 use crate::expr::SortKey;
 use crate::plan::{Plan, ShowPlan};
 
 /// A blocking operator. It turns into `Rows` at the first pull, which frees its input.
 pub(super) enum BlockingOp<'p> {
-    Virtual(&'p VirtualDesc),
     Show(&'p ShowPlan),
     HashAggregate(Box<AggregateOp<'p>>),
     Sort {
@@ -44,7 +42,6 @@ impl Operator for BlockingOp<'_> {
                 let out: Vec<Row> = rows.by_ref().take(ctx.limits.batch_rows).collect();
                 return Ok((!out.is_empty()).then_some(out));
             }
-            Self::Virtual(table) => (ctx.info.tables.rows)(ctx.info, table).await?,
             Self::Show(plan) => {
                 let params = Params { types: &plan.param_types, values: ctx.params };
                 (ctx.info.tables.show_rows)(ctx.info, &plan.show, params).await?

@@ -16,6 +16,7 @@ use super::srf::ProjectSetOp;
 use super::streaming::{
     DistinctOp, EnclosingOp, FilterOp, LimitOp, OrdinalityOp, ProjectOp, ValuesOp,
 };
+use super::virtual_table::{VirtualFilterOp, VirtualOp};
 use crate::plan::Plan;
 
 /// Builds the operator tree for a plan.
@@ -31,9 +32,15 @@ fn build_node(plan: &Plan) -> Op<'_> {
     match plan {
         Plan::Values(rows) => Op::new(ValuesOp::new(rows)),
         Plan::Scan(scan) => Op::Scan(Box::new(ScanOp::new(scan))),
-        Plan::Virtual(table) => Op::new(BlockingOp::Virtual(table)),
+        Plan::Virtual(table) => Op::new(VirtualOp::new(table)),
         Plan::Show(show) => Op::new(BlockingOp::Show(show)),
-        Plan::Filter { input, predicate } => Op::new(FilterOp { input: build(input), predicate }),
+        Plan::Filter { input, predicate } => {
+            let filter = FilterOp { input: build(input), predicate };
+            match &**input {
+                Plan::Virtual(table) => Op::new(VirtualFilterOp::new(table, filter)),
+                _ => Op::new(filter),
+            }
+        }
         Plan::Project { input, exprs } => Op::new(ProjectOp::new(build(input), exprs)),
         Plan::ProjectSet { input, calls } => Op::new(ProjectSetOp::new(build(input), calls)),
         Plan::Ordinality(input) => Op::new(OrdinalityOp::new(build(input))),

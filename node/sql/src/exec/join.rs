@@ -6,9 +6,11 @@ use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::batch::OutputBatch;
+use super::blocking::BlockingOp;
 use super::op::{BuildFn, Op, Operator};
+use crate::context::KeyValues;
 use crate::expr::{EvalCtx, Expr};
-use crate::plan::{Join, JoinKind, JoinStrategy, KeyLookup, Scan};
+use crate::plan::{Join, JoinKind, JoinStrategy, KeyLookup, Plan, Scan};
 
 /// The operator for hash, lookup and nested loop joins.
 pub(super) struct JoinOp<'p> {
@@ -26,6 +28,8 @@ pub(super) struct JoinOp<'p> {
     /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
     left_done: bool,
+    /// Whether a join above has narrowed a virtual table on the left side.
+    is_left_narrowed: bool,
 }
 
 /// The materialized right side of a join, with its hash table.
@@ -54,6 +58,7 @@ impl<'p> JoinOp<'p> {
             held: 0,
             pending: Vec::new().into_iter(),
             left_done: false,
+            is_left_narrowed: false,
         }
     }
 
@@ -73,6 +78,7 @@ impl<'p> JoinOp<'p> {
         let matched = vec![false; rows.len()];
         if self.lookup.is_none() {
             self.narrow_left(ctx, &table);
+            self.narrow_virtual_left(&table);
         }
         Ok(BuildSide { rows, table, matched })
     }
@@ -90,6 +96,42 @@ impl<'p> JoinOp<'p> {
         {
             op.narrow(lookup.spans(scan, table.keys()));
         }
+    }
+
+    /// Restricts the virtual tables on the left side to the keys in the hash table.
+    fn narrow_virtual_left(&mut self, table: &RowMap<Vec<usize>>) {
+        if matches!(self.join.kind, JoinKind::Left | JoinKind::Full) {
+            return;
+        }
+        for (at, (left, _)) in self.join.keys.iter().enumerate() {
+            if let Some(column) = virtual_key(&self.join.left, left) {
+                let values = table.keys().filter_map(|key| key.get(at)).cloned().collect();
+                self.left.narrow(KeyValues { column, values });
+            }
+        }
+    }
+
+    /// Reads the left side first if it describes few objects, and restricts the virtual tables on
+    /// the right side to its keys.
+    async fn narrow_virtual_right(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let join = self.join;
+        let keys = join.keys.iter().filter_map(|(l, r)| Some((l, virtual_key(&join.right, r)?)));
+        let keys: Vec<(&Expr, usize)> = keys.collect();
+        if keys.is_empty()
+            || matches!(join.kind, JoinKind::Right | JoinKind::Full)
+            || !(self.is_left_narrowed || join.left.lists_few_objects())
+            || join.right.lists_few_objects()
+        {
+            return Ok(());
+        }
+        let rows = self.left.drain(ctx).await?;
+        for (key, column) in keys {
+            let values =
+                rows.iter().map(|row| key.eval(&ctx.eval(), row)).collect::<Result<_>>()?;
+            self.right.narrow(KeyValues { column, values });
+        }
+        self.left = Op::new(BlockingOp::Rows(rows.into_iter()));
+        Ok(())
     }
 
     /// Reads the next left batch, and looks up by key the right rows that may match it.
@@ -128,6 +170,7 @@ impl Operator for JoinOp<'_> {
             return Ok(None);
         }
         if self.built.is_none() {
+            self.narrow_virtual_right(ctx).await?;
             self.built = Some(self.build_hash_table(ctx).await?);
         }
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
@@ -166,6 +209,19 @@ impl Operator for JoinOp<'_> {
         }
         Ok(Some(out.rows))
     }
+
+    fn narrow(&mut self, keys: KeyValues) {
+        if let Some(column) = keys.column.checked_sub(self.join.left_width) {
+            return self.right.narrow(KeyValues { column, ..keys });
+        }
+        self.is_left_narrowed = true;
+        self.left.narrow(keys);
+    }
+}
+
+/// Returns the column of a join key, if its values can narrow a virtual table in `side`.
+fn virtual_key(side: &Plan, key: &Expr) -> Option<usize> {
+    key.key_column().filter(|column| side.is_virtual_key(*column))
 }
 
 /// Returns the scan if `op` is a full table scan that has not started.

@@ -29,6 +29,7 @@ mod srf;
 mod streaming;
 mod txn;
 mod txn_slot;
+mod virtual_table;
 mod waiting;
 mod write;
 

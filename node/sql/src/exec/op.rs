@@ -6,6 +6,7 @@ use futures::FutureExt as _;
 
 use super::ExecCtx;
 use super::scan::ScanOp;
+use crate::context::KeyValues;
 use crate::plan::Plan;
 
 /// An operator that produces batches of rows on demand.
@@ -16,6 +17,10 @@ pub(super) trait Operator: Send {
 
     /// Passes down the number of rows that a LIMIT needs, before the first batch.
     fn set_limit_hint(&mut self, _rows: u64) {}
+
+    /// Allows leaving out the rows that have none of `keys`, before the first batch. The column must
+    /// satisfy [`Plan::is_virtual_key`].
+    fn narrow(&mut self, _keys: KeyValues) {}
 }
 
 /// The function that builds the operators of a plan, for operators that run subplans repeatedly.
@@ -57,6 +62,13 @@ impl<'p> Op<'p> {
     pub(super) fn set_limit_hint(&mut self, rows: u64) {
         if let Self::Other(operator, _) = self {
             operator.set_limit_hint(rows);
+        }
+    }
+
+    /// See [`Operator::narrow`].
+    pub(super) fn narrow(&mut self, keys: KeyValues) {
+        if let Self::Other(operator, _) = self {
+            crdb_value::stack::maybe_grow(|| operator.narrow(keys));
         }
     }
 

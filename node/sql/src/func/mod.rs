@@ -2,6 +2,7 @@
 
 pub(crate) mod agg;
 mod builtin;
+mod catalog;
 pub(crate) mod json;
 mod math;
 mod missing;

@@ -6,6 +6,9 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::builtin::t::{BOOL, INT, OID, TEXT};
 use super::builtin::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
+use super::catalog::{
+    constraint_text, expression_text, index_text, oid_at, serial_sequence, table_is_visible,
+};
 use super::version::{postgres_version_text, version_text};
 use crate::expr::{EvalCtx, VarChange};
 
@@ -77,42 +80,6 @@ fn array_append(array: Option<&Datum>, item: Option<&Datum>, front: bool) -> Dat
             Datum::array(a.elem, items)
         }
         _ => Datum::array(elem_of(&item), vec![item]),
-    }
-}
-
-fn oid_at(args: &[Datum]) -> u32 {
-    u32::try_from(int_at(args, 0)).unwrap_or(0)
-}
-
-/// Whether a relation's unqualified name resolves to it. Returns `None` if it does not exist.
-fn table_is_visible(ctx: &EvalCtx<'_>, oid: u32) -> Option<bool> {
-    let oid = ctx.env.catalog.as_ref()?.indexed_table(oid).map_or(oid, |table| table.oid());
-    let names = ctx.env.format.names.as_ref()?;
-    Some(names.relation_oid(&names.relation_name(oid)?) == Some(oid))
-}
-
-/// Implements `pg_get_indexdef`: the definition of an index, or of one of its columns.
-fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
-    let Some(table) =
-        ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args)))
-    else {
-        return Datum::Null;
-    };
-    match usize::try_from(int_at(args, 1)) {
-        Ok(number @ 1..) => {
-            let column =
-                table.declared_key().get(number - 1).and_then(|k| table.columns.get(k.column));
-            column.map_or(Datum::Null, |c| Datum::text(crdb_value::names::quote_ident(&c.name)))
-        }
-        _ => Datum::text(crate::catalog::index_definition(&ctx.env.database, table)),
-    }
-}
-
-/// Implements `pg_get_constraintdef`. Primary keys are the only constraints.
-fn constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
-    match ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args))) {
-        Some(table) => Datum::text(format!("PRIMARY KEY ({})", crate::catalog::key_list(table))),
-        None => Datum::Null,
     }
 }
 
@@ -281,7 +248,8 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("col_description", &[OID, INT], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("shobj_description", &[OID, TEXT], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_get_expr", &[TEXT, OID], S::Text, |_, a| text(str_at(a, 0))),
-    Builtin::new("pg_get_expr", &[TEXT, OID, BOOL], S::Text, |_, a| text(str_at(a, 0))),
+    Builtin::new("pg_get_expr", &[TEXT, OID, BOOL], S::Text, |c, a| Ok(expression_text(c, a)))
+        .stable(),
     Builtin::new("pg_function_is_visible", &[OID], S::Bool, |_, a| {
         Ok(super::procs::name_of(oid_at(a)).map_or(Datum::Null, |_| Datum::Bool(true)))
     }),
@@ -290,15 +258,23 @@ pub(super) const TABLE: &[Builtin] = &[
     // There are no extended statistics, and tablespaces have no location.
     Builtin::new("pg_get_statisticsobjdef_columns", &[OID], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_tablespace_location", &[OID], S::Text, |_, _| text("")),
-    // SERIAL columns use no sequence.
-    Builtin::new("pg_get_serial_sequence", &[TEXT, TEXT], S::Text, |_, _| Ok(Datum::Null)),
-    Builtin::new("pg_get_indexdef", &[OID], S::Text, |c, a| Ok(index_text(c, a))).stable(),
-    Builtin::new("pg_get_indexdef", &[OID, INT, BOOL], S::Text, |c, a| Ok(index_text(c, a)))
-        .stable(),
-    Builtin::new("pg_get_constraintdef", &[OID], S::Text, |c, a| Ok(constraint_text(c, a)))
-        .stable(),
-    Builtin::new("pg_get_constraintdef", &[OID, BOOL], S::Text, |c, a| Ok(constraint_text(c, a)))
-        .stable(),
+    Builtin::new("pg_get_serial_sequence", &[TEXT, TEXT], S::Text, serial_sequence).stable(),
+    Builtin::new("pg_get_indexdef", &[OID], S::Text, |c, a| {
+        Ok(index_text(c, a).unwrap_or_default())
+    })
+    .stable(),
+    Builtin::new("pg_get_indexdef", &[OID, INT, BOOL], S::Text, |c, a| {
+        Ok(index_text(c, a).unwrap_or_default())
+    })
+    .stable(),
+    Builtin::new("pg_get_constraintdef", &[OID], S::Text, |c, a| {
+        Ok(constraint_text(c, a).unwrap_or_default())
+    })
+    .stable(),
+    Builtin::new("pg_get_constraintdef", &[OID, BOOL], S::Text, |c, a| {
+        Ok(constraint_text(c, a).unwrap_or_default())
+    })
+    .stable(),
     // There is no logical replication.
     Builtin::new("pg_relation_is_publishable", &[Arg::T(S::Regclass)], S::Bool, |_, _| {
         Ok(Datum::Bool(false))
@@ -359,4 +335,10 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Int(c.env.transaction_identity().id))
     })
     .stable(),
+    // psql calls these for tables with foreign keys. No table has triggers or is a partition.
+    Builtin::new("pg_get_triggerdef", &[OID], S::Text, |_, _| Ok(Datum::Null)),
+    Builtin::new("pg_get_triggerdef", &[OID, BOOL], S::Text, |_, _| Ok(Datum::Null)),
+    Builtin::new("pg_partition_ancestors", &[Arg::T(S::Regclass)], S::Regclass, |_, _| {
+        Ok(Datum::Null)
+    }),
 ];

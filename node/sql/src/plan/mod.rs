@@ -14,6 +14,7 @@ mod order;
 mod prepared;
 mod pushdown;
 mod scan;
+mod virtual_keys;
 mod write;
 
 use std::sync::Arc;
@@ -31,6 +32,7 @@ pub(crate) use prepared::{CachedPlan, PlanSettings, PlanTables};
 pub use prepared::{Column, Prepared};
 pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};
 pub(crate) use scan::{Access, IndexHint, IndexPlan, Scan};
+pub(crate) use virtual_keys::KeyCondition;
 pub(crate) use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
     Reference, TableRules, UpdatePlan, WriteRules,

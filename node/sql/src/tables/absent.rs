@@ -5,8 +5,7 @@
 
 use crdb_value::SqlType;
 use crdb_value::SqlType::{
-    Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Regtype, Text,
-    TimestampTz,
+    Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Text, TimestampTz,
 };
 use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
 
@@ -50,11 +49,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_default_acl 826 {
         oid: Oid, defaclrole: Oid, defaclnamespace: Oid, defaclobjtype: QChar, defaclacl: TEXTS
     }
-    // Dependencies. Dropping an object never cascades to another.
-    pg_depend 2608 {
-        classid: Oid, objid: Oid, objsubid: Int4, refclassid: Oid, refobjid: Oid,
-        refobjsubid: Int4, deptype: QChar
-    }
+    // Dependencies on shared objects.
     pg_shdepend 1214 {
         dbid: Oid, classid: Oid, objid: Oid, objsubid: Int4, refclassid: Oid, refobjid: Oid,
         deptype: QChar
@@ -106,11 +101,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     }
     // Large objects.
     pg_largeobject_metadata 2995 { oid: Oid, lomowner: Oid, lomacl: TEXTS }
-    // Operator classes. An index always uses the ordering of the column's type.
-    pg_opclass 2616 {
-        oid: Oid, opcmethod: Oid, opcname: Name, opcnamespace: Oid, opcowner: Oid, opcfamily: Oid,
-        opcintype: Oid, opcdefault: Bool, opckeytype: Oid
-    }
+    // Operator families. An index always uses the ordering of the column's type.
     pg_opfamily 2753 { oid: Oid, opfmethod: Oid, opfname: Name, opfnamespace: Oid, opfowner: Oid }
     // Row-level security.
     pg_policy 3256 {
@@ -160,16 +151,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
         subbinary: Bool, substream: Bool, subtwophasestate: QChar, subdisableonerr: Bool,
         subconninfo: Text, subslotname: Name, subsynccommit: Text, subpublications: TEXTS
     }
-    // Sequences.
-    pg_sequence 2224 {
-        seqrelid: Oid, seqtypid: Oid, seqstart: Int8, seqincrement: Int8, seqmax: Int8,
-        seqmin: Int8, seqcache: Int8, seqcycle: Bool
-    }
-    pg_sequences 12110 {
-        schemaname: Name, sequencename: Name, sequenceowner: Name, data_type: Regtype,
-        start_value: Int8, min_value: Int8, max_value: Int8, increment_by: Int8, cycle: Bool,
-        cache_size: Int8, last_value: Int8
-    }
     // Statistics.
     pg_statistic_ext 3381 {
         oid: Oid, stxrelid: Oid, stxname: Name, stxnamespace: Oid, stxowner: Oid,
@@ -204,11 +185,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
 
 pub(super) const OF_INFORMATION_SCHEMA: &[VirtualTable] = absent! {
     INFORMATION_SCHEMA:
-    // Check constraints.
-    check_constraints 13101 {
-        constraint_catalog: Name, constraint_schema: Name, constraint_name: Name,
-        check_clause: Text
-    }
     // User-defined functions.
     routines 13102 {
         specific_catalog: Name, specific_schema: Name, specific_name: Name, routine_catalog: Name,
@@ -241,19 +217,6 @@ pub(super) const OF_INFORMATION_SCHEMA: &[VirtualTable] = absent! {
         result_cast_scope_catalog: Name, result_cast_scope_schema: Name,
         result_cast_scope_name: Name, result_cast_maximum_cardinality: Int4,
         result_cast_dtd_identifier: Name
-    }
-    // Foreign keys.
-    referential_constraints 13103 {
-        constraint_catalog: Name, constraint_schema: Name, constraint_name: Name,
-        unique_constraint_catalog: Name, unique_constraint_schema: Name,
-        unique_constraint_name: Name, match_option: Text, update_rule: Text, delete_rule: Text
-    }
-    // Sequences.
-    sequences 13104 {
-        sequence_catalog: Name, sequence_schema: Name, sequence_name: Name, data_type: Text,
-        numeric_precision: Int4, numeric_precision_radix: Int4, numeric_scale: Int4,
-        start_value: Text, minimum_value: Text, maximum_value: Text, increment: Text,
-        cycle_option: Text
     }
     // Triggers.
     triggers 13105 {

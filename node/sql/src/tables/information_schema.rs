@@ -1,11 +1,14 @@
 //! The `information_schema` tables.
 
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crdb_value::{Datum, Result, Row, SqlType as S};
+use crdb_value::{Datum, Row, SqlType as S};
 
-use super::virtual_table::{Rows, VirtualTable, int, tables, text};
-use crate::catalog::ColumnDesc;
-use crate::context::SessionInfo;
+use super::constraints;
+use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text, yes_or_no};
+use crate::catalog::{ColumnDesc, SequenceDesc};
+
+const BY_TABLE: Keys = &[("table_name", Key::Name)];
+const BY_CONSTRAINT: Keys = &[("table_name", Key::Name), ("constraint_name", Key::ConstraintName)];
 
 pub(super) const TABLES: &[VirtualTable] = &[
     VirtualTable {
@@ -31,14 +34,14 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("table_type", S::Text),
             ("is_insertable_into", S::Text),
         ],
-        rows: Rows::Introspected(all_tables),
+        rows: Rows::Listed(BY_TABLE, all_tables),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
         name: "columns",
         oid: 13_003,
         columns: COLUMNS,
-        rows: Rows::Introspected(columns),
+        rows: Rows::Listed(BY_TABLE, columns),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
@@ -56,27 +59,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("initially_deferred", S::Text),
             ("enforced", S::Text),
         ],
-        rows: Rows::Computed(|info| {
-            let database = info.env.database.as_str();
-            let rows = tables(info).1;
-            Ok(rows
-                .iter()
-                .map(|t| {
-                    vec![
-                        text(database),
-                        text(PUBLIC),
-                        text(t.primary.name.as_str()),
-                        text(database),
-                        text(PUBLIC),
-                        text(t.name.as_str()),
-                        text("PRIMARY KEY"),
-                        text("NO"),
-                        text("NO"),
-                        text("YES"),
-                    ]
-                })
-                .collect())
-        }),
+        rows: Rows::Listed(BY_CONSTRAINT, constraints::table_constraints),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
@@ -93,7 +76,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("constraint_schema", S::Name),
             ("position_in_unique_constraint", S::Int4),
         ],
-        rows: Rows::Computed(key_columns),
+        rows: Rows::Listed(BY_CONSTRAINT, constraints::key_column_usage),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
@@ -108,27 +91,56 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("constraint_schema", S::Name),
             ("constraint_name", S::Name),
         ],
-        rows: Rows::Computed(constraint_columns),
+        rows: Rows::Listed(BY_CONSTRAINT, constraints::constraint_column_usage),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "check_constraints",
+        oid: 13_101,
+        columns: &[
+            ("constraint_catalog", S::Name),
+            ("constraint_schema", S::Name),
+            ("constraint_name", S::Name),
+            ("check_clause", S::Text),
+        ],
+        rows: Rows::Listed(BY_CONSTRAINT, constraints::check_constraints),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "referential_constraints",
+        oid: 13_103,
+        columns: &[
+            ("constraint_catalog", S::Name),
+            ("constraint_schema", S::Name),
+            ("constraint_name", S::Name),
+            ("unique_constraint_catalog", S::Name),
+            ("unique_constraint_schema", S::Name),
+            ("unique_constraint_name", S::Name),
+            ("match_option", S::Text),
+            ("update_rule", S::Text),
+            ("delete_rule", S::Text),
+        ],
+        rows: Rows::Listed(BY_CONSTRAINT, constraints::referential_constraints),
     },
 ];
 
-fn all_tables(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
+fn all_tables(listing: &Listing<'_>) -> Vec<Row> {
     let row = |schema: &str, name: &str, kind: &str, insertable: &str| {
-        vec![
-            text(info.env.database.as_str()),
-            text(schema),
-            text(name),
-            text(kind),
-            text(insertable),
-        ]
+        vec![listing.database(), text(schema), text(name), text(kind), text(insertable)]
     };
-    let user = tables(info).1;
-    let user = user.iter().map(|t| row(PUBLIC, &t.name, "BASE TABLE", "YES"));
-    Ok(user.chain(all.iter().map(|t| row(t.schema, t.name, "SYSTEM VIEW", "NO"))).collect())
+    let user = listing.tables.iter().map(|t| row(PUBLIC, &t.name, "BASE TABLE", "YES"));
+    user.chain(listing.virtuals.iter().map(|t| row(t.schema, t.name, "SYSTEM VIEW", "NO")))
+        .collect()
 }
 
-fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDesc) -> Row {
-    let yes = |b: bool| text(if b { "YES" } else { "NO" });
+/// Returns a row of `columns`. `identity` is the sequence of an identity column.
+fn column(
+    listing: &Listing<'_>,
+    (schema, table): (&str, &str),
+    at: usize,
+    c: &ColumnDesc,
+    identity: Option<&SequenceDesc>,
+) -> Row {
     let ty = c.spec.ty;
     let (precision, radix, scale) = match (c.spec.precision_scale(), ty) {
         (Some((p, s)), _) => (int(p), int(10), int(s)),
@@ -148,19 +160,19 @@ fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDe
         _ => Datum::Null,
     };
     let mut row = vec![
-        text(info.env.database.as_str()),
+        listing.database(),
         text(schema),
         text(table),
         text(c.name.as_str()),
         int(at + 1),
-        c.default.as_deref().map_or(Datum::Null, text),
-        yes(c.nullable),
+        c.shown_default().map_or(Datum::Null, text),
+        yes_or_no(c.nullable),
         text(if matches!(ty, S::Array(_)) { "ARRAY".to_owned() } else { ty.format_name() }),
         c.spec.max_chars().map_or(Datum::Null, int),
         precision,
         scale,
         text(ty.pg_name()),
-        yes(c.hidden),
+        yes_or_no(c.hidden),
         text(c.spec.crdb_name()),
         // Up to four bytes a character.
         c.spec.max_chars().map_or(Datum::Null, |chars| int(chars.saturating_mul(4))),
@@ -169,18 +181,22 @@ fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDe
         Datum::Null,
         Datum::Null,
         Datum::Null,
-        text(info.env.database.as_str()),
+        listing.database(),
         text(PG_CATALOG),
-        text("NO"),
-        Datum::Null,
+        yes_or_no(c.identity.is_some()),
+        c.identity.map_or(Datum::Null, |kind| text(kind.keywords())),
         text("NEVER"),
         Datum::Null,
-        yes(schema == PUBLIC),
+        yes_or_no(schema == PUBLIC),
         text((at + 1).to_string()),
-        yes(false),
-        yes(false),
+        yes_or_no(false),
+        yes_or_no(identity.is_some_and(|it| it.cycle)),
     ];
-    row.resize(COLUMNS.len(), Datum::Null);
+    let options = identity
+        .map(|it| [it.start, it.increment, it.max, it.min].map(|value| text(value.to_string())));
+    let options = options.unwrap_or_default();
+    row.resize(COLUMNS.len() - options.len(), Datum::Null);
+    row.extend(options);
     row
 }
 
@@ -216,7 +232,7 @@ const COLUMNS: &[(&str, S)] = &[
     ("dtd_identifier", S::Name),
     ("is_self_referencing", S::Text),
     ("identity_cycle", S::Text),
-    // The remaining columns describe unsupported features and are always NULL.
+    // The columns up to `identity_start` describe unsupported features and are always NULL.
     ("column_comment", S::Text),
     ("character_set_catalog", S::Name),
     ("character_set_schema", S::Name),
@@ -236,14 +252,15 @@ const COLUMNS: &[(&str, S)] = &[
     ("identity_minimum", S::Text),
 ];
 
-fn columns(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
+fn columns(listing: &Listing<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
-    for t in tables(info).1 {
-        for (i, c) in t.columns.iter().enumerate() {
-            rows.push(column(info, PUBLIC, &t.name, i, c));
+    for t in &listing.tables {
+        for (i, c) in t.shown_columns(listing.dialect()) {
+            let identity = c.identity.and_then(|_| listing.catalog.serial_sequence(t, c));
+            rows.push(column(listing, (PUBLIC, &t.name), i, c, identity.map(|it| &**it)));
         }
     }
-    for t in all {
+    for t in &listing.virtuals {
         for (i, (name, ty)) in t.columns.iter().enumerate() {
             let c = ColumnDesc {
                 id: 0,
@@ -255,43 +272,8 @@ fn columns(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
                 identity: None,
                 sequences: Vec::new(),
             };
-            rows.push(column(info, t.schema, t.name, i, &c));
+            rows.push(column(listing, (t.schema, t.name), i, &c, None));
         }
     }
-    Ok(rows)
-}
-
-fn key_columns(info: &SessionInfo) -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    for t in tables(info).1 {
-        for (i, k) in t.declared_key().iter().enumerate() {
-            let Some(c) = t.columns.get(k.column) else { continue };
-            rows.push(vec![
-                text(t.primary.name.as_str()),
-                text(info.env.database.as_str()),
-                text(PUBLIC),
-                text(t.name.as_str()),
-                text(c.name.as_str()),
-                int(i + 1),
-                text(info.env.database.as_str()),
-                text(PUBLIC),
-                Datum::Null,
-            ]);
-        }
-    }
-    Ok(rows)
-}
-
-fn constraint_columns(info: &SessionInfo) -> Result<Vec<Row>> {
-    let database = || text(info.env.database.as_str());
-    let mut rows = Vec::new();
-    for t in tables(info).1 {
-        for c in t.declared_key().iter().filter_map(|k| t.columns.get(k.column)) {
-            let mut row = vec![database(), text(PUBLIC), text(t.name.as_str())];
-            row.extend([text(c.name.as_str()), database(), text(PUBLIC)]);
-            row.push(text(t.primary.name.as_str()));
-            rows.push(row);
-        }
-    }
-    Ok(rows)
+    rows
 }

@@ -2,12 +2,13 @@
 
 use crdb_value::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, DEFAULT_COLLATION, INFORMATION_SCHEMA,
-    INFORMATION_SCHEMA_OID, PG_CATALOG, PG_CATALOG_OID, PUBLIC, PUBLIC_OID, ROOT_OID, schema_oid,
+    INFORMATION_SCHEMA_OID, PG_CATALOG, PG_CATALOG_OID, PUBLIC, PUBLIC_OID, ROOT_OID,
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
-use super::virtual_table::{Rows, VirtualTable, int, tables, text};
-use crate::catalog::{TableDesc, index_definition, index_oid};
+pub(super) use super::virtual_table::oid;
+use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text};
+use super::{constraints, indexes, relations};
 use crate::context::SessionInfo;
 
 pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
@@ -21,17 +22,14 @@ pub(super) const fn table(
     VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Computed(rows) }
 }
 
-const fn introspected(
+const fn listed(
     oid: u32,
     name: &'static str,
     columns: &'static [(&'static str, S)],
-    rows: fn(&SessionInfo, &[&VirtualTable]) -> Result<Vec<Row>>,
+    keys: Keys,
+    rows: fn(&Listing<'_>) -> Vec<Row>,
 ) -> VirtualTable {
-    VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Introspected(rows) }
-}
-
-pub(super) fn oid(value: u32) -> Datum {
-    Datum::Oid(value)
+    VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Listed(keys, rows) }
 }
 
 pub(super) fn char1(c: &str) -> Datum {
@@ -39,7 +37,7 @@ pub(super) fn char1(c: &str) -> Datum {
 }
 
 pub(super) const TABLES: &[VirtualTable] = &[
-    introspected(
+    listed(
         1259,
         "pg_class",
         &[
@@ -72,7 +70,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("relhassubclass", S::Bool),
             ("relacl", S::Array(&S::Text)),
         ],
-        classes,
+        &[("oid", Key::Oid), ("relname", Key::RelationName)],
+        relations::classes,
     ),
     table(
         2615,
@@ -95,7 +94,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             .collect())
         },
     ),
-    introspected(
+    listed(
         1249,
         "pg_attribute",
         &[
@@ -124,7 +123,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("atthasmissing", S::Bool),
             ("attfdwoptions", S::Array(&S::Text)),
         ],
-        attributes,
+        &[("attrelid", Key::Oid)],
+        relations::attributes,
     ),
     table(
         1262,
@@ -163,25 +163,14 @@ pub(super) const TABLES: &[VirtualTable] = &[
                 .collect())
         },
     ),
-    table(
+    listed(
         2604,
         "pg_attrdef",
         &[("oid", S::Oid), ("adrelid", S::Oid), ("adnum", S::Int2), ("adbin", S::Text)],
-        |info| {
-            let mut rows = Vec::new();
-            for t in tables(info).1 {
-                for (i, c) in t.columns.iter().enumerate() {
-                    if let Some(default) = &c.default {
-                        let number = u32::try_from(i + 1).unwrap_or(0);
-                        let id = t.oid().wrapping_mul(2048).wrapping_add(number);
-                        rows.push(vec![oid(id), oid(t.oid()), int(i + 1), text(default.as_str())]);
-                    }
-                }
-            }
-            Ok(rows)
-        },
+        &[("adrelid", Key::Oid)],
+        relations::defaults,
     ),
-    table(
+    listed(
         2610,
         "pg_index",
         &[
@@ -207,9 +196,10 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("indclass", S::OidVector),
             ("indcollation", S::OidVector),
         ],
-        indexes,
+        &[("indexrelid", Key::Oid), ("indrelid", Key::Oid)],
+        indexes::indexes,
     ),
-    table(
+    listed(
         2606,
         "pg_constraint",
         &[
@@ -235,9 +225,15 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("connoinherit", S::Bool),
             ("conbin", S::Text),
         ],
-        constraints,
+        &[
+            ("oid", Key::Oid),
+            ("conrelid", Key::Oid),
+            ("confrelid", Key::ReferencedOid),
+            ("conname", Key::ConstraintName),
+        ],
+        constraints::constraints,
     ),
-    table(
+    listed(
         12_000,
         "pg_tables",
         &[
@@ -250,24 +246,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("hastriggers", S::Bool),
             ("rowsecurity", S::Bool),
         ],
-        |info| {
-            let tables = tables(info).1;
-            Ok(tables
-                .iter()
-                .map(|t| {
-                    vec![
-                        text(PUBLIC),
-                        text(t.name.as_str()),
-                        text("root"),
-                        Datum::Null,
-                        Datum::Bool(true),
-                        Datum::Bool(false),
-                        Datum::Bool(false),
-                        Datum::Bool(false),
-                    ]
-                })
-                .collect())
-        },
+        &[("tablename", Key::Name)],
+        relations::tables,
     ),
     table(
         12_001,
@@ -301,10 +281,27 @@ pub(super) const TABLES: &[VirtualTable] = &[
             Ok(all.map(|(n, v)| vec![text(n), text(v), text("Session"), text("")]).collect())
         },
     ),
-    table(2601, "pg_am", &[("oid", S::Oid), ("amname", S::Name), ("amtype", S::QChar)], |_| {
-        Ok(vec![vec![oid(2631), text("prefix"), char1("i")]])
+    table(2601, "pg_am", &[("oid", S::Oid), ("amname", S::Name), ("amtype", S::QChar)], |info| {
+        let (id, name) = indexes::access_method(info.env.dialect);
+        Ok(vec![vec![oid(id), text(name), char1("i")]])
     }),
     table(
+        2616,
+        "pg_opclass",
+        &[
+            ("oid", S::Oid),
+            ("opcmethod", S::Oid),
+            ("opcname", S::Name),
+            ("opcnamespace", S::Oid),
+            ("opcowner", S::Oid),
+            ("opcfamily", S::Oid),
+            ("opcintype", S::Oid),
+            ("opcdefault", S::Bool),
+            ("opckeytype", S::Oid),
+        ],
+        indexes::operator_classes,
+    ),
+    listed(
         12_003,
         "pg_indexes",
         &[
@@ -314,15 +311,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("tablespace", S::Name),
             ("indexdef", S::Text),
         ],
-        |info| {
-            let tables = tables(info).1;
-            let rows = tables.iter().map(|t| {
-                let definition = index_definition(&info.env.database, t);
-                let (name, key) = (t.name.as_str(), t.primary.name.as_str());
-                vec![text(PUBLIC), text(name), text(key), Datum::Null, text(definition)]
-            });
-            Ok(rows.collect())
-        },
+        &[("tablename", Key::Name), ("indexname", Key::RelationName)],
+        indexes::definitions,
     ),
     table(
         3456,
@@ -331,199 +321,3 @@ pub(super) const TABLES: &[VirtualTable] = &[
         |_| Ok(vec![vec![oid(DEFAULT_COLLATION), text("default"), oid(PG_CATALOG_OID)]]),
     ),
 ];
-
-fn class(id: u32, name: &str, namespace: u32, kind: &str, columns: usize, indexed: bool) -> Row {
-    let no = || Datum::Bool(false);
-    vec![
-        oid(id),
-        text(name),
-        oid(namespace),
-        oid(0),
-        oid(ROOT_OID),
-        oid(if kind == "i" { 2631 } else { 0 }),
-        oid(0),
-        Datum::Null,
-        Datum::Float(-1.0),
-        Datum::Bool(indexed),
-        no(),
-        char1("p"),
-        char1(kind),
-        int(columns),
-        int(0),
-        no(),
-        no(),
-        no(),
-        no(),
-        no(),
-        char1("d"),
-        Datum::Null,
-        Datum::Null,
-        oid(0),
-        oid(0),
-        oid(0),
-        no(),
-        Datum::Null,
-    ]
-}
-
-fn classes(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    for t in tables(info).1 {
-        rows.push(class(t.oid(), &t.name, PUBLIC_OID, "r", t.columns.len(), true));
-        rows.push(class(
-            index_oid(&t),
-            &t.primary.name,
-            PUBLIC_OID,
-            "i",
-            t.declared_key().len(),
-            false,
-        ));
-    }
-    for t in all {
-        let namespace = schema_oid(t.schema).unwrap_or(INFORMATION_SCHEMA_OID);
-        rows.push(class(t.oid, t.name, namespace, "v", t.columns.len(), false));
-    }
-    Ok(rows)
-}
-
-fn attributes(info: &SessionInfo, all: &[&VirtualTable]) -> Result<Vec<Row>> {
-    let mut rows = Vec::new();
-    let mut push = |table: u32,
-                    at: usize,
-                    name: &str,
-                    ty: S,
-                    typmod: i32,
-                    not_null: bool,
-                    def: bool,
-                    hidden: bool| {
-        rows.push(vec![
-            oid(table),
-            text(name),
-            oid(ty.oid()),
-            int(-1),
-            int(ty.typlen()),
-            int(at + 1),
-            int(i64::from(matches!(ty, S::Array(_)))),
-            int(typmod),
-            Datum::Bool(not_null),
-            Datum::Bool(def),
-            char1(""),
-            char1(""),
-            Datum::Bool(false),
-            Datum::Bool(hidden),
-            oid(if ty.is_string() { DEFAULT_COLLATION } else { 0 }),
-            Datum::Bool(true),
-            int(0),
-            Datum::Null,
-            Datum::Null,
-            char1(if ty.typlen() < 0 { "x" } else { "p" }),
-            char1(""),
-            Datum::Bool((1..=8).contains(&ty.typlen())),
-            Datum::Bool(false),
-            Datum::Null,
-        ]);
-    };
-    for t in tables(info).1 {
-        for (i, c) in t.columns.iter().enumerate() {
-            let spec = c.spec;
-            push(
-                t.oid(),
-                i,
-                &c.name,
-                spec.ty,
-                spec.typmod,
-                !c.nullable,
-                c.default.is_some(),
-                c.hidden,
-            );
-        }
-        // An index is a relation with columns of its own; psql and JDBC read them.
-        for (i, k) in t.declared_key().iter().enumerate() {
-            if let Some(c) = t.columns.get(k.column) {
-                push(index_oid(&t), i, &c.name, c.spec.ty, c.spec.typmod, false, false, false);
-            }
-        }
-    }
-    for t in all {
-        for (i, (name, ty)) in t.columns.iter().enumerate() {
-            push(t.oid, i, name, *ty, -1, false, false, false);
-        }
-    }
-    Ok(rows)
-}
-
-fn key_numbers(table: &TableDesc) -> Datum {
-    Datum::array(S::Int2, table.declared_key().iter().map(|k| int(k.column + 1)).collect())
-}
-
-fn indexes(info: &SessionInfo) -> Result<Vec<Row>> {
-    let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-    let tables = tables(info).1;
-    let rows = tables.iter().map(|t| {
-        let options =
-            t.declared_key().iter().map(|k| int(if k.descending { 3 } else { 0 })).collect();
-        vec![
-            oid(index_oid(t)),
-            oid(t.oid()),
-            int(t.declared_key().len()),
-            int(t.declared_key().len()),
-            yes(),
-            yes(),
-            no(),
-            yes(),
-            no(),
-            yes(),
-            no(),
-            key_numbers(t),
-            Datum::array(S::Int2, options),
-            Datum::Null,
-            Datum::Null,
-            no(),
-            yes(),
-            yes(),
-            no(),
-            Datum::array(S::Oid, t.declared_key().iter().map(|_| oid(0)).collect()),
-            Datum::array(
-                S::Oid,
-                t.declared_key().iter().map(|k| oid(collation(t, k.column))).collect(),
-            ),
-        ]
-    });
-    Ok(rows.collect())
-}
-
-/// Returns the collation OID of a column, or 0 if it is not a string.
-fn collation(table: &TableDesc, column: usize) -> u32 {
-    let is_text = table.columns.get(column).is_some_and(|c| c.spec.ty.is_string());
-    if is_text { DEFAULT_COLLATION } else { 0 }
-}
-
-fn constraints(info: &SessionInfo) -> Result<Vec<Row>> {
-    let tables = tables(info).1;
-    let rows = tables.iter().map(|t| {
-        vec![
-            oid(index_oid(t)),
-            text(t.primary.name.as_str()),
-            oid(PUBLIC_OID),
-            char1("p"),
-            Datum::Bool(false),
-            Datum::Bool(false),
-            Datum::Bool(true),
-            oid(t.oid()),
-            oid(index_oid(t)),
-            oid(0),
-            key_numbers(t),
-            Datum::Null,
-            oid(0),
-            oid(0),
-            char1(" "),
-            char1(" "),
-            char1(" "),
-            Datum::Bool(true),
-            int(0),
-            Datum::Bool(true),
-            Datum::Null,
-        ]
-    });
-    Ok(rows.collect())
-}

@@ -90,13 +90,15 @@ impl Col {
     }
 }
 
-/// A table with its database name and key spans.
+/// A table with its database name, one of its indexes, and the key spans of both.
 #[derive(Clone, Debug)]
 pub(crate) struct TableSpans {
     pub(crate) database: String,
     pub(crate) table: Arc<TableDesc>,
     pub(crate) table_span: Span,
     pub(crate) index_span: Span,
+    index_id: u64,
+    pub(super) index_name: String,
 }
 
 impl TableSpans {
@@ -106,7 +108,19 @@ impl TableSpans {
             table: Arc::clone(table),
             table_span: layout::table_span(table.id),
             index_span: layout::index_span(table.id, table.primary.id),
+            index_id: table.primary.id,
+            index_name: table.primary.name.clone(),
         }
+    }
+
+    /// Lists the same table with each of its secondary indexes.
+    pub(super) fn secondary(&self) -> impl Iterator<Item = Self> {
+        self.table.elements.visible_indexes().map(|index| Self {
+            index_span: layout::index_span(self.table.id, index.id),
+            index_id: index.id,
+            index_name: index.name.clone(),
+            ..self.clone()
+        })
     }
 }
 
@@ -176,8 +190,8 @@ impl RangeRow<'_> {
             Col::TableEndKey => shown(&object.table_span.end),
             Col::RawTableStartKey => bytes(&object.table_span.start),
             Col::RawTableEndKey => bytes(&object.table_span.end),
-            Col::IndexName => text(object.table.primary.name.as_str()),
-            Col::IndexId => int(object.table.primary.id),
+            Col::IndexName => text(object.index_name.as_str()),
+            Col::IndexId => int(object.index_id),
             Col::IndexStartKey => shown(&object.index_span.start),
             Col::IndexEndKey => shown(&object.index_span.end),
             Col::RawIndexStartKey => bytes(&object.index_span.start),

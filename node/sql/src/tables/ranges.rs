@@ -177,6 +177,29 @@ pub(crate) fn objects(
     Ok(objects)
 }
 
+/// Like [`objects`], with the secondary indexes that a SHOW RANGES asks for.
+fn listed_objects(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    request: &Request<'_>,
+) -> Result<Vec<TableSpans>> {
+    if let RangesTarget::Table(of) = request.of
+        && let Some(name) = &of.index
+    {
+        let table = table_of(info, catalog, &TableOrIndex { index: None, ..of.clone() })?;
+        if let Some(index) = table.secondary().find(|it| it.index_name == name.value) {
+            return Ok(vec![index]);
+        }
+    }
+    let mut objects = objects(info, catalog, request.of)?;
+    if request.indexes {
+        let secondary: Vec<_> = objects.iter().flat_map(TableSpans::secondary).collect();
+        objects.extend(secondary);
+        objects.sort_by(|a, b| a.index_span.start.cmp(&b.index_span.start));
+    }
+    Ok(objects)
+}
+
 fn all_keys() -> Span {
     Span::new(layout::KEY_MIN, layout::KEY_MAX)
 }
@@ -189,7 +212,7 @@ pub(crate) async fn ranges_rows(
     options: &[String],
 ) -> Result<Vec<Row>> {
     let request = Request::new(of, options)?;
-    let objects = objects(info, catalog, of)?;
+    let objects = listed_objects(info, catalog, &request)?;
     let by_index = request.indexes || request.key_format() == KeyFormat::Index;
     let span_of =
         |o: &TableSpans| if by_index { o.index_span.clone() } else { o.table_span.clone() };

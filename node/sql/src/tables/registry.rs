@@ -1,13 +1,15 @@
 //! The list of all virtual tables: finding one by name and computing its rows.
 
+use crdb_value::SqlError;
 use crdb_value::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
 
-use super::virtual_table::{Rows, VirtualTable};
+use super::virtual_table::{Listing, Rows, VirtualTable};
 use super::{
-    absent, conformance, crdb_internal, information_schema, pg_catalog, server, system, types,
+    absent, conformance, crdb_internal, information_schema, pg_catalog, sequences, server, system,
+    types,
 };
 use crate::catalog::{VirtualDesc, undefined_table};
-use crate::context::{FetchedRows, SessionInfo};
+use crate::context::{FetchedRows, KeyValues, SessionInfo};
 
 /// Lists the virtual tables that every database has.
 pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
@@ -15,6 +17,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
         .iter()
         .chain(types::TABLES)
         .chain(server::TABLES)
+        .chain(sequences::TABLES)
         .chain(absent::OF_PG_CATALOG)
         .chain(information_schema::TABLES)
         .chain(absent::OF_INFORMATION_SCHEMA)
@@ -42,10 +45,15 @@ pub(super) fn describe(database: &str, schema: Option<&str>, name: &str) -> Opti
         schema: table.schema,
         name: table.name,
         columns: table.columns,
+        keys: (0..table.columns.len()).filter(|at| table.key(*at).is_some()).collect(),
     })
 }
 
-pub(super) fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedRows<'a> {
+pub(super) fn rows<'a>(
+    info: &'a SessionInfo,
+    desc: &'a VirtualDesc,
+    keys: &'a [KeyValues],
+) -> FetchedRows<'a> {
     Box::pin(async move {
         let mut info = info.clone();
         // CockroachDB's clients use the empty database name for tables that belong to no database.
@@ -55,9 +63,18 @@ pub(super) fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedR
         let table = all()
             .chain(system_tables())
             .find(|it| (it.schema, it.name) == (desc.schema, desc.name));
-        match table.ok_or_else(|| undefined_table(desc.name))?.rows {
+        let table = table.ok_or_else(|| undefined_table(desc.name))?;
+        let listing = || match &info.env.catalog {
+            Some(catalog) => Ok(Listing::new(&info, catalog, (table, keys), all())),
+            None => Err(SqlError::internal("a catalog table was read without a catalog")),
+        };
+        match table.rows {
             Rows::Computed(rows) => rows(&info),
-            Rows::Introspected(rows) => rows(&info, &all().collect::<Vec<_>>()),
+            Rows::Listed(_, rows) => Ok(rows(&listing()?)),
+            Rows::ListedAndFetched(_, rows) => {
+                let listing = listing()?;
+                rows(&listing).await
+            }
             Rows::Fetched(rows) => rows(&info).await,
         }
     })

@@ -5,16 +5,29 @@ use crdb_value::names::quote_ident;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 
-use super::virtual_table::text;
-use super::{activity, partitions, registry, settings, zones};
+use super::show_create::create_table;
+use super::virtual_table::{int, text};
+use super::{activity, constraints, indexes, jobs, partitions, registry, settings, zones};
 use crate::analyze::{display_name, user_table};
-use crate::catalog::{CatalogData, TableDesc, key_list};
+use crate::catalog::{CatalogData, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
 
 /// The schemas that every database has.
 const SCHEMAS: [&str; 4] = [CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC];
+
+/// The columns of SHOW STATISTICS. Those after `null_count` are always NULL.
+const STATISTICS_COLUMNS: [(&str, S); 8] = [
+    ("statistics_name", S::Text),
+    ("column_names", S::Array(&S::Text)),
+    ("created", S::TimestampTz),
+    ("row_count", S::Int8),
+    ("distinct_count", S::Int8),
+    ("null_count", S::Int8),
+    ("avg_size", S::Int8),
+    ("histogram_id", S::Int8),
+];
 
 fn columns(list: &[(&str, S)]) -> Vec<Column> {
     list.iter().map(|(name, ty)| Column::new(*name, *ty)).collect()
@@ -94,9 +107,12 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
         }
         ast::Show::Regions => columns(&partitions::REGION_COLUMNS),
         ast::Show::Locality => columns(&[("locality", S::Text)]),
-        ast::Show::Types | ast::Show::Jobs(_) | ast::Show::Sequences | ast::Show::Statistics(_) => {
-            return Err(unavailable(show));
+        ast::Show::Jobs(_) => columns(&jobs::COLUMNS),
+        ast::Show::Sequences => {
+            columns(&[("sequence_schema", S::Text), ("sequence_name", S::Text)])
         }
+        ast::Show::Statistics(_) => columns(&STATISTICS_COLUMNS),
+        ast::Show::Types => return Err(unavailable(show)),
     })
 }
 
@@ -137,6 +153,7 @@ pub(crate) async fn show_rows(
         ast::Show::DatabasePartitions(name) => {
             partitions::rows(info, &catalog, &ast::RangesTarget::Database(name.clone()))
         }
+        ast::Show::Jobs(id) => jobs::rows(info, *id).await,
         ast::Show::Regions => partitions::region_rows(info).await,
         ast::Show::Locality => {
             let own = crate::ranges::localities(&info.node).await?.remove(&info.node.node_id.get());
@@ -176,20 +193,19 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         }
         ast::Show::Tables { from } => tables(info, snapshot, from.as_ref())?,
         ast::Show::Columns { table } => table_columns(&*user_table(info, snapshot, table)?),
-        ast::Show::Indexes { table } => table_indexes(&*user_table(info, snapshot, table)?),
+        ast::Show::Indexes { table } => indexes::show_rows(&*user_table(info, snapshot, table)?),
         ast::Show::Constraints { table } => {
-            let table = user_table(info, snapshot, table)?;
-            vec![vec![
-                text(table.name.as_str()),
-                text(table.primary.name.as_str()),
-                text("PRIMARY KEY"),
-                text(format!("PRIMARY KEY ({})", key_list(&table))),
-                Datum::Bool(true),
-            ]]
+            constraints::show_rows(snapshot, &*user_table(info, snapshot, table)?)
+        }
+        ast::Show::Statistics(table) => statistics(&*user_table(info, snapshot, table)?),
+        ast::Show::Sequences => {
+            let sequences = snapshot.sequences(database_id(snapshot, &info.env.database)?);
+            sequences.map(|it| vec![text(PUBLIC), text(it.name.as_str())]).collect()
         }
         ast::Show::CreateTable { table } => {
             let desc = user_table(info, snapshot, table)?;
-            let statement = create_table(&desc) + &partitions::create_suffix(snapshot, &desc);
+            let statement =
+                create_table(snapshot, &desc) + &partitions::create_suffix(snapshot, &desc);
             vec![vec![text(display_name(table)), text(statement)]]
         }
         ast::Show::CreateDatabase { database } => {
@@ -244,74 +260,56 @@ fn tables(
     let id = database_id(snapshot, database)?;
     if schema != PUBLIC {
         let listed = registry::all().filter(|t| t.schema == schema);
-        return Ok(listed.map(|t| table_row(schema, t.name, Datum::Null)).collect());
+        return Ok(listed.map(|t| table_row(schema, t.name, "table", None)).collect());
     }
-    Ok(snapshot.tables(id).map(|t| table_row(PUBLIC, &t.name, text("root"))).collect())
+    let tables = snapshot
+        .tables(id)
+        .map(|t| (&t.name, "table", t.elements.statistics.as_ref().map(|it| it.rows)));
+    let mut all: Vec<_> =
+        tables.chain(snapshot.sequences(id).map(|it| (&it.name, "sequence", None))).collect();
+    all.sort();
+    Ok(all.into_iter().map(|(name, kind, rows)| table_row(PUBLIC, name, kind, rows)).collect())
 }
 
-fn table_row(schema: &str, name: &str, owner: Datum) -> Row {
-    vec![text(schema), text(name), text("table"), owner, Datum::Null, Datum::Null]
+fn table_row(schema: &str, name: &str, kind: &str, rows: Option<u64>) -> Row {
+    let owner = if schema == PUBLIC { text("root") } else { Datum::Null };
+    vec![text(schema), text(name), text(kind), owner, rows.map_or(Datum::Null, int), Datum::Null]
 }
 
 fn table_columns(table: &TableDesc) -> Vec<Row> {
-    let row = table.columns.iter().map(|column| {
+    let row = table.columns.iter().enumerate().map(|(at, column)| {
+        // Every index has the columns of the primary key.
+        let secondary = table
+            .elements
+            .visible_indexes()
+            .filter(|it| table.is_key_column(at) || indexes::declares(it, column.id));
+        let mut names: Vec<&String> =
+            secondary.map(|it| &it.name).chain([&table.primary.name]).collect();
+        names.sort();
         vec![
             text(column.name.as_str()),
             text(column.spec.crdb_name()),
             Datum::Bool(column.nullable),
-            column.default.as_deref().map_or(Datum::Null, text),
+            column.shown_default().map_or(Datum::Null, text),
             text(""),
-            Datum::array(S::Text, vec![text(table.primary.name.as_str())]),
+            Datum::array(S::Text, names.into_iter().map(|it| text(it.as_str())).collect()),
             Datum::Bool(column.hidden),
         ]
     });
     row.collect()
 }
 
-fn table_indexes(table: &TableDesc) -> Vec<Row> {
-    let key =
-        table.primary.key.iter().map(|k| (k.column, if k.descending { "DESC" } else { "ASC" }));
-    let stored = (0..table.columns.len()).filter(|c| !table.is_key_column(*c)).map(|c| (c, "N/A"));
-    key.chain(stored)
-        .enumerate()
-        .filter_map(|(i, (column, direction))| {
-            let name = &table.columns.get(column)?.name;
-            Some(vec![
-                text(table.name.as_str()),
-                text(table.primary.name.as_str()),
-                Datum::Bool(false),
-                Datum::Int(i64::try_from(i + 1).unwrap_or(0)),
-                text(name.as_str()),
-                text(name.as_str()),
-                text(direction),
-                Datum::Bool(direction == "N/A"),
-                Datum::Bool(i < table.implicit_key().len()),
-                Datum::Bool(true),
-            ])
-        })
-        .collect()
-}
-
-/// The statement that would create a table.
-pub(crate) fn create_table(table: &TableDesc) -> String {
-    let mut lines: Vec<String> = Vec::new();
-    for column in &table.columns {
-        let hidden = if column.hidden { " NOT VISIBLE" } else { "" };
-        let null = if column.nullable { "NULL" } else { "NOT NULL" };
-        let default = match &column.default {
-            Some(default) => format!(" DEFAULT {default}"),
-            None => String::new(),
-        };
-        lines.push(format!(
-            "\t{} {}{hidden} {null}{default}",
-            quote_ident(&column.name),
-            column.spec.crdb_name()
-        ));
-    }
-    lines.push(format!(
-        "\tCONSTRAINT {} PRIMARY KEY ({})",
-        quote_ident(&table.primary.name),
-        key_list(table)
-    ));
-    format!("CREATE TABLE {PUBLIC}.{} (\n{}\n)", quote_ident(&table.name), lines.join(",\n"))
+/// The rows of SHOW STATISTICS. As in CockroachDB, NULL counts as a distinct value.
+fn statistics(table: &TableDesc) -> Vec<Row> {
+    let Some(statistics) = &table.elements.statistics else { return Vec::new() };
+    let created = i64::try_from(statistics.collected_nanos / 1000).unwrap_or(i64::MAX);
+    let rows = statistics.columns.iter().filter_map(|it| {
+        let name = text(table.column_with_id(it.column)?.name.as_str());
+        let mut row =
+            vec![Datum::Null, Datum::array(S::Text, vec![name]), Datum::TimestampTz(created)];
+        row.extend([statistics.rows, it.distinct + u64::from(it.nulls > 0), it.nulls].map(int));
+        row.resize(STATISTICS_COLUMNS.len(), Datum::Null);
+        Some(row)
+    });
+    rows.collect()
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdb_value::{Datum, Result, Row, SqlType};
 use futures::future::BoxFuture;
 
-use crate::catalog::{CatalogData, TableDesc};
+use crate::catalog::{CatalogData, SequenceDesc, TableDesc};
 use crate::context::SessionInfo;
 
 /// A table whose rows are computed.
@@ -22,20 +22,51 @@ pub(crate) struct VirtualTable {
 pub(crate) enum Rows {
     /// Computed from the catalog and the session.
     Computed(fn(&SessionInfo) -> Result<Vec<Row>>),
-    /// Computed from the catalog and the list of all virtual tables, for tables that describe them.
-    Introspected(fn(&SessionInfo, &[&VirtualTable]) -> Result<Vec<Row>>),
+    /// Computed from the objects that the query's values of the key columns select.
+    Listed(Keys, fn(&Listing<'_>) -> Vec<Row>),
+    /// Like `Listed`, with values that are fetched from ranges.
+    ListedAndFetched(Keys, for<'a> fn(&'a Listing<'a>) -> BoxFuture<'a, Result<Vec<Row>>>),
     /// Fetched from ranges or other nodes.
     Fetched(for<'a> fn(&'a SessionInfo) -> BoxFuture<'a, Result<Vec<Row>>>),
 }
 
-/// The catalog and the tables of the current database.
-pub(super) fn tables(info: &SessionInfo) -> (Option<&CatalogData>, Vec<Arc<TableDesc>>) {
-    let catalog = info.env.catalog.as_deref();
-    let tables = catalog.and_then(|c| {
-        let database = c.database(&info.env.database)?;
-        Some(c.tables(database.id).cloned().collect())
-    });
-    (catalog, tables.unwrap_or_default())
+/// The key columns of a virtual table, by name.
+pub(crate) type Keys = &'static [(&'static str, Key)];
+
+/// The meaning of a key column, which leads from a value to the objects that may have rows with it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Key {
+    /// The OID of a table or sequence, or of one of a table's indexes or constraints.
+    Oid,
+    /// The OID of the table that a foreign key references.
+    ReferencedOid,
+    /// The OID of the table that owns a sequence.
+    OwnerOid,
+    /// The name of a table or sequence.
+    Name,
+    /// The name of a table, sequence or index.
+    RelationName,
+    ConstraintName,
+}
+
+/// The objects of the current database that a catalog table lists for one query.
+pub(crate) struct Listing<'a> {
+    pub(super) info: &'a SessionInfo,
+    pub(super) catalog: &'a CatalogData,
+    pub(super) tables: Vec<&'a TableDesc>,
+    pub(super) sequences: Vec<&'a SequenceDesc>,
+    pub(super) virtuals: Vec<&'static VirtualTable>,
+}
+
+impl VirtualTable {
+    /// Returns the meaning of the column at a position, if it is a key.
+    pub(super) fn key(&self, column: usize) -> Option<Key> {
+        let (Rows::Listed(keys, _) | Rows::ListedAndFetched(keys, _)) = self.rows else {
+            return None;
+        };
+        let (name, _) = self.columns.get(column)?;
+        keys.iter().find(|(it, _)| it == name).map(|(_, key)| *key)
+    }
 }
 
 pub(super) fn text(value: impl Into<Arc<str>>) -> Datum {
@@ -44,4 +75,13 @@ pub(super) fn text(value: impl Into<Arc<str>>) -> Datum {
 
 pub(super) fn int(value: impl TryInto<i64>) -> Datum {
     Datum::Int(value.try_into().unwrap_or(0))
+}
+
+pub(super) fn oid(value: u32) -> Datum {
+    Datum::Oid(value)
+}
+
+/// Converts a flag to the form that `information_schema` uses.
+pub(super) fn yes_or_no(value: bool) -> Datum {
+    text(if value { "YES" } else { "NO" })
 }

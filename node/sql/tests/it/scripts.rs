@@ -12,6 +12,7 @@ use crate::harness::{Cluster, block_on, run, show};
 /// The scripts that run in a cluster of the newest version. The others show what an older one does.
 const NEEDS_NEWEST_VERSION: &[&str] = &[
     "advisory_locks",
+    "catalog_elements",
     "checks",
     "conflicts",
     "dialect",
@@ -19,8 +20,10 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_placement",
     "index_plans",
     "indexes",
+    "reflection",
     "rewrites",
     "sequences",
+    "show_elements",
 ];
 
 fn script(name: &str) {
@@ -65,10 +68,11 @@ macro_rules! scripts {
 }
 
 scripts! {
-    advisory_locks bulk_changes casts catalog checks clients cluster_settings conflicts correlation
-    ddl dialect errors evaluation foreign_keys functions grouping index_placement index_plans
-    indexes joined_changes joins jsonb lateral multi_region numerics operators ordering
-    partition_keys partition_zones partitions patterns primary_key psql ranking records recursion
-    rewrites row_changes row_sources sequences sets settings splits sqlstates subqueries
-    system_functions texts time_zones times types upsert zone_errors zones
+    advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
+    conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
+    index_placement index_plans indexes joined_changes joins jsonb lateral multi_region numerics
+    operators ordering partition_keys partition_zones partitions patterns primary_key psql ranking
+    records recursion reflection rewrites row_changes row_sources sequences sets settings
+    show_elements splits sqlstates subqueries system_functions texts time_zones times types upsert
+    zone_errors zones
 }

@@ -1,0 +1,45 @@
+//! SHOW JOBS and `crdb_internal.jobs`.
+
+use crdb_value::{Datum, Result, Row, SqlType as S};
+
+use super::virtual_table::{int, text};
+use crate::context::SessionInfo;
+use crate::jobs::JobInfo;
+
+pub(super) const COLUMNS: [(&str, S); 12] = [
+    ("job_id", S::Int8),
+    ("job_type", S::Text),
+    ("description", S::Text),
+    ("user_name", S::Text),
+    ("status", S::Text),
+    ("running_status", S::Text),
+    ("created", S::TimestampTz),
+    ("finished", S::TimestampTz),
+    ("modified", S::TimestampTz),
+    ("fraction_completed", S::Float8),
+    ("error", S::Text),
+    ("coordinator_id", S::Int8),
+];
+
+/// Returns the row of one job, or those of all jobs, oldest first.
+pub(super) async fn rows(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Row>> {
+    Ok(info.node.jobs(id).await?.into_iter().map(row).collect())
+}
+
+fn row(job: JobInfo) -> Row {
+    let time = |nanos: u64| Datum::TimestampTz(i64::try_from(nanos / 1000).unwrap_or(i64::MAX));
+    vec![
+        Datum::Int(job.id),
+        text(job.kind),
+        text(job.description),
+        text(job.user),
+        text(job.status),
+        if job.running_status.is_empty() { Datum::Null } else { text(job.running_status) },
+        time(job.created_nanos),
+        if job.is_finished { time(job.modified_nanos) } else { Datum::Null },
+        time(job.modified_nanos),
+        Datum::Float(job.fraction_completed),
+        text(job.error),
+        job.node_id.map_or(Datum::Null, int),
+    ]
+}

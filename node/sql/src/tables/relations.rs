@@ -1,0 +1,221 @@
+//! The rows of `pg_class`, `pg_attribute`, `pg_attrdef` and `pg_tables`.
+
+use crdb_value::system_names::{
+    DEFAULT_COLLATION, INFORMATION_SCHEMA_OID, PUBLIC, PUBLIC_OID, ROOT_OID, schema_oid,
+};
+use crdb_value::{Datum, Row, SqlType as S, TypeSpec};
+
+use super::indexes::{access_method, key_name, key_type};
+use super::virtual_table::{Listing, int, oid, text};
+use crate::catalog::{IdentityKind, TableDesc};
+
+/// The columns of a sequence that is read as a table.
+const SEQUENCE_COLUMNS: [(&str, S); 3] =
+    [("last_value", S::Int8), ("log_cnt", S::Int8), ("is_called", S::Bool)];
+
+/// The values that differ between rows of `pg_class`.
+#[derive(Default)]
+struct Class<'a> {
+    oid: u32,
+    name: &'a str,
+    namespace: u32,
+    kind: &'a str,
+    access_method: u32,
+    columns: usize,
+    checks: usize,
+    rows: Option<u64>,
+    has_indexes: bool,
+    has_triggers: bool,
+}
+
+impl<'a> Class<'a> {
+    fn new(oid: u32, name: &'a str, kind: &'a str, columns: usize) -> Self {
+        Self { oid, name, kind, columns, namespace: PUBLIC_OID, ..Self::default() }
+    }
+
+    #[expect(clippy::cast_precision_loss, reason = "reltuples is an estimate")]
+    fn row(self) -> Row {
+        let no = || Datum::Bool(false);
+        vec![
+            oid(self.oid),
+            text(self.name),
+            oid(self.namespace),
+            oid(0),
+            oid(ROOT_OID),
+            oid(self.access_method),
+            oid(0),
+            Datum::Null,
+            Datum::Float(self.rows.map_or(-1.0, |rows| f64::from(rows as f32))),
+            Datum::Bool(self.has_indexes),
+            no(),
+            text("p"),
+            text(self.kind),
+            int(self.columns),
+            int(self.checks),
+            no(),
+            Datum::Bool(self.has_triggers),
+            no(),
+            no(),
+            no(),
+            text("d"),
+            Datum::Null,
+            Datum::Null,
+            oid(0),
+            oid(0),
+            oid(0),
+            no(),
+            Datum::Null,
+        ]
+    }
+}
+
+/// Whether a table is on either side of a foreign key. PostgreSQL enforces those with triggers, and
+/// psql looks for them only if a table has triggers.
+fn has_triggers(listing: &Listing<'_>, table: &TableDesc) -> bool {
+    !table.elements.foreign_keys.is_empty()
+        || listing.catalog.foreign_keys_to(table.id).next().is_some()
+}
+
+pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    let (access_method, _) = access_method(listing.dialect());
+    for table in &listing.tables {
+        let indexes: Vec<_> = table.shown_indexes(listing.dialect()).collect();
+        let class = Class {
+            checks: table.elements.checks.len(),
+            rows: table.elements.statistics.as_ref().map(|it| it.rows),
+            has_indexes: !indexes.is_empty(),
+            has_triggers: has_triggers(listing, table),
+            ..Class::new(table.oid(), &table.name, "r", table.columns.len())
+        };
+        rows.push(class.row());
+        rows.extend(indexes.iter().map(|index| {
+            let columns = index.key.len() + index.stored.len();
+            Class { access_method, ..Class::new(index.oid, &index.name, "i", columns) }.row()
+        }));
+    }
+    for sequence in &listing.sequences {
+        let class = Class::new(sequence.oid(), &sequence.name, "S", SEQUENCE_COLUMNS.len());
+        rows.push(Class { rows: Some(1), ..class }.row());
+    }
+    for table in &listing.virtuals {
+        let namespace = schema_oid(table.schema).unwrap_or(INFORMATION_SCHEMA_OID);
+        let class = Class::new(table.oid, table.name, "v", table.columns.len());
+        rows.push(Class { namespace, ..class }.row());
+    }
+    rows
+}
+
+/// The values that differ between rows of `pg_attribute`.
+struct Attribute<'a> {
+    name: &'a str,
+    spec: TypeSpec,
+    not_null: bool,
+    has_default: bool,
+    hidden: bool,
+    identity: Option<IdentityKind>,
+}
+
+impl<'a> Attribute<'a> {
+    fn new(name: &'a str, spec: TypeSpec) -> Self {
+        Self { name, spec, not_null: false, has_default: false, hidden: false, identity: None }
+    }
+
+    fn row(self, relation: u32, at: usize) -> Row {
+        let ty = self.spec.ty;
+        vec![
+            oid(relation),
+            text(self.name),
+            oid(ty.oid()),
+            int(-1),
+            int(ty.typlen()),
+            int(at + 1),
+            int(i64::from(matches!(ty, S::Array(_)))),
+            int(self.spec.typmod),
+            Datum::Bool(self.not_null),
+            Datum::Bool(self.has_default),
+            text(match self.identity {
+                Some(IdentityKind::Always) => "a",
+                Some(IdentityKind::ByDefault) => "d",
+                None => "",
+            }),
+            text(""),
+            Datum::Bool(false),
+            Datum::Bool(self.hidden),
+            oid(if ty.is_string() { DEFAULT_COLLATION } else { 0 }),
+            Datum::Bool(true),
+            int(0),
+            Datum::Null,
+            Datum::Null,
+            text(if ty.typlen() < 0 { "x" } else { "p" }),
+            text(""),
+            Datum::Bool((1..=8).contains(&ty.typlen())),
+            Datum::Bool(false),
+            Datum::Null,
+        ]
+    }
+}
+
+pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in &listing.tables {
+        for (at, column) in table.shown_columns(listing.dialect()) {
+            let attribute = Attribute {
+                not_null: !column.nullable,
+                has_default: column.shown_default().is_some(),
+                hidden: column.hidden,
+                identity: column.identity,
+                ..Attribute::new(&column.name, column.spec)
+            };
+            rows.push(attribute.row(table.oid(), at));
+        }
+        // An index is a relation with columns of its own; psql and JDBC read them.
+        for index in table.shown_indexes(listing.dialect()) {
+            let key = index.key.iter().map(|part| (key_name(table, part), key_type(table, part)));
+            let stored = index.stored.iter().filter_map(|id| table.column_with_id(*id));
+            let columns = key.chain(stored.map(|column| (column.name.clone(), column.spec)));
+            for (at, (name, spec)) in columns.enumerate() {
+                rows.push(Attribute::new(&name, spec).row(index.oid, at));
+            }
+        }
+    }
+    let sequences =
+        listing.sequences.iter().map(|it| (it.oid(), SEQUENCE_COLUMNS.as_slice(), true));
+    let virtuals = listing.virtuals.iter().map(|it| (it.oid, it.columns, false));
+    for (relation, columns, not_null) in sequences.chain(virtuals) {
+        for (at, (name, ty)) in columns.iter().enumerate() {
+            let attribute = Attribute { not_null, ..Attribute::new(name, TypeSpec::plain(*ty)) };
+            rows.push(attribute.row(relation, at));
+        }
+    }
+    rows
+}
+
+pub(super) fn defaults(listing: &Listing<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in &listing.tables {
+        for (at, column) in table.shown_columns(listing.dialect()) {
+            let Some(default) = column.shown_default() else { continue };
+            let number = u32::try_from(at + 1).unwrap_or(0);
+            let id = table.oid().wrapping_mul(2048).wrapping_add(number);
+            rows.push(vec![oid(id), oid(table.oid()), int(number), text(default)]);
+        }
+    }
+    rows
+}
+
+pub(super) fn tables(listing: &Listing<'_>) -> Vec<Row> {
+    let row = |table: &&TableDesc| {
+        vec![
+            text(PUBLIC),
+            text(table.name.as_str()),
+            text("root"),
+            Datum::Null,
+            Datum::Bool(table.shown_indexes(listing.dialect()).next().is_some()),
+            Datum::Bool(false),
+            Datum::Bool(has_triggers(listing, table)),
+            Datum::Bool(false),
+        ]
+    };
+    listing.tables.iter().map(row).collect()
+}

@@ -1,0 +1,140 @@
+//! The catalog tables about sequences and their owners.
+
+use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crdb_value::{Datum, Result, Row, SqlType as S};
+use futures::FutureExt as _;
+use futures::future::try_join_all;
+
+use super::virtual_table::{Key, Listing, Rows, VirtualTable, int, oid, text, yes_or_no};
+
+/// The OID of `pg_class`.
+const PG_CLASS: u32 = 1259;
+/// The number of counters that are read concurrently.
+const CONCURRENT_READS: usize = 32;
+
+pub(super) const TABLES: &[VirtualTable] = &[
+    VirtualTable {
+        schema: PG_CATALOG,
+        name: "pg_depend",
+        oid: 2608,
+        columns: &[
+            ("classid", S::Oid),
+            ("objid", S::Oid),
+            ("objsubid", S::Int4),
+            ("refclassid", S::Oid),
+            ("refobjid", S::Oid),
+            ("refobjsubid", S::Int4),
+            ("deptype", S::QChar),
+        ],
+        rows: Rows::Listed(&[("objid", Key::Oid), ("refobjid", Key::OwnerOid)], dependencies),
+    },
+    VirtualTable {
+        schema: PG_CATALOG,
+        name: "pg_sequence",
+        oid: 2224,
+        columns: &[
+            ("seqrelid", S::Oid),
+            ("seqtypid", S::Oid),
+            ("seqstart", S::Int8),
+            ("seqincrement", S::Int8),
+            ("seqmax", S::Int8),
+            ("seqmin", S::Int8),
+            ("seqcache", S::Int8),
+            ("seqcycle", S::Bool),
+        ],
+        rows: Rows::Listed(&[("seqrelid", Key::Oid)], options),
+    },
+    VirtualTable {
+        schema: PG_CATALOG,
+        name: "pg_sequences",
+        oid: 12_110,
+        columns: &[
+            ("schemaname", S::Name),
+            ("sequencename", S::Name),
+            ("sequenceowner", S::Name),
+            ("data_type", S::Regtype),
+            ("start_value", S::Int8),
+            ("min_value", S::Int8),
+            ("max_value", S::Int8),
+            ("increment_by", S::Int8),
+            ("cycle", S::Bool),
+            ("cache_size", S::Int8),
+            ("last_value", S::Int8),
+        ],
+        rows: Rows::ListedAndFetched(&[("sequencename", Key::Name)], |it| states(it).boxed()),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "sequences",
+        oid: 13_104,
+        columns: &[
+            ("sequence_catalog", S::Name),
+            ("sequence_schema", S::Name),
+            ("sequence_name", S::Name),
+            ("data_type", S::Text),
+            ("numeric_precision", S::Int4),
+            ("numeric_precision_radix", S::Int4),
+            ("numeric_scale", S::Int4),
+            ("start_value", S::Text),
+            ("minimum_value", S::Text),
+            ("maximum_value", S::Text),
+            ("increment", S::Text),
+            ("cycle_option", S::Text),
+        ],
+        rows: Rows::Listed(&[("sequence_name", Key::Name)], standard_sequences),
+    },
+];
+
+/// The rows of `pg_depend`, which lists only the dependencies of sequences on their owners.
+fn dependencies(listing: &Listing<'_>) -> Vec<Row> {
+    let rows = listing.sequences.iter().filter_map(|sequence| {
+        let owner = sequence.owner?;
+        let table = listing.catalog.table_by_id(owner.table)?;
+        let mut row = vec![oid(PG_CLASS), oid(sequence.oid()), int(0), oid(PG_CLASS)];
+        row.extend([oid(table.oid()), int(table.column_number(owner.column))]);
+        row.push(text(if listing.catalog.is_identity_sequence(sequence) { "i" } else { "a" }));
+        Some(row)
+    });
+    rows.collect()
+}
+
+fn options(listing: &Listing<'_>) -> Vec<Row> {
+    let rows = listing.sequences.iter().map(|it| {
+        let mut row = vec![oid(it.oid()), oid(it.type_oid)];
+        row.extend([it.start, it.increment, it.max, it.min, it.cache].map(Datum::Int));
+        row.push(Datum::Bool(it.cycle));
+        row
+    });
+    rows.collect()
+}
+
+async fn states(listing: &Listing<'_>) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for sequences in listing.sequences.chunks(CONCURRENT_READS) {
+        let reads: Vec<_> =
+            sequences.iter().map(|it| listing.info.node.sequence_state(it)).collect();
+        let states = try_join_all(reads).await?;
+        for (it, (last, is_called)) in sequences.iter().zip(states) {
+            let mut row =
+                vec![text(PUBLIC), text(it.name.as_str()), text("root"), oid(it.type_oid)];
+            row.extend([it.start, it.min, it.max, it.increment].map(Datum::Int));
+            row.extend([Datum::Bool(it.cycle), Datum::Int(it.cache)]);
+            row.push(if is_called { Datum::Int(last) } else { Datum::Null });
+            rows.push(row);
+        }
+    }
+    Ok(rows)
+}
+
+/// The rows of `information_schema.sequences`, which omits those of identity columns.
+fn standard_sequences(listing: &Listing<'_>) -> Vec<Row> {
+    let listed = listing.sequences.iter().filter(|it| !listing.catalog.is_identity_sequence(it));
+    let rows = listed.map(|it| {
+        let mut row = vec![listing.database(), text(PUBLIC), text(it.name.as_str())];
+        row.extend([text(it.ty().format_name()), int(it.ty().typlen() * 8), int(2), int(0)]);
+        row.extend([it.start, it.min, it.max, it.increment].map(|value| text(value.to_string())));
+        row.push(yes_or_no(it.cycle));
+        row
+    });
+    rows.collect()
+}
