@@ -11,14 +11,16 @@ use std::time::Duration;
 use anyhow::Result;
 use crdb_proto::admin::admin_server::{Admin, AdminServer};
 use crdb_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
-    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
-    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
-    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse, EnqueueRequest,
-    EnqueueResponse, InitRequest, InitResponse, Liveness, Membership, NodeStatus, RangeCounts,
-    RangesRequest, RangesResponse, SetSettingRequest, SetSettingResponse, SetZoneConfigRequest,
-    SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse,
-    ZoneConfigsRequest, ZoneConfigsResponse,
+    CancelJobRequest, CancelJobResponse, ClusterStatusRequest, ClusterStatusResponse,
+    ConformanceRequest, ConformanceResponse, DecommissionPreflightRequest,
+    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
+    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
+    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
+    JobsRequest, JobsResponse, Liveness, Membership, NodeStatus, PauseJobRequest, PauseJobResponse,
+    RangeCounts, RangesRequest, RangesResponse, ResumeJobRequest, ResumeJobResponse,
+    SetSettingRequest, SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse,
+    SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest,
+    ZoneConfigsResponse,
 };
 use crdb_proto::kv::NodeDescriptor;
 use k8s_openapi::jiff::Timestamp;
@@ -429,6 +431,31 @@ impl Admin for Node {
         &self,
         _: Request<ConformanceRequest>,
     ) -> Result<Response<ConformanceResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn jobs(&self, _: Request<JobsRequest>) -> Result<Response<JobsResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn pause_job(
+        &self,
+        _: Request<PauseJobRequest>,
+    ) -> Result<Response<PauseJobResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn resume_job(
+        &self,
+        _: Request<ResumeJobRequest>,
+    ) -> Result<Response<ResumeJobResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn cancel_job(
+        &self,
+        _: Request<CancelJobRequest>,
+    ) -> Result<Response<CancelJobResponse>, Status> {
         Err(Status::unimplemented("the fake database does not implement this call"))
     }
 

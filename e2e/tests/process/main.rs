@@ -15,6 +15,7 @@ mod cluster;
 mod durability;
 mod files;
 mod garbage;
+mod jobs;
 mod large;
 mod leftovers;
 mod membership;

@@ -28,6 +28,10 @@ pub const UNKNOWN_NODE: &str = "UnknownNode";
 pub const UNKNOWN_RANGE: &str = "UnknownRange";
 /// There is no such database, table or built-in zone.
 pub const UNKNOWN_OBJECT: &str = "UnknownObject";
+/// There is no such job.
+pub const UNKNOWN_JOB: &str = "UnknownJob";
+/// The job's status does not allow the command.
+pub const JOB_COMMAND_REFUSED: &str = "JobCommandRefused";
 /// The zone configuration is managed by another owner.
 pub const ZONE_NOT_OWNED: &str = "ZoneNotOwned";
 /// The requested membership transition is not allowed.

@@ -7,6 +7,7 @@ mod drain;
 mod errors;
 mod events;
 mod init;
+mod jobs;
 mod membership;
 mod ranges;
 pub(super) mod service;

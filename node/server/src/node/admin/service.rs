@@ -8,18 +8,21 @@ use std::sync::Arc;
 
 use crdb_proto::admin::admin_server::{Admin, AdminServer};
 use crdb_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
-    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
-    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
-    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse, EnqueueRequest,
-    EnqueueResponse, InitRequest, InitResponse, RangesRequest, RangesResponse, SetSettingRequest,
-    SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest,
-    SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest, ZoneConfigsResponse,
+    CancelJobRequest, CancelJobResponse, ClusterStatusRequest, ClusterStatusResponse,
+    ConformanceRequest, ConformanceResponse, DecommissionPreflightRequest,
+    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
+    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
+    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
+    JobsRequest, JobsResponse, PauseJobRequest, PauseJobResponse, RangesRequest, RangesResponse,
+    ResumeJobRequest, ResumeJobResponse, SetSettingRequest, SetSettingResponse,
+    SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest,
+    UndrainResponse, ZoneConfigsRequest, ZoneConfigsResponse,
 };
+use crdb_sql::JobCommand;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
-use super::{decommission, drain, init, ranges, settings, zones};
+use super::{decommission, drain, init, jobs, ranges, settings, zones};
 use crate::decommission::ProgressEstimator;
 use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
@@ -188,5 +191,37 @@ impl Admin for AdminService {
         let request = request.into_inner();
         let name = zones::parse_target(request.target)?;
         zones::delete(&self.member()?.sql, &name, &request.owner).await.map(Response::new)
+    }
+
+    async fn jobs(&self, request: Request<JobsRequest>) -> Result<Response<JobsResponse>, Status> {
+        let request = request.into_inner();
+        jobs::list(&self.member()?.sql, request.job_id).await.map(Response::new)
+    }
+
+    async fn pause_job(
+        &self,
+        request: Request<PauseJobRequest>,
+    ) -> Result<Response<PauseJobResponse>, Status> {
+        let id = request.into_inner().job_id;
+        jobs::control(&self.member()?.sql, id, JobCommand::Pause).await?;
+        Ok(Response::new(PauseJobResponse {}))
+    }
+
+    async fn resume_job(
+        &self,
+        request: Request<ResumeJobRequest>,
+    ) -> Result<Response<ResumeJobResponse>, Status> {
+        let id = request.into_inner().job_id;
+        jobs::control(&self.member()?.sql, id, JobCommand::Resume).await?;
+        Ok(Response::new(ResumeJobResponse {}))
+    }
+
+    async fn cancel_job(
+        &self,
+        request: Request<CancelJobRequest>,
+    ) -> Result<Response<CancelJobResponse>, Status> {
+        let id = request.into_inner().job_id;
+        jobs::control(&self.member()?.sql, id, JobCommand::Cancel).await?;
+        Ok(Response::new(CancelJobResponse {}))
     }
 }

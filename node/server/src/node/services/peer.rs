@@ -140,7 +140,7 @@ impl PeerHandler for NodePeerHandler {
                 .catalog()
                 .users(&query)
                 .await
-                .map_err(|error| Status::unavailable(error.message))
+                .map_err(|error| Status::unavailable(&error.message))
         })
     }
 
