@@ -15,6 +15,8 @@ use crdb_workload::report::ReportTable;
 use crdb_workload::run::{NAMES, random_isolation, run};
 use crdb_workload::session::Isolation;
 use crdb_workload::target::Target;
+use crdb_workload::workload::Workload as _;
+use crdb_workload::workloads::constraints::Constraints;
 
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
 async fn start_with_test_clocks(seed: u64, spare: bool) -> Result<Cluster> {
@@ -30,11 +32,16 @@ async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
     let seed = crdb_testkit::seed();
     // Each fault and each workload runs at least once. The seed decides how they are paired.
     let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
-    ensure!(faults.len() >= NAMES.len() - 1, "there are too few faults to cover every workload");
+    // These two have tests of their own.
+    let histories =
+        NAMES.into_iter().filter(|name| ![oracle::NAME, Constraints::NAME].contains(name));
+    ensure!(
+        faults.len() >= histories.clone().count(),
+        "there are too few faults to cover every workload"
+    );
     let first = usize::try_from(seed % faults.len() as u64)?;
     let mut target = Target::Cluster(start_with_test_clocks(seed, true).await?);
     let mut reports = Vec::new();
-    let histories = NAMES.into_iter().filter(|name| *name != oracle::NAME);
     for (n, workload) in histories.cycle().take(faults.len()).enumerate() {
         let nemesis = faults.get((first + n) % faults.len()).context("no faults")?;
         let seed = seed.wrapping_add(n as u64);
@@ -85,6 +92,36 @@ async fn statements_of_all_sizes_match_the_model() -> Result<()> {
     let report = run(oracle::NAME, &mut target, &plan).await?;
     println!("{report:#?}");
     ensure!(report.is_valid(), "{}: {}", report.verdict, report.findings.join("\n"));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn indexes_and_constraints_hold_across_schema_changes() -> Result<()> {
+    let seed = crdb_testkit::seed();
+    // A backfill takes several transactions, so that writes fall between them.
+    let limits = random_limits(&binary()?, seed)?.or(Some("sql.backfill_rows=32".to_owned()));
+    let options = ClusterOptions { limits, ..ClusterOptions::default() };
+    let mut target = Target::Cluster(Cluster::start(&options).await?);
+    // The seed decides which level meets which faults.
+    let mut levels = [Isolation::Serializable, Isolation::ReadCommitted];
+    levels.rotate_left(usize::from(seed % 2 == 1));
+    for (n, (isolation, nemesis)) in (0..).zip(levels.into_iter().zip(["splits+leases", "kill"])) {
+        let plan = Plan {
+            nemesis: nemesis.parse()?,
+            time: Duration::from_secs(10),
+            overtime: Timeout::Long.duration(),
+            max_calls: u64::MAX,
+            min_calls: 200,
+            clients: 9,
+            isolation,
+            timing: FaultTiming::short(),
+            seed: seed.wrapping_add(n),
+            history_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload"),
+        };
+        let report = run(Constraints::NAME, &mut target, &plan).await?;
+        println!("{report:#?}");
+        ensure!(report.is_valid(), "{}: {}", report.verdict, report.findings.join("\n"));
+    }
     Ok(())
 }
 

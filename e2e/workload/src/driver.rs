@@ -32,6 +32,8 @@ use crate::workload::Workload;
 
 /// The pause after a failed connection attempt.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+/// The SQLSTATEs for a relation, a constraint and a row that exist already.
+const DUPLICATE: [&str; 3] = ["42P07", "42710", "23505"];
 
 /// The connection settings and behaviour of a run's clients.
 #[derive(Clone, Debug)]
@@ -80,7 +82,7 @@ impl Clients {
         let mut session = self.connect(node, Style::Simple).await?;
         // A duplicate means that an earlier attempt succeeded and its response was lost.
         match timeout(Duration::from_secs(30), session.execute(sql, &[])).await {
-            Ok(Err(Failure::Fail(why))) if why.starts_with("42P07") || why.starts_with("23505") => {
+            Ok(Err(Failure::Fail(why))) if DUPLICATE.iter().any(|state| why.starts_with(state)) => {
                 Ok(())
             }
             Ok(outcome) => outcome.map(drop),

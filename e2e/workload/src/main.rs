@@ -21,6 +21,7 @@ use crdb_workload::session::Isolation;
 use crdb_workload::target::Target;
 use crdb_workload::workload::Workload as _;
 use crdb_workload::workloads::as_of::AsOf;
+use crdb_workload::workloads::constraints::Constraints;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum On {
@@ -34,7 +35,8 @@ enum On {
 enum Level {
     Serializable,
     ReadCommitted,
-    /// Chosen at random for each run, among the levels at which the workload's guarantee holds
+    /// Chosen at random for each run, among the levels at which the workload's guarantee holds;
+    /// the workload `constraints` runs at both
     Any,
 }
 
@@ -120,12 +122,14 @@ async fn perform(args: Args) -> Result<ExitCode> {
         for (n, workload) in (0..).zip(&workloads) {
             // Vary the seed, so that a workload gets different settings under each nemesis.
             let seed = seed.wrapping_add(n + 101 * m);
-            // A new cluster for each run, so that a failure cannot affect the next.
-            let mut target = start(&args, &nemesis, test_clock, seed).await?;
-            let plan = plan(&args, workload, nemesis.clone(), seed);
-            let report = run(workload, &mut target, &plan).await?;
-            print_report(&report);
-            reports.push(report);
+            for isolation in isolations(args.level, workload, seed) {
+                // A new cluster for each run, so that a failure cannot affect the next.
+                let mut target = start(&args, &nemesis, test_clock, seed).await?;
+                let plan = plan(&args, isolation, nemesis.clone(), seed);
+                let report = run(workload, &mut target, &plan).await?;
+                print_report(&report);
+                reports.push(report);
+            }
         }
     }
     if reports.len() > 1 {
@@ -157,7 +161,20 @@ async fn find_planted(args: &Args, seed: u64) -> Result<ExitCode> {
     Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-fn plan(args: &Args, workload: &str, nemesis: Faults, seed: u64) -> Plan {
+/// Returns the isolation level of each run of a workload under one nemesis.
+fn isolations(level: Level, workload: &str, seed: u64) -> Vec<Isolation> {
+    match level {
+        Level::Serializable => vec![Isolation::Serializable],
+        Level::ReadCommitted => vec![Isolation::ReadCommitted],
+        // Each level enforces constraints in its own way.
+        Level::Any if workload == Constraints::NAME => {
+            vec![Isolation::Serializable, Isolation::ReadCommitted]
+        }
+        Level::Any => vec![random_isolation(workload, seed)],
+    }
+}
+
+fn plan(args: &Args, isolation: Isolation, nemesis: Faults, seed: u64) -> Plan {
     let short = args.seconds() < 20 || nemesis.is_instantaneous();
     let timing = if short { FaultTiming::short() } else { FaultTiming::long() };
     Plan {
@@ -167,11 +184,7 @@ fn plan(args: &Args, workload: &str, nemesis: Faults, seed: u64) -> Plan {
         max_calls: args.transactions.unwrap_or(u64::MAX),
         min_calls: args.transactions.unwrap_or((args.seconds() * 5).max(50)),
         clients: args.clients,
-        isolation: match args.level {
-            Level::Serializable => Isolation::Serializable,
-            Level::ReadCommitted => Isolation::ReadCommitted,
-            Level::Any => random_isolation(workload, seed),
-        },
+        isolation,
         timing,
         seed,
         history_dir: args.out.clone(),

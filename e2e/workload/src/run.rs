@@ -22,6 +22,7 @@ use crate::workload::Workload;
 use crate::workloads::as_of::AsOf;
 use crate::workloads::bank::Bank;
 use crate::workloads::comments::Comments;
+use crate::workloads::constraints::Constraints;
 use crate::workloads::g2::G2;
 use crate::workloads::list_append::ListAppend;
 use crate::workloads::long_fork::LongFork;
@@ -31,7 +32,7 @@ use crate::workloads::sequential::Sequential;
 use crate::workloads::sets::Sets;
 
 /// The names of all workloads.
-pub const NAMES: [&str; 11] = [
+pub const NAMES: [&str; 12] = [
     Bank::NAME,
     Sets::NAME,
     Register::NAME,
@@ -42,6 +43,7 @@ pub const NAMES: [&str; 11] = [
     G2::NAME,
     AsOf::NAME,
     ListAppend::NAME,
+    Constraints::NAME,
     oracle::NAME,
 ];
 
@@ -59,6 +61,7 @@ pub fn holds_at(name: &str, isolation: Isolation) -> bool {
         G2::NAME => G2::holds_at(isolation),
         AsOf::NAME => AsOf::holds_at(isolation),
         ListAppend::NAME => ListAppend::holds_at(isolation),
+        Constraints::NAME => Constraints::holds_at(isolation),
         // The oracle chooses a level for each transaction.
         name => name == oracle::NAME,
     }
@@ -92,6 +95,7 @@ pub async fn run(name: &str, target: &mut Target, plan: &Plan) -> Result<RunRepo
         G2::NAME => run_one::<G2>(target, plan).await,
         AsOf::NAME => run_one::<AsOf>(target, plan).await,
         ListAppend::NAME => run_one::<ListAppend>(target, plan).await,
+        Constraints::NAME => run_one::<Constraints>(target, plan).await,
         oracle::NAME => oracle::run(target, plan).await,
         _ => anyhow::bail!("there is no workload {name}: there are {}", NAMES.join(", ")),
     }

@@ -13,10 +13,12 @@
 //! | g2 | of two transactions that each check for the other's row, at most one commits |
 //! | as-of | reads at one timestamp agree, at leaseholders and followers |
 //! | list-append | the dependencies of random transactions have no cycle (crate `adya`) |
+//! | constraints | indexes match their tables and constraints hold, also across schema changes |
 
 pub mod as_of;
 pub mod bank;
 pub mod comments;
+pub mod constraints;
 pub mod g2;
 pub mod list_append;
 pub mod long_fork;
