@@ -18,12 +18,7 @@ const CLIENTS: [&str; 3] = ["micromamba", "mamba", "conda"];
 /// Copies `binaries` from the given packages (`name=version`) into `out`.
 ///
 /// Returns false, after printing the reason, if there is no client or the installation fails.
-pub(crate) fn install(
-    packages: &[String],
-    binaries: &[&str],
-    out: &Path,
-    progress: &Progress,
-) -> bool {
+pub fn install(packages: &[String], binaries: &[&str], out: &Path, progress: &Progress) -> bool {
     let names = packages.join(", ");
     let Some(client) = CLIENTS.into_iter().find_map(in_path) else {
         progress.note(format_args!("no conda client is installed, so not downloading {names}"));

@@ -21,7 +21,7 @@ pub mod artifact;
 pub mod cache;
 pub mod cluster;
 pub mod command;
-mod conda;
+pub mod conda;
 pub mod config;
 pub mod docker;
 pub mod environment;

@@ -3,7 +3,10 @@
 //!
 //! Each directory here holds the programs of one tool chain and pins their dependencies. It is
 //! copied into the cache and installed there once. Each program gets its own node with the empty
-//! table `item`, checks its own results, and reports through its exit status.
+//! table `item`, checks its own results, and reports through its exit status. [`apps`]
+//! tests whole applications.
+
+mod apps;
 
 use std::fs;
 use std::path::{Path, PathBuf};

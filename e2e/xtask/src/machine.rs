@@ -85,6 +85,7 @@ const FOR_CLIENTS: &[Package] = &[
     Package { name: "default-jdk-headless", marker: Marker::Program("javac") },
     Package { name: "maven", marker: Marker::Program("mvn") },
     Package { name: "npm", marker: Marker::Program("npm") },
+    Package { name: "sysbench", marker: Marker::Program("sysbench") },
 ];
 const FOR_KUBERNETES: &[Package] = &[
     Package { name: "docker.io", marker: Marker::Program("dockerd") },

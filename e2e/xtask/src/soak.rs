@@ -14,8 +14,9 @@ use crate::workspace::{Profile, Workspace, run_interactive};
 /// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
-    /// Run all drivers and frameworks instead, also those too slow for `make test`
-    #[arg(value_parser = ["clients"])]
+    /// Run the whole `clients` tier or only its applications instead, also those too slow for
+    /// `make test`
+    #[arg(value_parser = ["clients", "apps"])]
     suite: Option<String>,
     /// Minutes per workload and nemesis [default: 1, or unlimited with --transactions]
     #[arg(long, value_name = "N", value_parser = minutes)]
@@ -72,9 +73,10 @@ fn minutes(text: &str) -> Result<Duration, String> {
 const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
-    if soak.suite.is_some() {
-        // The empty name selects every test, including the ignored ones.
-        let (name, seed) = (Some(String::new()), Some(soak.seed.unwrap_or_else(fresh_seed)));
+    if let Some(suite) = &soak.suite {
+        // A name also selects ignored tests, and the empty name selects every test.
+        let name = if suite == "apps" { "apps::" } else { "" };
+        let (name, seed) = (Some(name.to_owned()), Some(soak.seed.unwrap_or_else(fresh_seed)));
         return test::run(
             workspace,
             &test::Options { name, seed, ..test::Options::for_tier(Tier::Clients) },
