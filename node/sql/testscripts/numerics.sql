@@ -37,3 +37,7 @@ SELECT var_pop(x::float8), var_samp(x), stddev_pop(x) FROM (VALUES (100000003), 
 SELECT variance(x), stddev(x), var_pop(1) FROM (VALUES (1), (2), (4)) AS t (x)
 
 SELECT stddev(x::float8), stddev(y::float8) FROM (VALUES ('1', 'NaN'), ('inf', '1')) AS t (x, y)
+
+-- The scale of a product is the sum of the scales, also if a factor is 1.
+
+SELECT 1 * 1.50, 2.50 * 1.0, 0 * 1.50;

@@ -208,7 +208,11 @@ impl Decimal {
     /// Returns the product.
     pub fn mul(&self, other: &Self) -> Result<Self> {
         match (self, other) {
-            (Self::Finite(a), Self::Finite(b)) => Self::checked(a * b),
+            (Self::Finite(a), Self::Finite(b)) => {
+                // The library drops trailing zeros when a factor is 1.
+                let scale = a.fractional_digit_count() + b.fractional_digit_count();
+                Self::checked((a * b).with_scale(scale))
+            }
             (Self::NaN, _) | (_, Self::NaN) => Ok(Self::NaN),
             (a, b) => Ok(Self::infinity(a.sign() * b.sign())),
         }
