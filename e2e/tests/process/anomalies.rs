@@ -112,7 +112,7 @@ async fn indexes_and_constraints_hold_across_schema_changes() -> Result<()> {
             overtime: Timeout::Long.duration(),
             max_calls: u64::MAX,
             min_calls: 200,
-            clients: 9,
+            clients: 6,
             isolation,
             timing: FaultTiming::short(),
             seed: seed.wrapping_add(n),

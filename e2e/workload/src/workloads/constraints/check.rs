@@ -102,8 +102,8 @@ mod tests {
     use crate::verdict::Validity;
     use crate::workloads::constraints::model::Cascade;
 
-    const INDEX: Object = Object { kind: 6, serial: 0 };
-    const CHECK: Object = Object { kind: 14, serial: 0 };
+    const INDEX: Object = Object { kind: 7, serial: 0 };
+    const CHECK: Object = Object { kind: 15, serial: 0 };
 
     fn added(object: Object) -> HistoryBuilder<Op> {
         HistoryBuilder::new().ok(Op::Add { object, repair: false })

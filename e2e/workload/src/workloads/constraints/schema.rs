@@ -80,13 +80,14 @@ const fn constraint(level: Level, sql: &'static str, rule: Rule) -> Definition {
 }
 
 /// The number of leading [`DEFINITIONS`] that exist throughout a run.
-pub(super) const PERMANENT: usize = 6;
+pub(super) const PERMANENT: usize = 7;
 
-pub(super) static DEFINITIONS: [Definition; 18] = [
+pub(super) static DEFINITIONS: [Definition; 19] = [
     Definition {
         scan: Some(("code, id", "true")),
         ..constraint(Level::Top, "UNIQUE (code)", Rule::Unique(Column::Code, 0))
     },
+    index(Level::Middle, "(parent)", "parent, id"),
     index(Level::Bottom, "(parent)", "parent, id"),
     constraint(Level::Top, "CHECK (a <= b)", Rule::Ordered),
     constraint(

@@ -53,6 +53,7 @@ pub(super) fn draw(rng: &mut StdRng, prefix: &str, is_hostile: bool) -> Write {
     };
     let row = vec![id, parent, code, other, a, b, u, tag];
     let update = |rest: &str| format!("UPDATE {table} SET {rest}");
+    let may_scan = rng.random_bool(0.2);
     let (sql, parameters) = match rng.random_range(0..24) {
         0..8 => (format!("INSERT INTO {table} VALUES {VALUES} {OVERWRITE}"), row),
         8..11 => (format!("INSERT INTO {table} VALUES {VALUES} ON CONFLICT DO NOTHING"), row),
@@ -63,10 +64,14 @@ pub(super) fn draw(rng: &mut StdRng, prefix: &str, is_hostile: bool) -> Write {
         16 => (update("other = nullif($2::INT8, 0) WHERE id = $1"), vec![id, other]),
         17 => (update("parent = nullif($2::INT8, 0) WHERE id = $1"), vec![id, parent]),
         18 => (update("id = $2, u = NULL WHERE id = $1"), vec![id, new_id]),
-        // These find their rows through whichever index exists.
-        19 => (update("tag = 't' || $3::INT8::TEXT WHERE a = $1 AND b = $2"), vec![a, b, tag]),
-        20 => (update("a = (a + 1) % 10, b = 9 WHERE parent = $1"), vec![parent]),
-        21 => (format!("DELETE FROM {table} WHERE u = $1"), vec![u]),
+        // These use whichever index exists. Without one they conflict with every other writer, so
+        // they are rare.
+        19 if may_scan => {
+            (update("tag = 't' || $3::INT8::TEXT WHERE a = $1 AND b = $2"), vec![a, b, tag])
+        }
+        20 if may_scan => (update("a = (a + 1) % 10, b = 9 WHERE parent = $1"), vec![parent]),
+        21 if may_scan => (format!("DELETE FROM {table} WHERE u = $1"), vec![u]),
+        19..22 => (update("tag = NULL WHERE id = $1"), vec![id]),
         _ => (format!("DELETE FROM {table} WHERE id = $1"), vec![id]),
     };
     Write { sql, parameters }
