@@ -133,10 +133,9 @@ async fn another_node_finishes_a_unique_index_whose_node_was_killed() -> Result<
     ensure!(resumed.fraction_completed >= before.fraction_completed, "{before:?}, {resumed:?}");
     cluster.node(3)?.start()?;
     writers.wait_for_inserts(5).await?;
-    // The writers may append rows faster than this slow backfill reads them.
-    wait_for_job(&admin, "by_v", |job| job.fraction_completed >= 0.9).await?;
-    let acknowledged = writers.stop().await;
+    // The writers append rows all the while, which the backfill must not chase.
     let ended = wait_for_job(&admin, "by_v", |job| job.finished_at_nanos.is_some()).await?;
+    let acknowledged = writers.stop().await;
     ensure!(ended.status == "succeeded", "{ended:?}");
 
     for node in &cluster.nodes {

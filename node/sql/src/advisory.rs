@@ -9,15 +9,15 @@
 //! shared      write <key>/<holder>   then check that there is no <key>; if there is, undo and wait
 //! ```
 //!
-//! Invariant: each side writes before it reads, so of two conflicting requests at least one sees the
-//! other.
+//! Invariant: each side writes before it reads, so of two conflicting requests at least one sees
+//! the other.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
 use crdb_kv::{ReadOptions, Txn, TxnError, TxnOptions};
-use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy};
+use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy, response};
 use crdb_value::{Result, SqlError, SqlState};
 use parking_lot::Mutex;
 
@@ -46,6 +46,14 @@ struct State {
     held: BTreeMap<(Key, bool), HeldLock>,
     /// The keys on which the session's transaction may have an exclusive lock.
     in_transaction: BTreeSet<Key>,
+}
+
+impl State {
+    fn remove_if(&mut self, condition: impl Fn(&HeldLock) -> bool) -> Vec<HeldLock> {
+        let keys: Vec<_> =
+            self.held.iter().filter(|(_, it)| condition(it)).map(|(key, _)| key.clone()).collect();
+        keys.iter().filter_map(|key| self.held.remove(key)).collect()
+    }
 }
 
 struct HeldLock {
@@ -82,7 +90,8 @@ impl LockRequest {
         }
     }
 
-    /// Takes the exclusive lock in `txn`. `own_share` is the session's own shared lock, if it has one.
+    /// Takes the exclusive lock in `txn`. `own_share` is the session's own shared lock, if it has
+    /// one.
     async fn lock_exclusive(
         &self,
         txn: &mut Txn,
@@ -94,13 +103,12 @@ impl LockRequest {
             return Ok(false);
         }
         write_intent(txn, &self.key).await?;
-        let holders =
-            Span::new(Span::point(self.key.clone()).end, layout::prefix_span(&self.key).end);
+        let holders = Span::new(prim::next_key(&self.key), layout::prefix_span(&self.key).end);
         let spans = match own_share {
             None => vec![holders],
             Some(own) => vec![
                 Span::new(holders.start, own.clone()),
-                Span::new(Span::point(own.clone()).end, holders.end),
+                Span::new(prim::next_key(own), holders.end),
             ],
         };
         let mut batch = Batch::new();
@@ -125,6 +133,14 @@ fn begin(node: &SqlNode) -> Txn {
     node.txns.begin(TxnOptions { isolation: Isolation::ReadCommitted, ..TxnOptions::default() })
 }
 
+async fn has_intent(txn: &mut Txn, key: &Key) -> std::result::Result<bool, TxnError> {
+    let mut batch = Batch::new();
+    batch.get(key.clone());
+    let options = ReadOptions { wait_policy: WaitPolicy::WaitSkip, ..ReadOptions::default() };
+    let response = txn.read(batch.into_requests(), options).await?.pop().and_then(|it| it.kind);
+    Ok(matches!(response, Some(response::Kind::Get(get)) if get.own_intent))
+}
+
 async fn write_intent(txn: &mut Txn, key: &Key) -> std::result::Result<(), TxnError> {
     if txn.delete(key.clone()) == Err(TxnError::BufferFull) {
         txn.flush().await?;
@@ -134,8 +150,8 @@ async fn write_intent(txn: &mut Txn, key: &Key) -> std::result::Result<(), TxnEr
 }
 
 impl AdvisoryLocks {
-    /// Takes a lock, and returns false if it is held by others and the request does not wait. `own` is
-    /// the session's transaction.
+    /// Takes a lock, and returns false if it is held by others and the request does not wait. `own`
+    /// is the session's transaction.
     pub(crate) async fn lock(
         &self,
         node: &SqlNode,
@@ -172,6 +188,8 @@ impl AdvisoryLocks {
             own.release(before);
             return Ok(locked);
         }
+        // A rollback to a savepoint may have released the lock.
+        let in_transaction = in_transaction && has_intent(own, key).await.map_err(txn_error)?;
         if in_transaction && !mode.shared {
             return Err(SqlError::unsupported(
                 "an exclusive advisory lock of a session on a key that its transaction has locked",
@@ -240,19 +258,16 @@ impl AdvisoryLocks {
     }
 
     async fn release_unused(&self) {
-        let is_unused =
-            |_: &(Key, bool), held: &mut HeldLock| held.count == 0 && !held.transactional;
-        let unused: Vec<_> = self.0.lock().held.extract_if(.., is_unused).collect();
-        for (_, mut held) in unused {
+        let unused = self.0.lock().remove_if(|held| held.count == 0 && !held.transactional);
+        for mut held in unused {
             held.txn.rollback().await;
         }
     }
 
-    /// Fails if a lock was lost, because the node could not send heartbeats for it. The lock is then
-    /// forgotten.
+    /// Fails if a lock was lost, because the node could not send heartbeats for it. The lock is
+    /// then forgotten.
     pub(crate) fn check_held(&self) -> Result<()> {
-        let lost = self.0.lock().held.extract_if(.., |_, held| held.txn.is_aborted()).count();
-        if lost == 0 {
+        if self.0.lock().remove_if(|held| held.txn.is_aborted()).is_empty() {
             return Ok(());
         }
         Err(SqlError::new(SqlState::ADMIN_SHUTDOWN, "the session has lost an advisory lock")
@@ -263,8 +278,8 @@ impl AdvisoryLocks {
     }
 }
 
-/// Takes the shared lock in `txn`, and returns the key of its intent. With `is_exclusive`, the session
-/// already has the exclusive lock.
+/// Takes the shared lock in `txn`, and returns the key of its intent. With `is_exclusive`, the
+/// session already has the exclusive lock.
 async fn lock_shared(
     node: &SqlNode,
     txn: &mut Txn,

@@ -113,17 +113,17 @@ crdb_settings::limits! {
         pub copy_bytes: usize = 1 << 20, min 1;
         /// The maximum number of parameters in each multi-row INSERT that a COPY runs.
         pub copy_params: usize = 65_000, min 1;
-        /// The number of rows that one transaction of an index backfill or a validation reads. After a
-        /// conflict it reads fewer.
-        pub backfill_rows: u64 = 4000, min 1;
+        /// The number of rows that one transaction of an index backfill or a validation reads.
+        /// After a conflict it reads fewer.
+        pub backfill_rows: u64 = 1000, min 1;
         /// The time that a transaction of a job waits for a lock before it starts again.
         pub job_lock_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// The interval at which a running job stores its progress and notices PAUSE and CANCEL.
         pub job_checkpoint_interval: Duration = Duration::from_secs(1), min Duration::from_millis(1);
         /// The time after a job's last checkpoint at which another node may adopt the job.
         pub job_claim_timeout: Duration = Duration::from_secs(10), min Duration::from_secs(10);
-        /// The number of consecutive failures after which a node stops running a job until it is adopted
-        /// again.
+        /// The number of consecutive failures after which a node stops running a job until it is
+        /// adopted again.
         pub job_tries: u32 = 8, min 8;
         /// The time for which the record of a finished job is kept.
         pub job_retention: Duration = Duration::from_secs(14 * 24 * 3600), min Duration::from_secs(3600);
@@ -131,15 +131,16 @@ crdb_settings::limits! {
         pub finished_jobs: u64 = 10_000, min 1000;
         /// The number of hashes per column from which ANALYZE estimates the distinct values.
         pub statistics_hashes: usize = 1024, min 1024;
-        /// The number of changed rows that, together with a fifth of the table, triggers a refresh of its
-        /// statistics.
+        /// The number of changed rows that, together with a fifth of the table, triggers a refresh
+        /// of its statistics.
         pub statistics_changed_rows: u64 = 500, min 500;
         /// The maximum number of columns and expressions in an index; more fails with 54011.
         pub index_columns: usize = 32, min 32;
-        /// The number of runs of consecutive sequence values that a transaction remembers for a retry.
+        /// The number of runs of consecutive sequence values that a transaction remembers for a
+        /// retry.
         pub sequence_runs: usize = 4096, min 1;
-        /// The maximum number of advisory locks that a session holds, not counting exclusive locks of its
-        /// transaction; more fails with 54000.
+        /// The maximum number of advisory locks that a session holds, not counting exclusive locks
+        /// of its transaction; more fails with 54000.
         pub advisory_locks: usize = 1024, min 1024;
 
         /// The number of rows that one batch copies to a new primary key.

@@ -9,13 +9,14 @@ use crate::text::{files, none, root};
 type Layers = &'static [&'static [&'static str]];
 
 const SQL: &[&[&str]] = &[
-    &["limits", "timer"],
+    &["limits", "planted", "timer"],
     &["kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],
     &["plan"],
     &["activity"],
     &["node"],
+    &["advisory", "jobs", "sequences"],
     &["context", "ranges", "yield_budget"],
     &["analyze"],
     &["exec"],

@@ -226,8 +226,8 @@ impl Txn {
         }
     }
 
-    /// Lets garbage collection pass the transaction's snapshot. Call it when a long transaction will
-    /// only hold its intents and then roll back.
+    /// Lets garbage collection pass the transaction's snapshot. Call it when a long transaction
+    /// will only hold its intents and then roll back.
     pub fn release_snapshot(&mut self) {
         self.open_read = None;
     }

@@ -34,8 +34,7 @@
 //!
 //! Isolation: under SERIALIZABLE, all reads are validated up to the commit timestamp. Under READ
 //! COMMITTED each statement has its own snapshot. Only locked reads, and those that ask for it, are
-//! validated at commit, from
-//! the statement that locked them, so that no update is lost even if an unreplicated lock is.
+//! validated at commit, so that no update is lost even if an unreplicated lock is.
 //!
 //! Invariants:
 //! 1. All reads of a statement see one snapshot. Under SERIALIZABLE all reads of the transaction

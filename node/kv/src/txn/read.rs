@@ -135,7 +135,7 @@ impl Txn {
                 }
                 let locked = get.lock() != LockStrength::LockNone;
                 if !skips || locked && (value.value.is_some() || get.lock_absent) {
-                    self.record_read(get.key, Bytes::new(), at, locked || options.validate);
+                    self.record_read(get.key, Bytes::new(), at, locked, options);
                 }
                 Ok(response::Kind::Get(value))
             }
@@ -147,7 +147,7 @@ impl Txn {
                 let locked = scan.lock() != LockStrength::LockNone;
                 if skips && locked {
                     for row in &read.rows {
-                        self.record_read(row.key.clone(), Bytes::new(), at, true);
+                        self.record_read(row.key.clone(), Bytes::new(), at, true, options);
                     }
                 }
                 let read = if self.buffer.has_write_in(&scan.start, &scan.end) {
@@ -158,7 +158,7 @@ impl Txn {
 
                 let (start, end) = covered_span(&scan, &read);
                 if start < end && !skips {
-                    self.record_read(start.clone(), end.clone(), at, locked || options.validate);
+                    self.record_read(start.clone(), end.clone(), at, locked, options);
                     self.refresher.add_size(
                         read.count,
                         row_bytes(&read),
@@ -205,10 +205,19 @@ impl Txn {
         aborted()
     }
 
-    fn record_read(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
+    fn record_read(
+        &mut self,
+        start: Bytes,
+        end: Bytes,
+        at: Timestamp,
+        locked: bool,
+        options: ReadOptions,
+    ) {
         // Historical reads cannot be invalidated.
-        if self.options.as_of.is_none() {
-            self.refresher.add(start, end, at, locked);
+        match self.options.as_of {
+            Some(_) => {}
+            None if options.validate => self.refresher.add_pinned(start, end, at),
+            None => self.refresher.add(start, end, at, locked),
         }
     }
 

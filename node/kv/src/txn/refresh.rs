@@ -47,6 +47,8 @@ struct ReadSpan {
     since: Timestamp,
     /// Whether the span is kept until the commit.
     locked: bool,
+    /// Whether the span is kept even if the locks on it are released.
+    pinned: bool,
     /// Whether the whole span was read under the current uncertainty limit.
     certain: bool,
 }
@@ -75,14 +77,23 @@ impl Refresher {
     /// Notes that a span was read at `since`; an empty end is the single key `start`.
     pub(crate) fn add(&mut self, start: Bytes, end: Bytes, since: Timestamp, locked: bool) {
         let locked = locked || self.isolation == Isolation::Serializable;
-        let span = ReadSpan { start, end, since, locked, certain: true };
+        self.push(ReadSpan { start, end, since, locked, pinned: false, certain: true });
+    }
+
+    /// Like [`Self::add`], for a read that the commit validates at every isolation level.
+    pub(crate) fn add_pinned(&mut self, start: Bytes, end: Bytes, since: Timestamp) {
+        self.push(ReadSpan { start, end, since, locked: true, pinned: true, certain: true });
+    }
+
+    fn push(&mut self, span: ReadSpan) {
         // Skip the common repetition of a loop over one key or one page.
         if let Some(last) = self.spans.last_mut()
             && last.covers(&span)
-            && last.since <= since
+            && last.since <= span.since
             && last.certain
         {
-            last.locked |= locked;
+            last.locked |= span.locked;
+            last.pinned |= span.pinned;
             return;
         }
         self.spans.push(ReadSpan { start: detach(&span.start), end: detach(&span.end), ..span });
@@ -121,6 +132,7 @@ impl Refresher {
                 end: left.exclusive_end().max(right.exclusive_end()),
                 since: left.since.min(right.since),
                 locked: left.locked || right.locked,
+                pinned: left.pinned || right.pinned,
                 // The gap between the two spans was not read.
                 certain: false,
                 start: left.start,
@@ -155,7 +167,7 @@ impl Refresher {
         if self.isolation == Isolation::ReadCommitted {
             self.spans.retain(|read| {
                 let end = read.exclusive_end();
-                !spans.iter().any(|span| span.start <= read.start && end <= span.end)
+                read.pinned || !spans.iter().any(|span| span.start <= read.start && end <= span.end)
             });
         }
     }
@@ -168,6 +180,7 @@ impl Refresher {
             end: end.clone(),
             since: Timestamp::ZERO,
             locked: false,
+            pinned: false,
             certain: true,
         };
         self.spans.iter().rev().any(|read| read.certain && read.covers(&span))

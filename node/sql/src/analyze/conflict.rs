@@ -6,9 +6,8 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
-use super::from::table_scope;
 use super::raw::lower;
-use super::scope::Clause;
+use super::scope::{Clause, table_scope};
 use super::write::{rename_scope, target};
 use crate::catalog::TableDesc;
 use crate::catalog::elements::IndexState;
@@ -51,8 +50,8 @@ impl Analyzer<'_> {
         Ok(Conflict::DoUpdate { sets, filter })
     }
 
-    /// Returns whether conflicts on the primary index are resolved, and the positions of the secondary
-    /// indexes in `rules` for which they are.
+    /// Returns whether conflicts on the primary index are resolved, and the positions of the
+    /// secondary indexes in `rules` for which they are.
     pub(super) fn arbiters(
         &mut self,
         insert: &ast::Insert,

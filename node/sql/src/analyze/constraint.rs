@@ -6,38 +6,24 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::from::table_scope;
 use super::index::add_index;
-use super::names::{display_name, generated_name, table_name};
+use super::names::{column_id, display_name, generated_name, table_name};
 use super::raw::{Unplanned, lower};
-use super::scope::Clause;
 use crate::catalog::elements::{Check, ForeignKey, IndexState, KeyAction, Validity};
 use crate::catalog::{CatalogData, DescState, TableDesc, undefined_table};
 use crate::context::SessionInfo;
 use crate::expr::Expr;
 
-/// Resolves a column to its id. `role` completes the error, as in `column "a" <role>does not exist`.
-pub(super) fn column_id(table: &TableDesc, name: &ast::Ident, role: &str) -> Result<u32> {
-    let column = table.columns.iter().find(|column| column.name == name.value);
-    column.map(|column| column.id).ok_or_else(|| {
-        SqlError::new(
-            SqlState::UNDEFINED_COLUMN,
-            format!("column \"{}\" {role}does not exist", name.value),
-        )
-        .with_position(name.pos.0)
-    })
-}
-
 impl Analyzer<'_> {
     /// Analyzes the condition of a CHECK constraint over the row of `table`.
-    pub(super) fn check_condition(&self, table: &Arc<TableDesc>, e: &ast::Expr) -> Result<Expr> {
-        let mut analyzer = Analyzer::new(self.info, self.snapshot, Vec::new());
-        let condition = analyzer.condition(
-            &mut table_scope(table, ""),
-            e,
-            Clause::Plain("check constraints"),
-            "CHECK",
-        )?;
+    pub(super) fn check_condition(
+        &mut self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        is_new: bool,
+    ) -> Result<Expr> {
+        let typed = self.stored_expression(table, e, "check constraints", is_new)?;
+        let condition = self.boolean_argument(typed, e, "CHECK")?;
         if condition.has(|part| matches!(part, Unplanned::Subquery(_))) {
             return Err(SqlError::new(
                 SqlState::FEATURE_NOT_SUPPORTED,
@@ -49,8 +35,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Adds a constraint or an index to a descriptor, without its OID. An index starts in `state`, and any
-/// other constraint with `validity`.
+/// Adds a constraint or an index to a descriptor, without its OID. An index starts in `state`, and
+/// any other constraint with `validity`.
 pub(crate) fn add_constraint(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -63,8 +49,11 @@ pub(crate) fn add_constraint(
         ast::TableConstraint::PrimaryKey { .. } => {}
         ast::TableConstraint::Index(def) => add_index(info, catalog, table, def, state)?,
         ast::TableConstraint::Check { name, expr, .. } => {
-            let condition = Analyzer::new(info, catalog, Vec::new())
-                .check_condition(&Arc::new(table.clone()), expr)?;
+            let condition = Analyzer::new(info, catalog, Vec::new()).check_condition(
+                &Arc::new(table.clone()),
+                expr,
+                true,
+            )?;
             let mut read = Vec::new();
             condition.columns(&mut read);
             read.sort_unstable();
@@ -119,8 +108,8 @@ impl TableDesc {
     }
 }
 
-/// Lists the foreign keys that would have no unique key to reference if the table became `after`, each
-/// as its table's id and its OID.
+/// Lists the foreign keys that would have no unique key to reference if the table became `after`,
+/// each as its table's id and its OID.
 pub(crate) fn dependent_keys(catalog: &CatalogData, after: &TableDesc) -> Vec<(u64, u32)> {
     let keys = catalog
         .foreign_keys_to(after.id)

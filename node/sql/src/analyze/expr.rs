@@ -251,6 +251,16 @@ impl Analyzer<'_> {
         construct: &str,
     ) -> Result<Raw> {
         let typed = self.expr(scope, e, clause)?;
+        self.boolean_argument(typed, e, construct)
+    }
+
+    /// Coerces the analyzed form of `e` to boolean.
+    pub(super) fn boolean_argument(
+        &mut self,
+        typed: Typed,
+        e: &ast::Expr,
+        construct: &str,
+    ) -> Result<Raw> {
         let ty = typed.ty();
         if !matches!(ty, SqlType::Bool | SqlType::Unknown) {
             return Err(SqlError::new(

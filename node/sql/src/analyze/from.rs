@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
-use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
@@ -11,10 +10,9 @@ use super::call::function_name;
 use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::raw::{Raw, Typed, lower, lower_all};
-use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn};
+use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope};
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
-use crate::catalog::TableDesc;
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
 
@@ -367,18 +365,6 @@ impl Analyzer<'_> {
         crate::plan::use_columns(&mut plan, &vec![true; left_width + right_width]);
         Ok((Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? }, Scope::of(columns)))
     }
-}
-
-/// Returns the scope of a table's columns.
-pub(super) fn table_scope(table: &Arc<TableDesc>, database: &str) -> Scope {
-    let columns = table.columns.iter().enumerate().map(|(i, column)| {
-        let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
-        c.schema = Some((database.to_owned(), PUBLIC.to_owned()));
-        c.hidden = column.hidden;
-        c.origin = Some((Arc::clone(table), i));
-        c
-    });
-    Scope::of(columns.collect())
 }
 
 fn relation_scope(relation: Relation, table: Option<String>) -> (Plan, Scope) {

@@ -12,10 +12,9 @@ use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
-use super::from::table_scope;
-use super::names::generated_name;
+use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
-use super::scope::Clause;
+use super::scope::{Clause, table_scope};
 use crate::catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex};
 use crate::catalog::{
     CatalogData, IndexLayout, RowPartitions, TableDesc, duplicate_relation, undefined_index,
@@ -100,8 +99,55 @@ fn is_mutable(e: &Raw) -> bool {
 }
 
 impl Analyzer<'_> {
-    /// Analyzes an expression of an index over the row of `table`. With `is_new`, also checks that it
-    /// means the same in this session as in every other.
+    /// Analyzes an expression over the row of `table` under the settings `env`, with its time
+    /// literals evaluated.
+    fn expression_under(
+        &self,
+        env: Env,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+    ) -> Result<Typed> {
+        let info = SessionInfo { env, ..self.info.clone() };
+        let mut analyzer = Analyzer::new(&info, self.snapshot, Vec::new());
+        let mut typed = analyzer.expr(&mut table_scope(table, ""), e, Clause::Plain(place))?;
+        typed.expr.rewrite(&mut |part| {
+            if let Some(time) = literal_time(part, &info.env) {
+                *part = time;
+            }
+            Ok(())
+        })?;
+        Ok(typed)
+    }
+
+    /// Analyzes an expression of a descriptor, whose literals mean the same in every session. With
+    /// `is_new`, fails if this session would read them differently.
+    pub(super) fn stored_expression(
+        &self,
+        table: &Arc<TableDesc>,
+        e: &ast::Expr,
+        place: &'static str,
+        is_new: bool,
+    ) -> Result<Typed> {
+        let neutral = &self.info.node.neutral_env;
+        let typed = self.expression_under(neutral.clone(), table, e, place)?;
+        if !is_new || typed.expr.has(|_| true) {
+            return Ok(typed);
+        }
+        let mut own = self.info.env.clone();
+        own.dialect = neutral.dialect;
+        if self.expression_under(own, table, e, place)?.expr == typed.expr {
+            return Ok(typed);
+        }
+        Err(SqlError::new(
+            SqlState::INVALID_OBJECT_DEFINITION,
+            format!("a literal in {place} depends on the session's settings"),
+        )
+        .with_hint("Write dates as YYYY-MM-DD, and times with their offset.")
+        .with_position(e.pos().0))
+    }
+
+    /// Like [`Self::stored_expression`], for an index. A new one must be immutable.
     pub(super) fn index_expression(
         &self,
         table: &Arc<TableDesc>,
@@ -109,21 +155,14 @@ impl Analyzer<'_> {
         place: &'static str,
         is_new: bool,
     ) -> Result<Typed> {
-        let info = SessionInfo { env: self.info.node.neutral_env.clone(), ..self.info.clone() };
-        let mut analyzer = Analyzer::new(&info, self.snapshot, Vec::new());
-        let mut typed = analyzer.expr(&mut table_scope(table, ""), e, Clause::Plain(place))?;
-        typed.expr.rewrite(&mut |part| {
-            if let Some(time) = literal_time(part, &info.env)
-                && (!is_new || literal_time(part, &self.info.env).as_ref() == Some(&time))
-            {
-                *part = time;
-            }
-            Ok(())
-        })?;
+        let typed = self.stored_expression(table, e, place, is_new)?;
         if is_new && typed.expr.any(&mut |part| is_mutable(part)) {
-            return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, format!("functions in {place} must be marked IMMUTABLE"))
-.with_hint("The value must not depend on the time, the time zone or other tables. Write time literals with an offset.")
-.with_position(e.pos().0));
+            return Err(SqlError::new(
+                SqlState::INVALID_OBJECT_DEFINITION,
+                format!("functions in {place} must be marked IMMUTABLE"),
+            )
+            .with_hint("The value must not depend on the time, the time zone or other tables.")
+            .with_position(e.pos().0));
         }
         Ok(typed)
     }
@@ -136,14 +175,7 @@ impl Analyzer<'_> {
         is_new: bool,
     ) -> Result<Expr> {
         let typed = self.index_expression(table, e, "index predicate", is_new)?;
-        if !matches!(typed.ty(), SqlType::Bool | SqlType::Unknown) {
-            let message =
-                format!("argument of WHERE must be type boolean, not type {}", typed.ty());
-            return Err(
-                SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(e.pos().0)
-            );
-        }
-        lower(self.coerce_implicit(typed, SqlType::Bool)?)
+        lower(self.boolean_argument(typed, e, "WHERE")?)
     }
 
     /// Plans the indexes of `table` for which `wanted` is true.
@@ -196,7 +228,8 @@ impl Analyzer<'_> {
         Ok(scan)
     }
 
-    /// Lists the spans of the partitions whose zone configuration puts the lease on nodes like this one.
+    /// Lists the spans of the partitions whose zone configuration puts the lease on nodes like this
+    /// one.
     fn local_spans(&self, table: &Arc<TableDesc>) -> Vec<Span> {
         let node = &self.info.node;
         let stores = node.peers().map(|peers| peers.stores()).unwrap_or_default();
@@ -314,7 +347,7 @@ pub(crate) fn add_index(
         .collect::<Result<_>>()?;
     let mut stored = Vec::new();
     for name in &def.stored {
-        let id = super::constraint::column_id(table, name, "")?;
+        let id = column_id(table, name, "")?;
         stored.extend((!stored.contains(&id)).then_some(id));
     }
     def.predicate

@@ -308,8 +308,8 @@ impl Analyzer<'_> {
         coerce(&mut self.params, &self.info.env.format, typed, to, context)
     }
 
-    /// Returns the position of NULL in a sort key. By default it is the smallest value in CockroachDB's
-    /// dialect, and the largest in PostgreSQL's.
+    /// Returns the position of NULL in a sort key. By default it is the smallest value in
+    /// CockroachDB's dialect, and the largest in PostgreSQL's.
     fn nulls_first(&self, key: &ast::OrderBy) -> bool {
         key.nulls_first.unwrap_or(key.descending == (self.info.env.dialect == Dialect::PostgreSql))
     }

@@ -147,3 +147,16 @@ pub(super) fn generated_name<'a>(
     let numbered = (1..).map(|number| format!("{base}{number}"));
     [base.clone()].into_iter().chain(numbered).find(|name| !is_taken(name)).unwrap_or_default()
 }
+
+/// Resolves a column to its id. `role` completes the error, as in `column "a" <role>does not
+/// exist`.
+pub(super) fn column_id(table: &TableDesc, name: &ast::Ident, role: &str) -> Result<u32> {
+    let column = table.columns.iter().find(|column| column.name == name.value);
+    column.map(|column| column.id).ok_or_else(|| {
+        SqlError::new(
+            SqlState::UNDEFINED_COLUMN,
+            format!("column \"{}\" {role}does not exist", name.value),
+        )
+        .with_position(name.pos.0)
+    })
+}

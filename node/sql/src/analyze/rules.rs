@@ -115,7 +115,7 @@ impl Analyzer<'_> {
         {
             rules.checks.push((
                 check.name.clone(),
-                self.check_condition(table, &parse_stored(&check.expression)?)?,
+                self.check_condition(table, &parse_stored(&check.expression)?, false)?,
             ));
         }
         rules.checks.sort_by(|(a, _), (b, _)| a.cmp(b));
@@ -155,7 +155,8 @@ impl Analyzer<'_> {
         Ok(rules)
     }
 
-    /// Plans the maintenance of the secondary indexes of a layout, in their own state or in `state`.
+    /// Plans the maintenance of the secondary indexes of a layout, in their own state or in
+    /// `state`.
     fn index_writers(
         &mut self,
         layout: &Arc<TableDesc>,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState, TypeSpec};
 
 use super::raw::Raw;
@@ -184,4 +185,16 @@ pub(super) fn undefined_column(scope: &Scope, reference: &ast::ColumnRef) -> Sql
         )
         .with_position(pos)
     }
+}
+
+/// Returns the scope of a table's columns.
+pub(super) fn table_scope(table: &Arc<TableDesc>, database: &str) -> Scope {
+    let columns = table.columns.iter().enumerate().map(|(i, column)| {
+        let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
+        c.schema = Some((database.to_owned(), PUBLIC.to_owned()));
+        c.hidden = column.hidden;
+        c.origin = Some((Arc::clone(table), i));
+        c
+    });
+    Scope::of(columns.collect())
 }

@@ -101,7 +101,8 @@ impl Analyzer<'_> {
         if keys.is_empty() {
             return Ok(());
         }
-        // The LIMIT is analyzed later. Only a literal tells the planner more than that there is one.
+        // The LIMIT is analyzed later. Only a literal tells the planner more than that there is
+        // one.
         let limit = limit.map(|limit| match limit {
             ast::Expr::Literal(ast::Literal::Number(digits), _) => {
                 digits.parse().map_or(Datum::Null, Datum::Int)

@@ -4,8 +4,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::Analyzer;
-use super::constraint::column_id;
-use super::names::user_table;
+use super::names::{column_id, user_table};
 use super::raw::Raw;
 use super::scope::Relation;
 use super::types::type_spec;
@@ -66,7 +65,8 @@ fn type_bounds(ty: SqlType) -> Option<(i64, i64)> {
     }
 }
 
-/// Builds the descriptor of a new sequence, without its id. `ty` is its type unless `options` has one.
+/// Builds the descriptor of a new sequence, without its id. `ty` is its type unless `options` has
+/// one.
 pub(crate) fn new_sequence(
     info: &SessionInfo,
     catalog: &CatalogData,

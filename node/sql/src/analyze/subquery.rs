@@ -236,8 +236,8 @@ impl Analyzer<'_> {
         lower(e)
     }
 
-    /// Plans a row of a VALUES list. Outside a subquery it is computed once, so an item that calls a
-    /// blocking function can be a slot.
+    /// Plans a row of a VALUES list. Outside a subquery it is computed once, so an item that calls
+    /// a blocking function can be a slot.
     pub(super) fn lower_values(&mut self, row: Vec<Raw>) -> Result<Vec<Expr>> {
         let lower_item = |mut e: Raw| {
             if !self.outer_queries.is_empty() || !e.needs_apply() {

@@ -6,8 +6,8 @@ use crdb_value::cast::CastContext;
 use crdb_value::names::{quote_ident, quote_literal};
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use super::constraint::{add_constraint, column_id};
-use super::names::{generated_name, table_name};
+use super::constraint::add_constraint;
+use super::names::{column_id, generated_name, table_name};
 use super::raw::Unplanned;
 use super::scope::{Clause, Scope};
 use super::sequence::new_sequence;

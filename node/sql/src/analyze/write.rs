@@ -7,11 +7,10 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::from::table_scope;
 use super::index::{apply_hint, parse_stored};
 use super::raw::{Raw, Typed, lower};
 use super::rules::Changes;
-use super::scope::{Clause, Relation, Scope};
+use super::scope::{Clause, Relation, Scope, table_scope};
 use crate::catalog::{ColumnDesc, IdentityKind, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{
@@ -422,8 +421,8 @@ fn generated_always_error(message: String, column: &ColumnDesc) -> SqlError {
     ))
 }
 
-/// Checks the values that an INSERT gives for identity columns, and returns the columns whose values
-/// are ignored.
+/// Checks the values that an INSERT gives for identity columns, and returns the columns whose
+/// values are ignored.
 fn identity_overrides(
     insert: &ast::Insert,
     table: &TableDesc,

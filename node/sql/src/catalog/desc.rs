@@ -8,7 +8,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use prost::Message;
 
 use super::Partitioning;
-use super::elements::Elements;
+use super::elements::{Elements, Rewrite};
 use super::sequence::SequenceDesc;
 
 /// First byte of every stored descriptor.
@@ -169,7 +169,7 @@ impl TableDesc {
         }
         let names = self.elements.visible_indexes().map(|index| index.name.as_str());
         let names: Vec<&str> = [self.primary.name.as_str()].into_iter().chain(names).collect();
-        Err(super::undefined_index(name).with_detail(format!(
+        Err(undefined_index(name).with_detail(format!(
             "The indexes of {}: {}.",
             self.name,
             names.join(", ")
@@ -330,6 +330,19 @@ pub(crate) fn encode(message: &impl Message) -> Bytes {
     bytes.push(FORMAT);
     bytes.extend(message.encode_to_vec());
     bytes.into()
+}
+
+pub(crate) fn undefined_index(name: &str) -> SqlError {
+    SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"))
+}
+
+impl Rewrite {
+    pub(crate) fn layout(&self) -> Result<Arc<TableDesc>> {
+        match Descriptor::decode(&self.layout)? {
+            Descriptor::Table(table) => Ok(table),
+            _ => Err(corrupt_error("descriptor", "its second layout is not a table")),
+        }
+    }
 }
 
 pub(super) fn corrupt_error(what: &str, why: impl std::fmt::Display) -> SqlError {

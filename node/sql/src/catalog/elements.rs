@@ -4,15 +4,9 @@
 //! Elements name columns by id, and hold expressions as SQL. Their OIDs come from the counter of
 //! descriptor ids.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use crdb_sqlfront::ast::{ConstraintTiming, ReferentialAction};
-use crdb_value::Result;
 use prost::{Enumeration, Message};
-
-use super::desc::corrupt_error;
-use super::{Descriptor, TableDesc};
 
 /// All elements of a table.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -51,15 +45,6 @@ pub(crate) struct Rewrite {
     /// Whether the partitions change.
     #[prost(bool, tag = "4")]
     pub(crate) repartitions: bool,
-}
-
-impl Rewrite {
-    pub(crate) fn layout(&self) -> Result<Arc<TableDesc>> {
-        match Descriptor::decode(&self.layout)? {
-            Descriptor::Table(table) => Ok(table),
-            _ => Err(corrupt_error("descriptor", "its second layout is not a table")),
-        }
-    }
 }
 
 impl IndexState {
@@ -131,8 +116,9 @@ pub(crate) struct SecondaryIndex {
     /// The subzone number for the index's own zone configuration.
     #[prost(uint32, tag = "10")]
     pub(crate) subzone: u32,
-    /// Whether it keeps the declared primary key unique, because the values of the implicit partition
-    /// columns cannot be listed. It then has the primary key's name, and the catalog hides it.
+    /// Whether it keeps the declared primary key unique, because the values of the implicit
+    /// partition columns cannot be listed. It then has the primary key's name, and the catalog
+    /// hides it.
     #[prost(bool, tag = "11")]
     pub(crate) backs_primary_key: bool,
 }

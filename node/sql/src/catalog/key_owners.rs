@@ -72,15 +72,17 @@ impl CatalogData {
                 // This includes the keys that the primary index had before it was rewritten.
                 let index = ZoneObject::Index(Arc::clone(table));
                 owners.assign(layout::table_span(table.id), index, record);
-                for index in &table.elements.indexes {
-                    let object = ZoneObject::SecondaryIndex(Arc::clone(table), index.subzone);
-                    if self.zones.is_stored(object.path().id()) {
-                        owners.assign(layout::index_span(table.id, index.id), object, record);
-                    }
-                }
             }
         }
         for (table, record) in retained().chain(live()) {
+            let has_own_indexes = record
+                .is_none_or(|it| it.whole_table || table.primary.id == Retained::NO_PRIMARY_INDEX);
+            for index in table.elements.indexes.iter().filter(|_| has_own_indexes) {
+                let object = ZoneObject::SecondaryIndex(Arc::clone(table), index.subzone);
+                if self.zones.is_stored(object.path().id()) {
+                    owners.assign(layout::index_span(table.id, index.id), object, record);
+                }
+            }
             for (span, partition) in table.partition_zones() {
                 owners.assign(span, partition, record);
             }

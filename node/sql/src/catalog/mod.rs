@@ -25,8 +25,8 @@ mod history;
 mod index_layout;
 mod key_owners;
 mod lease;
-pub(crate) mod partition;
 pub(crate) mod operator_class;
+pub(crate) mod partition;
 mod pins;
 mod relation;
 mod retained;
@@ -51,7 +51,7 @@ pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IdentityKind, IndexDesc,
     KeyColumn, TableDesc,
 };
-pub(crate) use desc::{decode as decode_stored, encode as encode_stored};
+pub(crate) use desc::{decode as decode_stored, encode as encode_stored, undefined_index};
 pub(crate) use index_layout::{IndexLayout, RowPartitions, entry_prefix};
 use lease::CatalogLease;
 use parking_lot::Mutex;
@@ -59,8 +59,8 @@ pub use partition::Partitioning;
 use pins::VersionPins;
 pub(crate) use pins::{TablePin, TableUse};
 pub(crate) use relation::{
-    NewTable, TableName, VirtualDesc, duplicate_relation, index_oid,
-    split_relation_name, undefined_index, undefined_table,
+    NewTable, TableName, VirtualDesc, duplicate_relation, index_oid, split_relation_name,
+    undefined_table,
 };
 pub(crate) use retained::Retained;
 pub use sequence::SequenceDesc;
@@ -297,8 +297,8 @@ impl Catalog {
         CatalogData::decode(&mut reply)?.ok_or_else(missing)
     }
 
-    /// Applies the changes up to the version `record`, or a later one, to `known`. Returns `None` if
-    /// the change log does not reach back to `known`.
+    /// Applies the changes up to the version `record`, or a later one, to `known`. Returns `None`
+    /// if the change log does not reach back to `known`.
     async fn read_changes(
         &self,
         known: &CatalogData,

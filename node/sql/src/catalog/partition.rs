@@ -39,8 +39,8 @@ pub struct Partitioning {
     /// The number of leading columns of the stored key that are implicit.
     #[prost(uint32, tag = "2")]
     pub(crate) implicit_columns: u32,
-    /// The listed values of the implicit columns, key-encoded and sorted. Empty if a RANGE or DEFAULT
-    /// partition covers them, which needs `Version::INDEXES`.
+    /// The listed values of the implicit columns, key-encoded and sorted. Empty if a RANGE or
+    /// DEFAULT partition covers them, which needs `Version::INDEXES`.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub(crate) prefixes: Vec<Bytes>,
     /// The highest id that a partition of the table ever had.
@@ -201,8 +201,8 @@ impl TableDesc {
         !self.primary.partitioning.prefixes.is_empty()
     }
 
-    /// Whether the stored key has implicit columns with a RANGE or DEFAULT partition. A secondary index
-    /// then keeps the declared key unique.
+    /// Whether the stored key has implicit columns with a RANGE or DEFAULT partition. A secondary
+    /// index then keeps the declared key unique.
     pub(crate) fn has_unlisted_prefixes(&self) -> bool {
         self.primary.partitioning.implicit_columns > 0 && !self.has_listed_prefixes()
     }

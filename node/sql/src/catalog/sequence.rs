@@ -11,12 +11,14 @@ use prost::Message;
 /// A sequence. Written from `Version::INDEXES` on.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SequenceDesc {
+    /// The id, which also prefixes the key of the counter.
     #[prost(uint64, tag = "1")]
-    pub(crate) id: u64,
+    pub id: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) database: u64,
+    /// The name, which no table of the database has.
     #[prost(string, tag = "3")]
-    pub(crate) name: String,
+    pub name: String,
     #[prost(uint32, tag = "4")]
     pub(crate) type_oid: u32,
     #[prost(sint64, tag = "5")]

@@ -248,9 +248,11 @@ impl ZoneObject {
             Self::SecondaryIndex(own, subzone) => {
                 let table =
                     catalog.table_by_id(own.id).ok_or_else(|| undefined_table(&own.name))?;
-                if !table.primary.partitioning.partitions.is_empty() {
+                if !table.primary.partitioning.partitions.is_empty()
+                    || table.elements.rewrite.is_some()
+                {
                     return Err(SqlError::unsupported(
-                        "a zone configuration for a secondary index of a partitioned table",
+                        "a zone configuration for a secondary index of a partitioned table or during a rewrite",
                     )
                     .with_hint(
                         "Its entries follow the zone configurations of the table's partitions.",

@@ -220,8 +220,8 @@ impl<'a> RowDecoder<'a> {
         Self { table, wanted, key_wanted, index: None }
     }
 
-    /// Creates a decoder for the entries of a secondary index. Columns that it does not cover decode
-    /// as NULL.
+    /// Creates a decoder for the entries of a secondary index. Columns that it does not cover
+    /// decode as NULL.
     pub(crate) fn of_index(
         table: &'a TableDesc,
         index: &'a IndexLayout,

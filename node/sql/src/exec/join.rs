@@ -20,8 +20,8 @@ pub(super) struct JoinOp<'p> {
     build: BuildFn,
     built: Option<BuildSide>,
     /// Set for a lookup join, which reads only the right rows that match each left batch. That is
-    /// cheaper for few rows, and a locking scan must not touch other rows. Maps the join keys to the
-    /// leading columns of the right side's index.
+    /// cheaper for few rows, and a locking scan must not touch other rows. Maps the join keys to
+    /// the leading columns of the right side's index.
     lookup: Option<KeyLookup>,
     /// The bytes reserved for the right rows that match the current left batch.
     held: usize,

@@ -18,8 +18,8 @@ pub(super) trait Operator: Send {
     /// Passes down the number of rows that a LIMIT needs, before the first batch.
     fn set_limit_hint(&mut self, _rows: u64) {}
 
-    /// Allows leaving out the rows that have none of `keys`, before the first batch. The column must
-    /// satisfy [`Plan::is_virtual_key`].
+    /// Allows leaving out the rows that have none of `keys`, before the first batch. The column
+    /// must satisfy [`Plan::is_virtual_key`].
     fn narrow(&mut self, _keys: KeyValues) {}
 }
 

@@ -76,8 +76,9 @@ impl PendingKeys {
 
 /// The deferred foreign key checks of a transaction.
 ///
-/// It holds only values that violated their constraint at the end of a statement. They stay until the
-/// commit even if they pass earlier, because a rollback to a savepoint can restore the violation.
+/// It holds only values that violated their constraint at the end of a statement. They stay until
+/// the commit even if they pass earlier, because a rollback to a savepoint can restore the
+/// violation.
 #[derive(Default)]
 pub(crate) struct DeferredChecks {
     pub(super) checks: Vec<(KeyChecks, RowSet)>,
@@ -86,6 +87,8 @@ pub(crate) struct DeferredChecks {
     all: Option<bool>,
     /// The modes that were set for single constraints since, by OID.
     named: BTreeMap<u32, bool>,
+    /// Whether a batch of a COPY is running, whose later batches may have the referenced rows.
+    pub(crate) is_copying: bool,
 }
 
 impl DeferredChecks {
@@ -111,9 +114,10 @@ impl DeferredChecks {
     pub(super) fn defers(&self, checks: &KeyChecks) -> bool {
         let key = &checks.key.desc;
         let mode = self.named.get(&key.oid).copied().or(self.all);
-        key.deferrable
-            && checks.event != KeyEvent::Restricted
-            && mode.unwrap_or(key.initially_deferred)
+        self.is_copying
+            || key.deferrable
+                && checks.event != KeyEvent::Restricted
+                && mode.unwrap_or(key.initially_deferred)
     }
 
     /// Adds checks. Fails if all of them together exceed `max_bytes`.

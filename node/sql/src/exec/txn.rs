@@ -178,7 +178,8 @@ impl<'a> StatementTxn<'a> {
         Ok(self.kv()?.options().isolation == Isolation::ReadCommitted)
     }
 
-    /// Takes a new snapshot under READ COMMITTED. Call it only after the statement's query has ended.
+    /// Takes a new snapshot under READ COMMITTED. Call it only after the statement's query has
+    /// ended.
     pub(super) fn renew_snapshot(&mut self) -> Result<()> {
         self.kv()?.begin_statement();
         Ok(())

@@ -32,7 +32,8 @@ pub(crate) struct ClaimedJob<'a> {
     pub(crate) record: JobRecord,
     /// The bytes of the last checkpoint.
     stored: Bytes,
-    /// Whether the claim is given up at the first checkpoint, because a statement should not wait longer.
+    /// Whether the claim is given up at the first checkpoint, because a statement should not wait
+    /// longer.
     pub(crate) is_brief: bool,
     /// The `lock_timeout` of the statement that runs the job, or zero for none.
     pub(crate) lock_timeout: Duration,
@@ -78,14 +79,16 @@ impl SqlNode {
 }
 
 impl ClaimedJob<'_> {
-    /// Stores the record, which renews the claim. Fails with 40001 if another writer has changed it.
+    /// Stores the record, which renews the claim. Fails with 40001 if another writer has changed
+    /// it.
     pub(crate) async fn save(&mut self) -> Result<()> {
         let saved = self.node.replace_job(&self.stored, &mut self.record).await?;
         self.stored = saved.ok_or_else(|| retry_error("the job has changed"))?;
         Ok(())
     }
 
-    /// Stores the progress if that is due. Fails like [`Self::save`], and if the claim was given up.
+    /// Stores the progress if that is due. Fails like [`Self::save`], and if the claim was given
+    /// up.
     pub(crate) async fn checkpoint(&mut self) -> Result<()> {
         let interval = crdb_keys::nanos(self.node.limits.job_checkpoint_interval);
         if self.node.clock.wall_nanos() < self.record.modified_nanos.saturating_add(interval) {

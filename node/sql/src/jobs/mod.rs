@@ -1,8 +1,8 @@
 //! Jobs: long work that survives the node which started it.
 //!
-//! A job is a record in the system range. One node at a time has a *claim* on it, and renews that with
-//! each checkpoint. If the claim expires, any node adopts the job and resumes from the checkpoint. This
-//! module stores and controls jobs; `schema` runs them.
+//! A job is a record in the system range. One node at a time has a *claim* on it, and renews that
+//! with each checkpoint. If the claim expires, any node adopts the job and resumes from the
+//! checkpoint. This module stores and controls jobs; `schema` runs them.
 //!
 //! ```text
 //! running ─┬─────────────────────────────────▶ succeeded
@@ -12,8 +12,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Every write of a record is conditional on its previous bytes. A node learns of PAUSE, CANCEL or a
-//!    lost claim when its next write fails.
+//! 1. Every write of a record is conditional on its previous bytes. A node learns of PAUSE, CANCEL
+//!    or a lost claim when its next write fails.
 //! 2. A node may go on working until then, so all work between checkpoints is safe to run twice.
 //! 3. A catalog version that a job publishes is written in one batch with the job's record.
 

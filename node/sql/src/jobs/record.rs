@@ -29,7 +29,8 @@ pub(crate) enum JobStatus {
     Canceled = 5,
 }
 
-/// The record of a job. Times are in nanoseconds since the Unix epoch.
+/// The record of a job, written from `Version::INDEXES` on. Times are in nanoseconds since the Unix
+/// epoch.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct JobRecord {
     #[prost(int64, tag = "1")]
@@ -63,7 +64,7 @@ pub(crate) struct JobRecord {
     pub(crate) total: u64,
     /// The checkpoint: the first key that the current step has not processed.
     #[prost(bytes = "bytes", tag = "13")]
-    pub(crate) resume_key: Bytes,
+    pub(crate) next_key: Bytes,
     #[prost(message, optional, tag = "14")]
     error: Option<JobError>,
     /// The notices for the client of the statement.
@@ -78,6 +79,9 @@ pub(crate) struct JobRecord {
     /// The last catalog version that the job published.
     #[prost(uint64, tag = "18")]
     pub(crate) catalog_version: u64,
+    /// The number of passes over the table that the current step has completed.
+    #[prost(uint32, tag = "19")]
+    pub(crate) passes: u32,
 }
 
 /// The right of one node to run a job.
@@ -109,14 +113,14 @@ impl DroppedKeys {
     }
 }
 
+/// An error without its detail, which may quote a row that must not leave its region.
 #[derive(Clone, PartialEq, Eq, Message)]
 struct JobError {
     #[prost(string, tag = "1")]
     code: String,
     #[prost(string, tag = "2")]
     message: String,
-    #[prost(string, optional, tag = "3")]
-    detail: Option<String>,
+
     #[prost(string, optional, tag = "4")]
     hint: Option<String>,
     #[prost(string, optional, tag = "5")]
@@ -192,7 +196,7 @@ impl JobRecord {
         self.error.get_or_insert_with(|| JobError {
             code: error.code.as_str().to_owned(),
             message: error.message.clone(),
-            detail: fields.detail,
+
             hint: fields.hint,
             table: fields.table,
             constraint: fields.constraint,
@@ -219,7 +223,7 @@ impl JobRecord {
             SqlState::find(&stored.code).unwrap_or(SqlState::DATA_EXCEPTION),
             stored.message,
         );
-        let error = stored.detail.into_iter().fold(error, SqlError::with_detail);
+
         let error = stored.hint.into_iter().fold(error, SqlError::with_hint);
         let error = stored.table.into_iter().fold(error, SqlError::with_table);
         Some(stored.constraint.into_iter().fold(error, SqlError::with_constraint))

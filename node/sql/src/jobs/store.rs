@@ -52,8 +52,8 @@ impl SqlNode {
         Ok(jobs.into_values().collect())
     }
 
-    /// Replaces the record of an active job. Returns its new bytes, or `None` if it no longer has the
-    /// bytes `stored` or the outcome is unknown.
+    /// Replaces the record of an active job. Returns its new bytes, or `None` if it no longer has
+    /// the bytes `stored` or the outcome is unknown.
     pub(super) async fn replace_job(
         &self,
         stored: &Bytes,
@@ -119,8 +119,8 @@ Ok(())
 }).await
     }
 
-    /// Gives up the claim `token` of a statement that was canceled, and cancels its job if it can still be
-    /// reverted. A paused job stays as it is.
+    /// Gives up the claim `token` of a statement that was canceled, and cancels its job if it can
+    /// still be reverted. A paused job stays as it is.
     pub(crate) async fn abandon_job(&self, id: i64, token: u64) -> Result<()> {
         self.edit_job(id, |job| {
             if job.is_revertible && job.status() == JobStatus::Running {

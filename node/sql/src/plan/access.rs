@@ -59,8 +59,8 @@ impl Scan {
         self.set_filter(rest);
     }
 
-    /// Lists the indexes that have all rows of the scan and that a hint allows. `None` stands for the
-    /// primary index, which comes first.
+    /// Lists the indexes that have all rows of the scan and that a hint allows. `None` stands for
+    /// the primary index, which comes first.
     fn usable_indexes(&self) -> Vec<Option<Arc<IndexPlan>>> {
         let has_all_rows = |index: &Arc<IndexPlan>| {
             index.predicate.as_ref().is_none_or(|predicate| implies(&self.conditions, predicate))
@@ -74,8 +74,8 @@ impl Scan {
         indexes
     }
 
-    /// Chooses the index. Call it once the conditions and the needed columns are known, and again if the
-    /// query turns out to want an order.
+    /// Chooses the index. Call it once the conditions and the needed columns are known, and again
+    /// if the query turns out to want an order.
     pub(crate) fn choose_index(&mut self, order: Option<WantedOrder<'_>>) -> Result<()> {
         self.is_planned = true;
         if self.indexes.is_empty() {
@@ -120,7 +120,8 @@ impl Scan {
         }
     }
 
-    /// Returns whether the scan can return its rows in the order of `keys`, and reverses it if needed.
+    /// Returns whether the scan can return its rows in the order of `keys`, and reverses it if
+    /// needed.
     pub(crate) fn sort_by(&mut self, keys: &[SortKey]) -> bool {
         let found = [false, true].into_iter().any(|reverse| {
             self.reverse = reverse;
@@ -164,8 +165,8 @@ impl Scan {
         Some(scan)
     }
 
-    /// Plans a scan without conditions for lookups by `values` if an index allows that, and in any case
-    /// with `filter`, which holds only for rows in which no value is NULL.
+    /// Plans a scan without conditions for lookups by `values` if an index allows that, and in any
+    /// case with `filter`, which holds only for rows in which no value is NULL.
     pub(crate) fn filter_by_values(&mut self, values: &[Expr], filter: Expr) {
         self.set_filter(vec![filter.clone()]);
         self.conditions =
@@ -176,8 +177,8 @@ impl Scan {
         self.set_filter(vec![filter]);
     }
 
-    /// Plans the scan for lookups by `values`, which are expressions over its row. Returns the best plan
-    /// with the cost of one lookup, or `None` if no index starts with any of the values.
+    /// Plans the scan for lookups by `values`, which are expressions over its row. Returns the best
+    /// plan with the cost of one lookup, or `None` if no index starts with any of the values.
     pub(super) fn for_lookups(&self, values: &[&Expr]) -> Option<(f64, Self)> {
         let plan = |index: Option<Arc<IndexPlan>>| {
             let mut scan = Self {

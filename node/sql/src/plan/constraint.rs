@@ -95,7 +95,8 @@ fn column_condition(condition: &Expr, column: &Expr) -> Option<ColumnCondition> 
 }
 
 impl Constraint {
-    /// Builds a constraint on the primary index, and removes the conditions that it fully covers from `conditions`.
+    /// Builds a constraint on the primary index, and removes the conditions that it fully covers
+    /// from `conditions`.
     ///
     /// An IN list that would give more than `max` keys stays a filter. Conditions on a subquery's
     /// rows and on later key columns also stay, because [`Constraint::spans`] ignores them if the
@@ -177,8 +178,8 @@ impl Constraint {
         self.parts.is_empty() && self.low.is_none() && self.high.is_none()
     }
 
-    /// Whether every key column is constrained to a list of values. NULL does not count, because it is
-    /// not unique.
+    /// Whether every key column is constrained to a list of values. NULL does not count, because it
+    /// is not unique.
     pub(super) fn is_point_lookup(&self, space: KeySpace<'_>) -> bool {
         self.parts.len() == space.columns().len()
             && !self.parts.iter().any(|it| matches!(it, KeyPart::Null))
@@ -189,8 +190,8 @@ impl Constraint {
         self.is_point_lookup(space) && self.parts.iter().all(|it| matches!(it, KeyPart::Equal(_)))
     }
 
-    /// Lists the number of values of each constrained key column, with 0 for NULL and `None` if it is
-    /// known only at run time.
+    /// Lists the number of values of each constrained key column, with 0 for NULL and `None` if it
+    /// is known only at run time.
     pub(super) fn value_counts(&self) -> impl Iterator<Item = Option<usize>> {
         self.parts.iter().map(|part| match part {
             KeyPart::Null => Some(0),
@@ -292,15 +293,16 @@ impl Constraint {
                 spans.push(Span::point(prefix));
             }
         } else {
-            let bounds = key.next().map(|column| self.bounds(*column, ctx)).transpose()?.flatten();
-            match (bounds, self.low.is_some() || self.high.is_some()) {
-                // A NULL bound matches no row.
-                (None, true) => return Ok(Vec::new()),
-                (bounds, _) => {
-                    for prefix in prefixes {
-                        push_range(&mut spans, &prefix, bounds.as_ref());
-                    }
-                }
+            let bounds = match key.next().filter(|_| self.bound_count() > 0) {
+                Some(column) => match self.bounds(*column, ctx)? {
+                    // A NULL bound matches no row.
+                    None => return Ok(Vec::new()),
+                    bounds => bounds,
+                },
+                None => None,
+            };
+            for prefix in prefixes {
+                push_range(&mut spans, &prefix, bounds.as_ref());
             }
         }
         Ok(sort_and_dedup(spans, reverse))

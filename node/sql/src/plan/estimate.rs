@@ -158,8 +158,8 @@ impl Plan {
         })
     }
 
-    /// Returns the share of a table's rows in which `value` equals a given constant, or 1 if the plan
-    /// is not a scan.
+    /// Returns the share of a table's rows in which `value` equals a given constant, or 1 if the
+    /// plan is not a scan.
     pub(super) fn equal_share(&self, value: &Expr) -> f64 {
         if let Self::Scan(scan) = self { scan.equal_share(value) } else { 1.0 }
     }

@@ -66,7 +66,7 @@ impl Scan {
         };
         line(out, depth, name);
         detail(out, depth, &primary);
-        self.explain_rows(depth, out);
+        self.explain_rows(depth, out, is_lookup);
         match &self.access {
             Access::Union(branches) => {
                 branches.iter().for_each(|it| it.explain(depth + 1, out, false))
@@ -101,15 +101,15 @@ impl Scan {
             detail(out, depth, "locality optimized: local partitions first");
         }
         if is_whole {
-            self.explain_rows(depth, out);
+            self.explain_rows(depth, out, is_lookup);
         }
     }
 
-    fn explain_rows(&self, depth: usize, out: &mut Output<'_>) {
+    fn explain_rows(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
         if self.filter.is_some() {
             detail(out, depth, "filter: on each row");
         }
-        if self.table.elements.statistics.is_some() {
+        if self.table.elements.statistics.is_some() && !is_lookup {
             detail(out, depth, &format!("estimated row count: {:.0}", self.estimated_rows()));
         }
     }

@@ -65,8 +65,8 @@ fn input_cost(plan: &Plan) -> f64 {
     if let Plan::Scan(scan) = plan { scan.cost() } else { plan.estimated_rows() }
 }
 
-/// Returns the cost of joining `rows` rows with `right` on its `keys`, and the plan for lookups in it
-/// if those are cheaper than a hash table.
+/// Returns the cost of joining `rows` rows with `right` on its `keys`, and the plan for lookups in
+/// it if those are cheaper than a hash table.
 fn join_cost(rows: f64, right: &Plan, keys: &[&Expr]) -> (f64, Option<Plan>) {
     let right_rows = right.estimated_rows();
     let pairs = if keys.is_empty() { rows * right_rows } else { rows };
@@ -184,7 +184,8 @@ impl JoinGraph {
         edges
     }
 
-    /// Returns the cost of joining an input to `rows` rows of the `joined` inputs, and the rows after it.
+    /// Returns the cost of joining an input to `rows` rows of the `joined` inputs, and the rows
+    /// after it.
     fn step(&self, edges: &[Edge], joined: &[usize], rows: f64, next: usize) -> (f64, f64) {
         let Some(input) = self.inputs.get(next) else { return (0.0, rows) };
         if joined.is_empty() {

@@ -1,10 +1,22 @@
 //! The keys of one index, in the form that constraints and lookups need.
 
+use std::sync::Arc;
+
 use crdb_keys::{Span, layout};
 
-use super::IndexPlan;
-use crate::catalog::{KeyColumn, TableDesc};
+use crate::catalog::{IndexLayout, KeyColumn, RowPartitions, TableDesc};
 use crate::expr::Expr;
+
+/// A secondary index with its expressions analyzed. They read a row of the table.
+#[derive(Debug)]
+pub(crate) struct IndexPlan {
+    pub(crate) layout: IndexLayout,
+    /// The expressions in the key, in key order.
+    pub(crate) expressions: Vec<Expr>,
+    /// The condition of a partial index.
+    pub(crate) predicate: Option<Expr>,
+    pub(crate) partitions: Arc<RowPartitions>,
+}
 
 /// The keys of an index: one of several prefixes, followed by the key columns.
 #[derive(Clone, Copy)]

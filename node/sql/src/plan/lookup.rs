@@ -18,7 +18,8 @@ pub(crate) struct KeyLookup {
 }
 
 impl KeyLookup {
-    /// Returns `None` unless some of `exprs` are leading key columns of the index that `scan` reads.
+    /// Returns `None` unless some of `exprs` are leading key columns of the index that `scan`
+    /// reads.
     pub(crate) fn new<'e>(
         scan: &Scan,
         exprs: impl Iterator<Item = &'e Expr> + Clone,
@@ -37,8 +38,8 @@ impl KeyLookup {
         (KeySpace { fans_out: self.fans_out, ..scan.key_space() }, self.value_indexes.len())
     }
 
-    /// Returns spans that contain the rows matching any of `values`, which hold no NULL. Falls back to
-    /// the whole index if a fan-out would exceed the scan's key limit.
+    /// Returns spans that contain the rows matching any of `values`, which hold no NULL. Falls back
+    /// to the whole index if a fan-out would exceed the scan's key limit.
     pub(crate) fn spans<'v>(
         &self,
         scan: &Scan,

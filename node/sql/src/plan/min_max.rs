@@ -35,7 +35,8 @@ pub(crate) fn optimize_min_max(plan: &mut Plan) {
     }
 }
 
-/// Returns the scan with the best index for the first aggregate, if the table has secondary indexes.
+/// Returns the scan with the best index for the first aggregate, if the table has secondary
+/// indexes.
 fn sorted_by_index(scan: &Scan, aggs: &[AggCall]) -> Option<Scan> {
     let column = aggs.first()?.args.first().filter(|it| matches!(it, Expr::Column(_)))?;
     if scan.indexes.is_empty() || aggs.iter().any(|agg| agg.args.first() != Some(column)) {

@@ -13,6 +13,7 @@ mod min_max;
 mod order;
 mod prepared;
 mod pushdown;
+mod row_lock;
 mod scan;
 mod virtual_keys;
 mod write;
@@ -25,13 +26,15 @@ use crdb_value::{Datum, SqlType};
 pub(crate) use explain::Profile;
 pub(crate) use implication::implies;
 pub(crate) use join_order::optimize_from;
+pub(crate) use key_space::IndexPlan;
 pub(crate) use lookup::KeyLookup;
 pub(crate) use min_max::optimize_min_max;
 pub(crate) use order::MergeKey;
 pub(crate) use prepared::{CachedPlan, PlanSettings, PlanTables};
 pub use prepared::{Column, Prepared};
 pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition};
-pub(crate) use scan::{Access, IndexHint, IndexPlan, Scan};
+pub(crate) use row_lock::{LockWait, RowLock};
+pub(crate) use scan::{Access, IndexHint, Scan};
 pub(crate) use virtual_keys::KeyCondition;
 pub(crate) use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
@@ -57,41 +60,6 @@ pub(crate) enum SetKind {
     Union,
     Intersect,
     Except,
-}
-
-/// The lock that a scan takes on each row that it returns.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RowLock {
-    /// Whether the lock is exclusive. A shared lock blocks only writers.
-    pub(crate) exclusive: bool,
-    pub(crate) wait: LockWait,
-}
-
-/// The wait policy for a row that another transaction has locked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum LockWait {
-    /// Wait for the lock.
-    Block,
-    /// Fail the statement.
-    Fail,
-    /// Skip the row.
-    Skip,
-}
-
-impl RowLock {
-    /// The lock that a statement takes on the rows that it is about to change.
-    pub(crate) const WRITE: Self = Self { exclusive: true, wait: LockWait::Block };
-
-    /// Combines two locks into the stronger mode and the stricter wait policy.
-    pub(crate) fn and(self, other: Option<Self>) -> Self {
-        let Some(other) = other else { return self };
-        let wait = match (self.wait, other.wait) {
-            (LockWait::Fail, _) | (_, LockWait::Fail) => LockWait::Fail,
-            (LockWait::Skip, _) | (_, LockWait::Skip) => LockWait::Skip,
-            _ => LockWait::Block,
-        };
-        Self { exclusive: self.exclusive || other.exclusive, wait }
-    }
 }
 
 /// A join.

@@ -5,21 +5,10 @@ use std::sync::Arc;
 use crdb_keys::Span;
 use crdb_value::Result;
 
-use super::key_space::KeySpace;
+use super::key_space::{IndexPlan, KeySpace};
 use super::{Constraint, Point, RowLock};
-use crate::catalog::{IndexLayout, RowPartitions, TableDesc, entry_prefix};
+use crate::catalog::{TableDesc, entry_prefix};
 use crate::expr::{EvalCtx, Expr};
-
-/// A secondary index with its expressions analyzed. They read a row of the table.
-#[derive(Debug)]
-pub(crate) struct IndexPlan {
-    pub(crate) layout: IndexLayout,
-    /// The expressions in the key, in key order.
-    pub(crate) expressions: Vec<Expr>,
-    /// The condition of a partial index.
-    pub(crate) predicate: Option<Expr>,
-    pub(crate) partitions: Arc<RowPartitions>,
-}
 
 /// The index that a query names for a table.
 #[derive(Clone, Debug)]
@@ -51,7 +40,7 @@ pub(crate) struct Scan {
     /// For each column, whether it is decoded. The others may be returned as NULL.
     pub(crate) needed: Vec<bool>,
     /// All conditions on the rows. `constraint` and `filter` are derived from them.
-    pub(super) conditions: Vec<Expr>,
+    pub(crate) conditions: Vec<Expr>,
     /// The public secondary indexes.
     pub(crate) indexes: Vec<Arc<IndexPlan>>,
     pub(crate) hint: Option<IndexHint>,

@@ -1,5 +1,5 @@
-//! The first step of CREATE INDEX, DROP INDEX and the changes of constraints: the descriptor gets the
-//! element in its initial state, and a job does the rest (`elements`).
+//! The first step of CREATE INDEX, DROP INDEX and the changes of constraints: the descriptor gets
+//! the element in its initial state, and a job does the rest (`elements`).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -48,8 +48,8 @@ fn undefined_constraint(table: &TableDesc, name: &str) -> SqlError {
 }
 
 impl SqlNode {
-    /// Applies `edit` to a table once it has no other job, and runs a job if the edit needs one. Returns the
-    /// notices.
+    /// Applies `edit` to a table once it has no other job, and runs a job if the edit needs one.
+    /// Returns the notices.
     pub(super) async fn alter_table(
         self: &Arc<Self>,
         statement: &SchemaStatement<'_>,
@@ -58,6 +58,7 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         self.require_version(Version::INDEXES, "indexes and constraints").await?;
         self.finish_abandoned_job(name).await?;
+        let mut new_parents = Vec::new();
         let (((has_job, has_zones), mut notices), version) = self
             .change_catalog(|snapshot, now| {
                 let table = match snapshot
@@ -85,6 +86,10 @@ impl SqlNode {
                 }
                 let (has_job, is_revertible) =
                     (new.elements.is_changing(), new.elements.has_additions());
+                // Without a job, nothing else waits for the writers that do not know a new foreign
+                // key.
+                let added = new.elements.foreign_keys.iter().filter(|key| key.oid == 0 && !has_job);
+                new_parents = added.map(|key| key.parent).collect();
                 let has_zones = new.elements.rewrite.is_some()
                     || [table, new].iter().any(|it| !it.primary.partitioning.partitions.is_empty());
                 if has_job {
@@ -114,7 +119,7 @@ impl SqlNode {
             notices.extend(job.notices);
             version = job.catalog_version;
         }
-        CatalogWait::new(version).run(self).await.map(|()| notices)
+        CatalogWait::new(version).writers_of(new_parents).run(self).await.map(|()| notices)
     }
 
     /// Returns the state in which a new index of `table` starts.

@@ -1,13 +1,20 @@
 //! The pass of a schema change job over the existing rows of its table.
 //!
-//! Each chunk is one serializable transaction that reads rows, writes their new entries and validates
-//! new constraints. If a statement changes one of the rows at the same time, one of the two is ordered
-//! after the other or retried, so a backfill never writes the entry of an old or deleted row.
+//! Each chunk is one serializable transaction that reads rows, writes their new entries and
+//! validates new constraints. If a statement changes one of the rows at the same time, one of the
+//! two is ordered after the other or retried, so a backfill never writes the entry of an old or
+//! deleted row.
+//!
+//! Looking up each key of a unique index would double the time. So the first pass overwrites, and
+//! duplicates share one entry. If the index then has as many entries as the table has rows, it is
+//! complete and unique. Otherwise a second pass with lookups names the duplicate, or restores an
+//! entry that was deleted with one.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_keys::{Key, Span, layout};
-use crdb_kv::TxnOptions;
+use crdb_kv::{AsOf, TxnOptions};
 use crdb_proto::kv::TxnPriority;
 use crdb_value::{Result, Row, SqlState};
 
@@ -15,6 +22,7 @@ use super::rekey::check_fits_key;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::analyze::job_rules;
 use crate::catalog::TableDesc;
+use crate::catalog::elements::{IndexState, SecondaryIndex};
 use crate::context::SessionInfo;
 use crate::encoding::RowDecoder;
 use crate::exec::{ExecCtx, StatementTxn, backfill_indexes, commit_statement, validate_rows};
@@ -24,12 +32,51 @@ use crate::node::SqlNode;
 use crate::plan::TableRules;
 use crate::planted::PlantedSqlBug;
 
+const WAITING_FOR_ROW: &str = "waiting for a row that a transaction has locked";
+
+/// The indexes that one pass over the table fills.
+///
+/// A new primary key is filled first. Until it is known to be unique, two rows may share an entry
+/// of a secondary index, which the deletion of either removes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    All,
+    /// All indexes, without looking up unique keys.
+    Overwrite,
+    /// Like `All`, but only if a unique index lacks entries.
+    Recheck,
+    Primary,
+    Secondary,
+}
+
 /// The size of the next chunk, which adapts to conflicts.
 #[derive(Clone, Copy)]
 struct ChunkSize {
     rows: u64,
     /// The number of conflicts since the last chunk that committed.
     conflicts: u32,
+}
+
+fn new_unique_indexes(table: &TableDesc) -> impl Iterator<Item = &SecondaryIndex> {
+    table.elements.indexes.iter().filter(|it| it.unique && it.state() == IndexState::WriteOnly)
+}
+
+fn passes_of(table: &TableDesc) -> &'static [Pass] {
+    let mut unique = new_unique_indexes(table).peekable();
+    match &table.elements.rewrite {
+        Some(rewrite) if !rewrite.repartitions && !table.elements.indexes.is_empty() => {
+            &[Pass::Primary, Pass::Secondary]
+        }
+        // Duplicates in different partitions do not share an entry, and the count of a partial
+        // index proves nothing.
+        None if table.primary.partitioning.partitions.is_empty()
+            && unique.peek().is_some()
+            && unique.all(|it| it.predicate.is_none()) =>
+        {
+            &[Pass::Overwrite, Pass::Recheck]
+        }
+        _ => &[Pass::All],
+    }
 }
 
 /// Returns the spans of a table's rows that its job has to process, in key order.
@@ -44,12 +91,31 @@ fn spans_to_process(table: &TableDesc) -> Result<Vec<Span>> {
 }
 
 impl SqlNode {
-    /// Backfills the write-only indexes of a table and validates its new constraints, from the job's
-    /// checkpoint on.
+    /// Backfills the write-only indexes of a table and validates its new constraints, from the
+    /// job's checkpoint on.
     pub(super) async fn process_rows(
         self: &Arc<Self>,
         job: &mut ClaimedJob<'_>,
         table: &TableDesc,
+    ) -> Result<()> {
+        let passes = passes_of(table);
+        while let Some(pass) = passes.get(job.record.passes as usize) {
+            if *pass != Pass::Recheck || !self.has_all_entries(job, table).await? {
+                self.run_pass(job, table, *pass).await?;
+            }
+            job.record.passes += 1;
+            job.record.next_key.clear();
+        }
+        // The planner needs statistics for the new index.
+        self.count_changed_rows(table, job.record.done);
+        Ok(())
+    }
+
+    async fn run_pass(
+        self: &Arc<Self>,
+        job: &mut ClaimedJob<'_>,
+        table: &TableDesc,
+        pass: Pass,
     ) -> Result<()> {
         let activity = if table.elements.has_pending_constraints() {
             "validating rows"
@@ -57,15 +123,19 @@ impl SqlNode {
             "backfilling"
         };
         let mut size = ChunkSize { rows: self.limits.backfill_rows, conflicts: 0 };
-        for span in spans_to_process(table)? {
-            while job.record.resume_key < span.end {
+        for mut span in spans_to_process(table)? {
+            // Later rows get their entries and checks from their writers, and could be appended
+            // forever.
+            span.end = self.end_of_rows(job, &span).await?;
+            while job.record.next_key < span.end && span.start < span.end {
                 let rest = Span::new(
-                    job.record.resume_key.clone().max(span.start.clone()),
+                    job.record.next_key.clone().max(span.start.clone()),
                     span.end.clone(),
                 );
-                match Box::pin(self.process_chunk(job.record.id, table, &rest, size)).await {
+                match Box::pin(self.process_chunk(job.record.id, table, &rest, (size, pass))).await
+                {
                     Ok((rows, next)) => {
-                        (job.record.done, job.record.resume_key) = (job.record.done + rows, next);
+                        (job.record.done, job.record.next_key) = (job.record.done + rows, next);
                         activity.clone_into(&mut job.record.running_status);
                         size = ChunkSize {
                             rows: (size.rows * 2).min(self.limits.backfill_rows),
@@ -77,20 +147,75 @@ impl SqlNode {
                             ChunkSize { rows: size.rows.div_ceil(4), conflicts: size.conflicts + 1 }
                     }
                     Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
-                        "waiting for a row that a transaction has locked"
-                            .clone_into(&mut job.record.running_status);
+                        WAITING_FOR_ROW.clone_into(&mut job.record.running_status);
                     }
                     Err(error) => return Err(error),
                 }
-                if job.record.total == 0 && job.record.resume_key < span.end {
-                    job.record.total = self.estimate_keys(&span).await?.max(1);
+                if job.record.total == 0 && job.record.next_key < span.end {
+                    job.record.total = self.estimate_keys(&span).await?.max(1)
+                        * if matches!(pass, Pass::Primary | Pass::Secondary) { 2 } else { 1 };
                 }
                 job.checkpoint().await?;
             }
         }
-        // The planner needs statistics for the new index.
-        self.count_changed_rows(table, job.record.done);
         Ok(())
+    }
+
+    /// Whether each new unique index has as many entries as the table has rows, at one timestamp.
+    async fn has_all_entries(&self, job: &mut ClaimedJob<'_>, table: &TableDesc) -> Result<bool> {
+        "counting entries".clone_into(&mut job.record.running_status);
+        let as_of = Some(AsOf { timestamp: self.clock.now(), nearest: false });
+        let mut kv = self.txns.begin(TxnOptions { as_of, ..TxnOptions::default() });
+        let mut counts = BTreeSet::new();
+        for index in new_unique_indexes(table).map(|it| it.id).chain([table.primary.id]) {
+            let (mut spans, mut count) = (vec![layout::index_span(table.id, index)], 0);
+            while let Some(span) = spans.pop() {
+                let mut batch = Batch::new();
+                batch.count(&span, self.limits.scan_rows);
+                let mut txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
+                match txn.read(batch).await {
+                    Ok(mut reply) => {
+                        let (keys, rest) = reply.count(0)?;
+                        count += keys;
+                        rest.push_onto(&mut spans);
+                    }
+                    Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => spans.push(span),
+                    Err(error) => return Err(error),
+                }
+                job.checkpoint().await?;
+            }
+            counts.insert(count);
+        }
+        Ok(counts.len() == 1)
+    }
+
+    /// Returns the key after the last row in a span.
+    async fn end_of_rows(&self, job: &mut ClaimedJob<'_>, span: &Span) -> Result<Key> {
+        loop {
+            let priority = TxnPriority::PriorityLow;
+            let mut kv = self.txns.begin(TxnOptions { priority, ..TxnOptions::default() });
+            kv.set_lock_timeout(self.limits.job_lock_timeout);
+            let mut batch = Batch::new();
+            batch.scan(span, 1, 0, true);
+            let read =
+                StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout).read(batch).await;
+            kv.rollback().await;
+            match read {
+                Ok(mut reply) => {
+                    let last = reply.page(0)?.into_rows(&mut Vec::new()).pop();
+                    return Ok(last.map_or_else(
+                        || span.start.clone(),
+                        |row| layout::prefix_span(&row.key).end,
+                    ));
+                }
+                Err(error) if error.retry.is_some() => {}
+                Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
+                    WAITING_FOR_ROW.clone_into(&mut job.record.running_status);
+                }
+                Err(error) => return Err(error),
+            }
+            job.checkpoint().await?;
+        }
     }
 
     /// Returns the number of live keys in the ranges that overlap a span.
@@ -103,19 +228,27 @@ impl SqlNode {
             .sum())
     }
 
-    /// Processes the first rows of `span` in one transaction. Returns their number and the next key.
+    /// Processes the first rows of `span` in one transaction. Returns their number and the next
+    /// key.
     async fn process_chunk(
         self: &Arc<Self>,
         job: i64,
         table: &TableDesc,
         span: &Span,
-        size: ChunkSize,
+        (size, pass): (ChunkSize, Pass),
     ) -> Result<(u64, Key)> {
         let snapshot = self.catalog().pin().await?;
         let current = snapshot.table_by_id(table.id).filter(|it| it.modified == table.modified);
         let current = current.ok_or_else(|| retry_error("the table has changed"))?;
         let info = SessionInfo::of_job(self, snapshot.data());
-        let (rules, uses) = job_rules(&info, &snapshot, current)?;
+        let (mut rules, uses) = job_rules(&info, &snapshot, current)?;
+        match pass {
+            Pass::Primary => rules.indexes.retain(|it| it.index.is_none()),
+            Pass::Secondary => rules.indexes.retain(|it| it.index.is_some()),
+            // There is then no prefix under which to look for a duplicate.
+            Pass::Overwrite => rules.indexes.iter_mut().for_each(|it| it.prefixes.clear()),
+            Pass::All | Pass::Recheck => {}
+        }
         let pin = snapshot.pin_tables(job.unsigned_abs().into(), uses);
         drop(snapshot);
         // Statements win conflicts, until a hot row has made several attempts fail.

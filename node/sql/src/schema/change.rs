@@ -139,7 +139,8 @@ fn concurrent_change_error() -> SqlError {
 }
 
 impl SqlNode {
-    /// Records the dropped keys of a change as a job or, before `Version::INDEXES`, in the garbage list.
+    /// Records the dropped keys of a change as a job or, before `Version::INDEXES`, in the garbage
+    /// list.
     fn schedule_deletion(&self, snapshot: &Snapshot, change: &mut Change, now: u64) {
         let mut dropped = std::mem::take(&mut change.dropped);
         if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {

@@ -1,8 +1,8 @@
 //! CREATE DATABASE, CREATE TABLE and ALTER DATABASE. None of them waits for a transaction.
 //!
-//! A transaction that wrote a table before a new foreign key referenced it does not know that key. A new
-//! table with such a key therefore starts in the state `Creating`. Until those transactions have ended,
-//! statements that write the new table wait.
+//! A transaction that wrote a table before a new foreign key referenced it does not know that key.
+//! A new table with such a key therefore starts in the state `Creating`. Until those transactions
+//! have ended, statements that write the new table wait.
 
 use std::collections::BTreeMap;
 
@@ -127,7 +127,8 @@ impl SqlNode {
         CatalogWait::new(version).run(self).await
     }
 
-    /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog version.
+    /// Runs CREATE TABLE, and returns the notices. `analyze` builds the table for a catalog
+    /// version.
     pub(crate) async fn create_table(
         &self,
         analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
@@ -182,8 +183,8 @@ impl SqlNode {
         Ok(notices)
     }
 
-    /// Makes a table in the state `Creating` public if nothing prevents that, and otherwise describes the
-    /// transactions that do.
+    /// Makes a table in the state `Creating` public if nothing prevents that, and otherwise
+    /// describes the transactions that do.
     pub(super) async fn try_finish_creation(&self, id: u64) -> Result<Vec<String>> {
         let catalog = self.catalog().pin().await?.data();
         let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
@@ -209,8 +210,8 @@ impl SqlNode {
         Ok(blockers)
     }
 
-    /// Waits until `session` may write a table in the state `Creating`. Its own transaction does not count,
-    /// because its checks see its own writes.
+    /// Waits until `session` may write a table in the state `Creating`. Its own transaction does
+    /// not count, because its checks see its own writes.
     pub(crate) async fn wait_for_creation(&self, table: u64, session: u128) -> Result<()> {
         let (started, own) = (self.clock.wall_nanos(), format_id(session));
         loop {

@@ -221,8 +221,8 @@ pub(super) fn wrong_kind_error(name: &TableName, kind: &str) -> SqlError {
     SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a {kind}", name.shown))
 }
 
-/// Returns the tables that a TRUNCATE empties: the named ones and, with `cascade`, all that reference
-/// them. Without it, fails if another table references one of them.
+/// Returns the tables that a TRUNCATE empties: the named ones and, with `cascade`, all that
+/// reference them. Without it, fails if another table references one of them.
 pub(crate) fn truncated_tables(
     catalog: &CatalogData,
     names: &[TableName],

@@ -1,5 +1,5 @@
-//! The steps of a schema change job. The table's descriptor holds its state, so any node can run the
-//! next step.
+//! The steps of a schema change job. The table's descriptor holds its state, so any node can run
+//! the next step.
 //!
 //! ```text
 //! add an index   planned ─ place ─▶ delete-only ─▶ write-only ─ backfill ─▶ public
@@ -9,8 +9,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Before a step, no transaction writes the table at an older version. So a statement that adds an
-//!    entry never runs beside one that would not delete it.
+//! 1. Before a step, no transaction writes the table at an older version. So a statement that adds
+//!    an entry never runs beside one that would not delete it.
 //! 2. Before the first step of a drop, no transaction even reads it at an older version.
 //! 3. A backfill or validation starts only when all writers maintain the new element.
 
@@ -21,7 +21,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::change::{Change, Decision, mark_table};
 use super::wait::{CatalogWait, waiting_error};
 use crate::catalog::elements::{IndexState, SecondaryIndex, Validity};
-use crate::catalog::{CatalogData, DescState, Retained, Snapshot, TableDesc, ZoneObject};
+use crate::catalog::{CatalogData, DescState, Retained, Snapshot, TableDesc};
 use crate::jobs::{ClaimedJob, JobStatus};
 use crate::node::SqlNode;
 
@@ -66,12 +66,9 @@ impl Change {
             let mut keys = table.clone();
             keys.primary.id = Retained::NO_PRIMARY_INDEX;
             keys.elements.indexes = vec![index.clone()];
-            self.drop_zone(
-                snapshot,
-                ZoneObject::SecondaryIndex(Arc::new(keys.clone()), index.subzone).path().id(),
-            );
             if index.state() == IndexState::DropDeleteOnly {
                 self.retain_partitions(snapshot, (&keys, &snapshot.zones), table, 0);
+                self.retain_index_zones(snapshot, &keys);
                 self.drop_rows(table.id, Some(index.id));
             }
         }
@@ -126,7 +123,7 @@ impl SqlNode {
                 )?);
                 (record.modified_nanos, record.catalog_version) = (now, new.modified);
                 record.is_revertible &= new.elements.has_additions();
-                record.resume_key.clear();
+                (record.next_key, record.passes) = Default::default();
                 record.running_status.clear();
                 if !new.elements.is_changing() {
                     new.elements.job = None;
@@ -164,8 +161,8 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Waits for transactions without a time limit, other than the statement's `lock_timeout`. The job's
-    /// status names them.
+    /// Waits for transactions without a time limit, other than the statement's `lock_timeout`. The
+    /// job's status names them.
     pub(super) async fn wait_in_job(
         &self,
         job: &mut ClaimedJob<'_>,

@@ -58,8 +58,8 @@ impl SqlNode {
         self.release_collected().await.and(deleted)
     }
 
-    /// Starts to delete the rows that were dropped at or after `since`, and leaves the rest to the background
-    /// if that takes long. It cannot fail, because the drop has already taken effect.
+    /// Starts to delete the rows that were dropped at or after `since`, and leaves the rest to the
+    /// background if that takes long. It cannot fail, because the drop has already taken effect.
     pub(crate) async fn delete_dropped_rows(self: &Arc<Self>, since: u64) {
         if self.settings.get(CLUSTER_VERSION) < Version::INDEXES {
             return drop(self.delete_listed_rows(|dropped| dropped >= since).await);
@@ -88,9 +88,9 @@ impl SqlNode {
         "deleting keys".clone_into(&mut job.record.running_status);
         for (done, keys) in (0..).zip(job.record.dropped.clone()) {
             let span = keys.span();
-            while job.record.resume_key < span.end {
-                let start = job.record.resume_key.clone().max(span.start.clone());
-                (job.record.resume_key, job.record.done) =
+            while job.record.next_key < span.end {
+                let start = job.record.next_key.clone().max(span.start.clone());
+                (job.record.next_key, job.record.done) =
                     (self.delete_some(Span::new(start, span.end.clone())).await?, done);
                 job.checkpoint().await?;
             }
@@ -100,8 +100,8 @@ impl SqlNode {
         job.save().await
     }
 
-    /// Deletes the rows on the garbage list of `Version::CLEANUP` and earlier, if `chosen` accepts the time
-    /// of their drop.
+    /// Deletes the rows on the garbage list of `Version::CLEANUP` and earlier, if `chosen` accepts
+    /// the time of their drop.
     pub(super) async fn delete_listed_rows(&self, chosen: impl Fn(u64) -> bool) -> Result<()> {
         let mut batch = Batch::new();
         batch.scan(&layout::dropped_span_span(), 0, 0, false);

@@ -27,17 +27,17 @@ impl SqlNode {
         Ok(jobs.iter().filter(|job| self.is_claimable(job)).map(|job| job.id).collect())
     }
 
-    /// Claims a job unless another node is faster, and runs it until it finishes or is paused. After an
-    /// error the claim expires, and the job is adopted again.
+    /// Claims a job unless another node is faster, and runs it until it finishes or is paused.
+    /// After an error the claim expires, and the job is adopted again.
     pub async fn adopt_job(self: &Arc<Self>, id: i64) -> Result<()> {
         match self.claim_job(id, self.env.random_u64()).await? {
-            Some(job) => self.run_job(job).await,
+            Some(job) => self.run_job(job).await.map(drop),
             None => Ok(()),
         }
     }
 
-    /// Finishes the rollback of a table's job if no node runs it, so that a statement can be repeated right
-    /// after it was canceled.
+    /// Finishes the rollback of a table's job if no node runs it, so that a statement can be
+    /// repeated right after it was canceled.
     pub(super) async fn finish_abandoned_job(self: &Arc<Self>, name: &TableName) -> Result<()> {
         let catalog = self.catalog().pin().await?.data();
         let Some(id) =
@@ -51,8 +51,8 @@ impl SqlNode {
         }
     }
 
-    /// Runs the job of a statement, or waits while it is paused or another node runs it. Returns its final
-    /// record, or its error.
+    /// Runs the job of a statement, or waits while it is paused or another node runs it. Returns
+    /// its final record, or its error.
     pub(super) async fn follow_job(
         self: &Arc<Self>,
         statement: &SchemaStatement<'_>,
@@ -66,13 +66,16 @@ impl SqlNode {
             .with_hint("It continues in the background. SHOW JOBS has its outcome."),
             false => error,
         };
+        let mut cause = None;
         loop {
             if let Some(mut job) = self.claim_job(id, statement.token).await.map_err(detached)? {
                 job.lock_timeout = statement.lock_timeout;
-                self.run_job(job).await.map_err(detached)?;
+                cause = cause.or(self.run_job(job).await.map_err(detached)?);
             }
             match self.read_job(id).await.map_err(detached)? {
-                Some((job, _)) if job.is_finished() => return job.failure().map_or(Ok(job), Err),
+                Some((job, _)) if job.is_finished() => {
+                    return job.failure().map_or(Ok(job), |stored| Err(cause.unwrap_or(stored)));
+                }
                 Some(_) => statement.cancel.check()?,
                 None => return Err(SqlError::internal(format!("the record of job {id} is gone"))),
             }
@@ -80,9 +83,13 @@ impl SqlNode {
         }
     }
 
-    /// Runs the steps of a job until it finishes or the claim is lost.
-    pub(super) async fn run_job(self: &Arc<Self>, mut job: ClaimedJob<'_>) -> Result<()> {
-        let mut failures = 0;
+    /// Runs the steps of a job until it finishes or the claim is lost. Returns the whole error for
+    /// which this call reverted the job, if it did.
+    pub(super) async fn run_job(
+        self: &Arc<Self>,
+        mut job: ClaimedJob<'_>,
+    ) -> Result<Option<SqlError>> {
+        let (mut failures, mut cause) = (0, None);
         while !job.record.is_finished() {
             let done = job.record.done;
             let mut outcome = match job.record.kind() {
@@ -92,6 +99,7 @@ impl SqlNode {
             match &outcome {
                 Err(error) if job.record.is_revertible && !is_transient(error) => {
                     job.record.revert(error);
+                    cause = Some(error.clone());
                     outcome = job.save().await;
                 }
                 Err(error) if job.has_timed_out => {
@@ -113,16 +121,16 @@ impl SqlNode {
                 && failures >= self.limits.job_tries
             {
                 job.record.running_status = format!("retrying after an error: {}", error.message);
-                return job.save().await.and(outcome);
+                return job.save().await.and(Err(error.clone()));
             }
             if failures > 1 {
                 self.timer.sleep(self.limits.schema_change_poll_interval * failures).await;
             }
             if !job.reload().await? {
-                return Ok(());
+                return Ok(cause);
             }
         }
-        job.archive().await
+        job.archive().await.map(|()| cause)
     }
 
     /// Sleeps between the polls of a wait that began at `started`, briefly enough to keep a claim.

@@ -1,5 +1,5 @@
-//! ADD PRIMARY KEY and PARTITION BY in a cluster that has not reached `Version::INDEXES`, which takes
-//! the table offline. `rewrite` has the online form.
+//! ADD PRIMARY KEY and PARTITION BY in a cluster that has not reached `Version::INDEXES`, which
+//! takes the table offline. `rewrite` has the online form.
 //!
 //! New partitions over the same stored key take one catalog version. If the listed values of
 //! implicit columns change, the table goes offline first, so that no statement checks uniqueness

@@ -86,6 +86,15 @@ impl Change {
         self.put_retained(&record);
     }
 
+    /// Retains the keys of the secondary indexes of `keys` that have a zone configuration of their
+    /// own.
+    pub(super) fn retain_index_zones(&mut self, catalog: &CatalogData, keys: &TableDesc) {
+        if catalog.has_index_zones(keys) {
+            let record = self.new_record(catalog, keys);
+            self.put_retained(&record);
+        }
+    }
+
     fn new_record(&mut self, catalog: &CatalogData, table: &TableDesc) -> Retained {
         let database_name =
             catalog.database_of(table).map(|it| it.name.clone()).unwrap_or_default();
@@ -117,7 +126,12 @@ impl Change {
             let table_is_needed = snapshot.table_by_id(table.id).is_some()
                 || kept.iter().any(|it| it.table.id == table.id);
             let objects = ZoneObject::table_and_subzones(table);
-            let objects = objects.filter(|it| it.partition().is_some() || !table_is_needed);
+            // A record without a primary index stands for dropped secondary indexes.
+            let is_own = |it: &ZoneObject| match it {
+                ZoneObject::SecondaryIndex(..) => table.primary.id == Retained::NO_PRIMARY_INDEX,
+                it => it.partition().is_some(),
+            };
+            let objects = objects.filter(|it| is_own(it) || !table_is_needed);
             unused.extend(objects.map(|object| object.path().id()));
             if !snapshot.has_database(table.database)
                 && !kept.iter().any(|it| it.table.database == table.database)
@@ -145,6 +159,15 @@ impl Change {
 }
 
 impl CatalogData {
+    /// Whether a secondary index of a table has a zone configuration of its own.
+    pub(super) fn has_index_zones(&self, table: &TableDesc) -> bool {
+        let table = Arc::new(table.clone());
+        let mut objects = ZoneObject::table_and_subzones(&table);
+        objects.any(|it| {
+            matches!(it, ZoneObject::SecondaryIndex(..)) && self.zones.is_stored(it.path().id())
+        })
+    }
+
     /// The record for the index that the rows of `table` are being copied to.
     pub(super) fn copy_target(&self, table: u64) -> Option<&Retained> {
         self.retained
@@ -159,7 +182,10 @@ impl CatalogData {
             dropped.map(|it| (it.id, vec![layout::table_span(it.table.id)])).collect();
         for (span, owner) in self.key_owners() {
             if let Some(record) = owner.retained.filter(|record| !record.whole_table)
-                && owner.object.nearest_configured(self).partition().is_some()
+                && matches!(
+                    owner.object.nearest_configured(self),
+                    ZoneObject::Partition(..) | ZoneObject::SecondaryIndex(..)
+                )
             {
                 spans.entry(record.id).or_default().push(span);
             }
@@ -213,8 +239,8 @@ impl SqlNode {
         self.change_catalog(release).await.map(drop)
     }
 
-    /// Waits until the index to which the rows of `old` will be copied has no replica on a node that its
-    /// partitions exclude.
+    /// Waits until the index to which the rows of `old` will be copied has no replica on a node
+    /// that its partitions exclude.
     pub(super) async fn wait_for_placement(
         &self,
         old: &TableDesc,

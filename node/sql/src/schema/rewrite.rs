@@ -1,14 +1,14 @@
 //! Online changes of the primary key and of the partitions.
 //!
-//! The table gets a *second layout*: a primary index and all secondary indexes under new ids. That goes
-//! through the states of a new index (`elements`). Then the two layouts switch places, and the old one
-//! goes through the states of a dropped index.
+//! The table gets a *second layout*: a primary index and all secondary indexes under new ids. That
+//! goes through the states of a new index (`elements`). Then the two layouts switch places, and the
+//! old one goes through the states of a dropped index.
 //!
-//! If only the listed values of implicit columns change, both layouts have the same keys and nothing is
-//! copied. The job then only checks that no row has a removed value.
+//! If only the listed values of implicit columns change, both layouts have the same keys and
+//! nothing is copied. The job then only checks that no row has a removed value.
 //!
-//! Invariant: while a statement may read either layout, every write goes to both, and a row must be valid
-//! in both.
+//! Invariant: while a statement may read either layout, every write goes to both, and a row must be
+//! valid in both.
 
 use std::sync::Arc;
 
@@ -33,8 +33,8 @@ fn layout_of(table: &TableDesc) -> TableDesc {
     }
 }
 
-/// Returns `new` with the column that it dropped from `old`, and the id of that column. The old layout
-/// needs the column for as long as it is written.
+/// Returns `new` with the column that it dropped from `old`, and the id of that column. The old
+/// layout needs the column for as long as it is written.
 fn with_dropped_column(old: &TableDesc, mut new: TableDesc) -> (TableDesc, Option<u32>) {
     let Some((at, column)) =
         old.columns.iter().enumerate().find(|(_, it)| new.column_by_id(it.id).is_none())
@@ -47,8 +47,8 @@ fn with_dropped_column(old: &TableDesc, mut new: TableDesc) -> (TableDesc, Optio
 }
 
 impl SqlNode {
-    /// Changes the primary key or the partitions of a table, and returns the notices. `new_key` computes the
-    /// new descriptor; `placement` is given if the partitions change.
+    /// Changes the primary key or the partitions of a table, and returns the notices. `new_key`
+    /// computes the new descriptor; `placement` is given if the partitions change.
     pub(crate) async fn rewrite_table(
         self: &Arc<Self>,
         statement: &SchemaStatement<'_>,
@@ -81,6 +81,12 @@ impl SqlNode {
             );
             return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message)
                 .with_hint("Drop that foreign key first."));
+        }
+        if snapshot.has_index_zones(old) {
+            return Err(SqlError::unsupported(
+                "rewriting a table whose secondary index has a zone configuration",
+            )
+            .with_hint("Drop that index or discard its zone configuration first."));
         }
         let has_indexes = !(old.elements.indexes.is_empty() && new.elements.indexes.is_empty());
         let is_same = old.primary.partitioning.partitions == new.primary.partitioning.partitions;
@@ -134,8 +140,10 @@ impl Change {
         placement: Option<&Placement>,
     ) -> Vec<String> {
         let (old, copied) = (layout_of(table), layout.primary.id != table.primary.id);
-        (table.columns, table.primary, table.elements.indexes) =
-            (layout.columns, layout.primary, layout.elements.indexes);
+        for (column, new) in table.columns.iter_mut().zip(layout.columns) {
+            column.nullable = new.nullable;
+        }
+        (table.primary, table.elements.indexes) = (layout.primary, layout.elements.indexes);
         table.primary.partitioning.last_id = old.primary.partitioning.last_id;
         if let Some(target) = snapshot.copy_target(table.id) {
             self.release(snapshot, &[target.id]);

@@ -1,7 +1,8 @@
 //! Table statistics: ANALYZE, and their automatic refresh.
 //!
-//! A collection reads the whole table in chunks, without a common snapshot and without waiting for locks.
-//! The number of distinct values is estimated from their smallest hashes, in constant memory.
+//! A collection reads the whole table in chunks, without a common snapshot and without waiting for
+//! locks. The number of distinct values is estimated from their smallest hashes, in constant
+//! memory.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -54,15 +55,16 @@ impl Sketch {
 }
 
 impl SqlNode {
-    /// Counts written rows towards the next refresh. Only tables with secondary indexes are refreshed.
+    /// Counts written rows towards the next refresh. Only tables with secondary indexes are
+    /// refreshed.
     pub(crate) fn count_changed_rows(&self, table: &TableDesc, rows: u64) {
         if !table.elements.indexes.is_empty() {
             *self.changed_rows.lock().entry(table.id).or_default() += rows;
         }
     }
 
-    /// Refreshes the statistics of the tables in which this node has changed many rows. The server calls it
-    /// every few seconds.
+    /// Refreshes the statistics of the tables in which this node has changed many rows. The server
+    /// calls it every few seconds.
     pub async fn refresh_statistics(&self) -> Result<()> {
         let catalog = self.catalog().pin().await?.data();
         let mut due = Vec::new();

@@ -55,8 +55,8 @@ impl<'a> TableEdits<'a> {
         self.tables.get(&table.id).unwrap_or(table).state == DescState::Dropping
     }
 
-    /// Drops the foreign keys that depend on `object`, given by table id and OID. Without `cascade`, fails
-    /// if there is one on a table that stays.
+    /// Drops the foreign keys that depend on `object`, given by table id and OID. Without
+    /// `cascade`, fails if there is one on a table that stays.
     pub(super) fn drop_foreign_keys(
         &mut self,
         keys: &[(u64, u32)],
@@ -81,8 +81,8 @@ impl<'a> TableEdits<'a> {
         Ok(())
     }
 
-    /// Drops sequences of one database with the defaults that call them. Without `cascade`, fails if a table
-    /// that stays has such a default.
+    /// Drops sequences of one database with the defaults that call them. Without `cascade`, fails
+    /// if a table that stays has such a default.
     pub(super) fn drop_sequences(
         &mut self,
         sequences: &[&SequenceDesc],
@@ -126,8 +126,8 @@ impl<'a> TableEdits<'a> {
         Ok(())
     }
 
-    /// Returns the decision to publish the edits, or to wait if one of the tables is offline. Its value has
-    /// the notices and `value`.
+    /// Returns the decision to publish the edits, or to wait if one of the tables is offline. Its
+    /// value has the notices and `value`.
     pub(super) fn decide<T>(mut self, value: T) -> Decision<(T, Vec<String>)> {
         let is_offline = |id: &u64| {
             self.snapshot.table_by_id(*id).is_some_and(|it| it.state == DescState::Offline)

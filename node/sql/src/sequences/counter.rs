@@ -108,7 +108,8 @@ impl SqlNode {
         self.allocate_at_bound(sequence).await
     }
 
-    /// Allocates one value by compare-and-set, and starts the next cycle if the sequence has none left.
+    /// Allocates one value by compare-and-set, and starts the next cycle if the sequence has none
+    /// left.
     async fn allocate_at_bound(&self, sequence: &SequenceDesc) -> Result<Run> {
         let mut batch = Batch::new();
         batch.get(sequence.counter_key());

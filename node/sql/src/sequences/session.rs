@@ -18,7 +18,8 @@ struct State {
     current: CurrentValues,
     /// The values that CACHE reserved, with the descriptor version under which that happened.
     cached: BTreeMap<u64, (u64, Run)>,
-    /// The values that the running statement draws first: those of a failed attempt, or reserved ones.
+    /// The values that the running statement draws first: those of a failed attempt, or reserved
+    /// ones.
     ready: BTreeMap<u64, VecDeque<Run>>,
     /// The draws of the earlier statements of the transaction.
     transaction: DrawLog,
@@ -60,7 +61,9 @@ impl State {
     fn draw(&mut self, sequence: u64, max_runs: usize) -> Option<i64> {
         let ready = self.ready.get_mut(&sequence)?;
         let drawn = ready.front_mut()?.take(1);
-        ready.pop_front_if(|run| run.count == 0);
+        if ready.front().is_some_and(|run| run.count == 0) {
+            ready.pop_front();
+        }
         self.statement.before.get_or_insert_with(|| self.current.clone());
         let has_room = self.statement.runs.len() + self.transaction.runs.len() < max_runs;
         let mut recent = self.statement.runs.iter_mut().rev().take(self.ready.len());

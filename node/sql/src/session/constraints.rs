@@ -64,7 +64,8 @@ impl Session {
         Ok(result)
     }
 
-    /// Resolves the names of SET CONSTRAINTS to the OIDs of the deferrable constraints that have them.
+    /// Resolves the names of SET CONSTRAINTS to the OIDs of the deferrable constraints that have
+    /// them.
     async fn deferrable_constraints(&mut self, set: &ast::SetConstraints) -> Result<Vec<u32>> {
         let snapshot = self.begin_statement().await?;
         let mut oids = Vec::new();

@@ -171,6 +171,9 @@ impl Session {
         copy.reader.end();
         self.take_rows(&mut copy, cancel).await?;
         self.write_rows(&mut copy, cancel).await?;
+        if self.txn.is_some() {
+            self.check_deferred(false, cancel).await?;
+        }
         // Not an error: as in PostgreSQL, HEADER only skips the line.
         let notices = Vec::from_iter(copy.reader.header_hint().map(|hint| Notice {
             severity: Severity::Warning,
@@ -213,9 +216,13 @@ impl Session {
                 prepared
             }
         };
+        if self.txn.is_none() {
+            self.open(self.defaults, false);
+        }
+        self.open_transaction()?.deferred.is_copying = true;
         let written = Box::pin(self.execute(&prepared, &copy.values, cancel, false)).await;
         if let Some(open) = &mut self.txn {
-            open.log = None;
+            (open.log, open.deferred.is_copying) = (None, false);
         }
         let last = copy.reader.line();
         written.map_err(|error| {

@@ -201,6 +201,7 @@ impl Session {
         let Some(open) = &mut self.txn else {
             return self.info.effects.locks.end_transaction().await;
         };
+        open.deferred.is_copying = false;
         if open.released {
             // The transaction has already committed.
             return;

@@ -146,8 +146,8 @@ impl Session {
         Ok(session)
     }
 
-    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist. Call it
-    /// once, before confirming the connection to the client.
+    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist.
+    /// Call it once, before confirming the connection to the client.
     pub async fn check_database(&mut self) -> Result<()> {
         let snapshot = self.refresh_names().await?;
         let name = &self.info.env.database;
@@ -357,7 +357,8 @@ impl Session {
         std::mem::take(&mut self.pending_notices)
     }
 
-    /// Rolls back any open transaction, and releases the advisory locks. Call it when the client disconnects.
+    /// Rolls back any open transaction, and releases the advisory locks. Call it when the client
+    /// disconnects.
     pub async fn close(&mut self) {
         drop(self.rollback_open().await);
         self.info.effects.locks.unlock_all().await;

@@ -46,8 +46,8 @@ fn explain_result(lines: &[String]) -> ExecResult {
 }
 
 impl PlanRun<'_> {
-    /// Runs a plan. An autocommit statement also commits, unless it returns a partial result. Any other gets
-    /// the `deferred` checks of its transaction.
+    /// Runs a plan. An autocommit statement also commits, unless it returns a partial result. Any
+    /// other gets the `deferred` checks of its transaction.
     pub(super) async fn plan(
         &self,
         plan: &Arc<CachedPlan>,

@@ -150,9 +150,26 @@ impl Session {
         let Some((template, oids)) = self.template(text) else { return };
         let parsed = crdb_sqlfront::parse(&template.text).ok().and_then(|mut all| all.pop());
         let Some(parsed) = parsed.filter(|parsed| !has_as_of(&parsed.statement)) else { return };
-        if let Ok(prepared) = self.try_prepare(&Arc::new(parsed), &oids).await {
+        if let Ok(prepared) = self.try_prepare(&Arc::new(parsed), &oids).await
+            && !self.plans_by_numbers(&prepared)
+        {
             self.cache(&template.text, &oids, &Arc::new(prepared));
         }
+    }
+
+    /// Whether the best plan of a statement may depend on its numbers, because the predicate or an
+    /// expression of an index has one.
+    fn plans_by_numbers(&self, prepared: &Prepared) -> bool {
+        let Some(catalog) = &self.info.env.catalog else { return false };
+        let plan = prepared.plan();
+        let tables = plan.tables.uses.iter().filter_map(|it| catalog.table_by_id(it.table));
+        let indexes = tables.flat_map(|table| table.elements.public_indexes());
+        let mut texts = indexes
+            .flat_map(|index| {
+                index.key.iter().map(|part| &part.expression).chain([&index.predicate])
+            })
+            .flatten();
+        texts.any(|text| text.contains(|c: char| c.is_ascii_digit()))
     }
 
     /// Returns the template of a text and its parameter types, if the text is short enough to

@@ -55,8 +55,8 @@ impl Session {
                 && catalog.zones.is_stored(it.path().id())
         });
         let mut result = with_notices("TRUNCATE TABLE", notices);
-        // A new index would start in a range without the constraints of its zone. A table that is still being
-        // created or changed cannot get new indexes.
+        // A new index would start in a range without the constraints of its zone. A table that is
+        // still being created or changed cannot get new indexes.
         if is_placed
             || tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
         {
@@ -92,7 +92,8 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
-        // Tables that reference others tend to come later, and emptying them first leaves less to cascade.
+        // Tables that reference others tend to come later, and emptying them first leaves less to
+        // cascade.
         for table in tables.iter().rev() {
             let database = catalog.database_of(table).map_or("", |it| &it.name);
             let name = ast::ObjectName {

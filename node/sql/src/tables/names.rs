@@ -5,12 +5,14 @@ use std::sync::Arc;
 use crdb_settings::Dialect;
 use crdb_value::RelationNames;
 use crdb_value::names::quote_ident;
-use crdb_value::system_names::PUBLIC;
+use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 
 use super::registry;
 use crate::catalog::{CatalogData, split_relation_name};
 use crate::expr::Env;
 use crate::func::procs;
+
+const SCHEMAS: [&str; 4] = [PUBLIC, PG_CATALOG, INFORMATION_SCHEMA, CRDB_INTERNAL];
 
 /// Resolves the names of relations for one catalog version and current database.
 #[derive(Debug)]
@@ -26,9 +28,8 @@ impl CatalogNames {
     }
 
     /// Finds an index by name. If several tables have one, the oldest table wins.
-    fn index_oid(&self, name: &str) -> Option<u32> {
-        let database = self.catalog.database(&self.database)?;
-        let found = self.catalog.tables_with_index(database.id, name).filter_map(|table| {
+    fn index_oid(&self, database: u64, name: &str) -> Option<u32> {
+        let found = self.catalog.tables_with_index(database, name).filter_map(|table| {
             let index = table.shown_indexes(Dialect::CockroachDb).find(|it| it.name == name)?;
             Some((table.id, index.oid))
         });
@@ -40,22 +41,25 @@ impl RelationNames for CatalogNames {
     fn relation_oid(&self, name: &str) -> Option<u32> {
         let catalog = &self.catalog;
         let parts = split_relation_name(name);
-        let (schema, relation) = match parts.as_slice() {
-            [relation] => (None, relation),
-            [schema, relation] | [_, schema, relation] => (Some(schema.as_str()), relation),
+        let current = self.database.as_str();
+        let (database, schema, relation) = match parts.as_slice() {
+            [relation] => (current, None, relation),
+            // As in table names, a qualifier that is not a schema is a database.
+            [first, relation] if !SCHEMAS.contains(&first.as_str()) => {
+                (first.as_str(), Some(PUBLIC), relation)
+            }
+            [schema, relation] => (current, Some(schema.as_str()), relation),
+            [database, schema, relation] => (database.as_str(), Some(schema.as_str()), relation),
             _ => return None,
         };
-        if schema.is_none_or(|s| s == PUBLIC) {
-            let database = catalog.database(&self.database)?;
-            if let Some(table) = catalog.table(database.id, relation) {
-                return Some(table.oid());
-            }
-            if let Some(sequence) = catalog.sequence(database.id, relation) {
-                return Some(sequence.oid());
-            }
-        }
-        let index = || self.index_oid(relation).filter(|_| schema.is_none_or(|s| s == PUBLIC));
-        registry::find(schema, relation).map(|table| table.oid).or_else(index)
+        let database = catalog.database(database).filter(|_| schema.is_none_or(|s| s == PUBLIC));
+        let stored = database.and_then(|database| {
+            let table = catalog.table(database.id, relation).map(|it| it.oid());
+            table.or_else(|| catalog.sequence(database.id, relation).map(|it| it.oid()))
+        });
+        stored
+            .or_else(|| registry::find(schema, relation).map(|table| table.oid))
+            .or_else(|| self.index_oid(database?.id, relation))
     }
 
     fn relation_name(&self, oid: u32) -> Option<String> {

@@ -10,7 +10,8 @@ use crdb_value::{Result, Row, SqlError};
 use super::ScanOp;
 use crate::encoding::{RowDecoder, encode_row_key};
 use crate::exec::ExecCtx;
-use crate::plan::Scan;
+use crate::exec::batch::retain_matching;
+use crate::plan::{LockWait, Scan};
 
 /// The number of entries in the first page. Pages then grow, because a LIMIT above may need few.
 const FIRST_PAGE_ROWS: u64 = 256;
@@ -72,7 +73,17 @@ impl ScanOp<'_> {
                 passing.push(pair.key);
             }
         }
-        if filters_first { self.lock_rows(ctx, &passing, wanted).await } else { Ok(rows) }
+        if filters_first {
+            rows = self.lock_rows(ctx, &passing, wanted).await?;
+        }
+        // SKIP LOCKED does not validate its read of the entries, so a locked row may no longer
+        // match.
+        if self.scan.lock.is_some_and(|lock| lock.wait == LockWait::Skip) {
+            for condition in &self.scan.conditions {
+                retain_matching(ctx, &mut rows, condition).await?;
+            }
+        }
+        Ok(rows)
     }
 
     /// Reads the next entries of `spans`, and queues their primary keys.

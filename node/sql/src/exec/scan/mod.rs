@@ -39,6 +39,9 @@ pub(super) struct ScanOp<'p> {
     remote: Vec<Span>,
     /// The number of spans for the next request that reads several.
     span_batch: usize,
+    /// The lock whose wait policy applies to all reads: that of the scan, or of the union it
+    /// belongs to.
+    wait_policy: Option<RowLock>,
     /// Spans that replace those of the scan's constraint, if a join narrowed the scan.
     narrowed: Option<Vec<Span>>,
     state: State,
@@ -75,6 +78,7 @@ impl<'p> ScanOp<'p> {
             index_join,
             remote: Vec::new(),
             span_batch: 2,
+            wait_policy: scan.lock,
             narrowed: None,
             state: State::Start,
             lookups: LookupSizer::default(),
@@ -159,8 +163,8 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
-    /// Reads up to `rows` keys from the next spans, which are not points, and locks nothing. Short spans
-    /// are read together. After a long one, the next page is prefetched.
+    /// Reads up to `rows` keys from the next spans, which are not points, and locks nothing. Short
+    /// spans are read together. After a long one, the next page is prefetched.
     async fn read_page(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -184,7 +188,7 @@ impl<'p> ScanOp<'p> {
         };
         let mut asked = spans.split_off(spans.len() - count);
         // NOWAIT and SKIP LOCKED do not wait for intents either.
-        let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
+        let no_wait = self.wait_policy.filter(|lock| lock.wait != LockWait::Block);
         let mut reply = ctx.txn.read_locking(page_of(&asked), no_wait, &self.scan.table).await?;
         let mut pairs = Vec::new();
         for at in 0..count {
@@ -199,6 +203,7 @@ impl<'p> ScanOp<'p> {
             pairs.append(&mut page.into_rows(spans));
             self.span_batch = 1;
             if self.index_join.is_none()
+                && no_wait.is_none()
                 && let Some(next) = spans.last().filter(|span| !span.is_point())
             {
                 ctx.txn.read_ahead(page_of(std::slice::from_ref(next)), None)?;
@@ -390,8 +395,8 @@ impl<'p> ScanOp<'p> {
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
-    /// Gets the `keys` that exist, and takes `lock` on them. Returns `None` if the values exceed the
-    /// budget; the caller then retries with fewer keys.
+    /// Gets the `keys` that exist, and takes `lock` on them. Returns `None` if the values exceed
+    /// the budget; the caller then retries with fewer keys.
     async fn get_pairs(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -399,9 +404,9 @@ impl<'p> ScanOp<'p> {
         lock: Option<RowLock>,
     ) -> Result<Option<Vec<KeyValue>>> {
         let (batch, budget) = (build_gets(keys, lock), LookupSizer::budget(&ctx.limits));
-        // The scan's wait policy also applies to the reads that precede its locks.
+
         let mut reply =
-            match ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await? {
+            match ctx.txn.look_up(batch, self.wait_policy, &self.scan.table, budget).await? {
                 LookupResult::Found(reply) => reply,
                 LookupResult::OverBudget(largest) => {
                     self.lookups.record_row_size(largest);
@@ -413,7 +418,7 @@ impl<'p> ScanOp<'p> {
             // The row does not exist, or SKIP LOCKED skipped it.
             let Some(value) = reply.value(i)? else { continue };
             self.lookups.record_row_size(value.len());
-            pairs.push(KeyValue { key: key.clone(), value, ..KeyValue::default() });
+            pairs.push(KeyValue { key: key.clone(), value });
         }
         Ok(Some(pairs))
     }
@@ -528,7 +533,7 @@ fn build_gets(keys: &[Bytes], lock: Option<RowLock>) -> Batch {
 async fn union_keys(ctx: &mut ExecCtx<'_>, scan: &Scan, branches: &[Scan]) -> Result<Vec<Span>> {
     let (mut keys, before) = (BTreeSet::new(), ctx.memory);
     for branch in branches {
-        let mut op = ScanOp::new(branch);
+        let mut op = ScanOp { wait_policy: scan.lock, ..ScanOp::new(branch) };
         while let Some(rows) = Box::pin(op.next(ctx)).await? {
             for row in rows {
                 ctx.yield_budget.spend().await?;

@@ -33,8 +33,8 @@ pub(crate) async fn finish_statement(
     .await
 }
 
-/// Works off the queue between two batches of a statement if it is long, so that it does not grow with
-/// the statement. With `only_deletes`, the statement only deletes rows.
+/// Works off the queue between two batches of a statement if it is long, so that it does not grow
+/// with the statement. With `only_deletes`, the statement only deletes rows.
 pub(super) async fn relieve_queue(
     ctx: &mut ExecCtx<'_>,
     rules: &WriteRules,
@@ -51,8 +51,8 @@ pub(super) async fn relieve_queue(
     Box::pin(check_early(ctx)).await
 }
 
-/// Runs the queued actions. If the statement's query `has_ended`, each gets a new snapshot under READ
-/// COMMITTED, to see the rows of the transactions whose locks it has waited for.
+/// Runs the queued actions. If the statement's query `has_ended`, each gets a new snapshot under
+/// READ COMMITTED, to see the rows of the transactions whose locks it has waited for.
 async fn run_actions(ctx: &mut ExecCtx<'_>, rules: &WriteRules, has_ended: bool) -> Result<()> {
     while let Some(((_, is_delete), actions)) = ctx.foreign_keys.actions.pop_first() {
         if has_ended {
@@ -106,8 +106,8 @@ async fn delete_referencing(
     Ok(())
 }
 
-/// Sets the referencing columns. All rows are read before the first is written, because one row's new
-/// key may be another's old key.
+/// Sets the referencing columns. All rows are read before the first is written, because one row's
+/// new key may be another's old key.
 async fn update_referencing(
     ctx: &mut ExecCtx<'_>,
     rules: &WriteRules,

@@ -95,8 +95,8 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     Ok(WriteOutcome { count, rows, unchecked })
 }
 
-/// Replaces distinct rows with new values, and returns the new rows whose primary key changed. Unless
-/// `checks_keys` is set, only the commit may detect that such a key exists.
+/// Replaces distinct rows with new values, and returns the new rows whose primary key changed.
+/// Unless `checks_keys` is set, only the commit may detect that such a key exists.
 pub(super) async fn update_rows(
     ctx: &mut ExecCtx<'_>,
     rules: &TableRules,

@@ -19,7 +19,8 @@ use crate::encoding::{RowDecoder, encode_row_key};
 use crate::exec::ExecCtx;
 use crate::plan::{Conflict, IndexWriter, InsertPlan};
 
-/// A row's unique key in an arbiter: the position of a secondary index, or `None` for the primary key.
+/// A row's unique key in an arbiter: the position of a secondary index, or `None` for the primary
+/// key.
 type ArbiterKey = (Option<usize>, Key);
 
 /// The keys of the rows that a statement has written, to detect a row that is affected twice.
@@ -56,8 +57,8 @@ fn arbiter_keys(
     Ok(keys)
 }
 
-/// Locks the arbiter keys of `rows`, and returns the existing rows that have them. Returns `None` if
-/// those exceed the budget; the caller then retries with fewer.
+/// Locks the arbiter keys of `rows`, and returns the existing rows that have them. Returns `None`
+/// if those exceed the budget; the caller then retries with fewer.
 async fn lock_existing_rows(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,

@@ -68,8 +68,8 @@ impl IndexWriter {
         Ok(Some(entry))
     }
 
-    /// Like [`Self::entry`], for a stored row. One that cannot be indexed has no entry, and makes the
-    /// backfill fail unless it is changed first.
+    /// Like [`Self::entry`], for a stored row. One that cannot be indexed has no entry, and makes
+    /// the backfill fail unless it is changed first.
     pub(super) fn stored_entry(
         &self,
         ctx: &ExecCtx<'_>,
@@ -189,8 +189,8 @@ pub(super) async fn write_entries(
         return Ok(());
     }
     let mut writes = EntryWrites::default();
-    // For each changed row and index, the relation of its new entry to the old. It is encoded again rather than
-    // kept, because an entry can be as large as its row.
+    // For each changed row and index, the relation of its new entry to the old. It is encoded again
+    // rather than kept, because an entry can be as large as its row.
     let mut new_entries = Vec::new();
     for change in changes {
         for index in &rules.indexes {

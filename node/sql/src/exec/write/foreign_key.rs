@@ -1,14 +1,15 @@
 //! The checks of foreign keys.
 //!
-//! A key value violates its constraint if a referencing row has it and no referenced row does. Every
-//! write that can make this true queues the value. A value that passes is done with, at any time,
-//! because a later write queues it again. Long statements therefore check as they go, and keep only
-//! the failures for their end.
+//! A key value violates its constraint if a referencing row has it and no referenced row does.
+//! Every write that can make this true queues the value. A value that passes is done with, at any
+//! time, because a later write queues it again. Long statements therefore check as they go, and
+//! keep only the failures for their end.
 //!
 //! Invariant: the commit validates the reads of all checks, at every isolation level. Of two
-//! transactions that together would violate a constraint, each has read what the other writes, so at
-//! most one commits. The shared locks under READ COMMITTED only turn that conflict into a wait.
+//! transactions that together would violate a constraint, each has read what the other writes, so
+//! at most one commits. The shared locks under READ COMMITTED only turn that conflict into a wait.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState, SqlType};
@@ -233,13 +234,15 @@ pub(super) async fn queue_key_work(
 pub(super) async fn check_early(ctx: &mut ExecCtx<'_>) -> Result<()> {
     let bytes =
         |checks: &KeyChecks| checks.values.iter().map(|value| row_memory(value)).sum::<usize>();
-    let is_indexed = |_: &(KeyEvent, u32), it: &mut KeyChecks| {
-        it.event == KeyEvent::Referenced || it.key.child.lookup.is_some()
-    };
-    // A check without an index reads a whole table, so it waits for as many values as fit in memory.
+    let is_indexed =
+        |it: &KeyChecks| it.event == KeyEvent::Referenced || it.key.child.lookup.is_some();
+    // A check without an index reads a whole table, so it waits for as many values as fit in
+    // memory.
     let is_large = ctx.foreign_keys.bytes > ctx.limits.memory_bytes / 4;
-    let due: Vec<_> =
-        ctx.foreign_keys.checks.extract_if(.., |key, it| is_large || is_indexed(key, it)).collect();
+    let (due, waiting): (BTreeMap<_, _>, _) = std::mem::take(&mut ctx.foreign_keys.checks)
+        .into_iter()
+        .partition(|(_, it)| is_large || is_indexed(it));
+    ctx.foreign_keys.checks = waiting;
     for (_, mut checks) in due {
         let before = bytes(&checks);
         checks.retain_suspects(ctx).await?;

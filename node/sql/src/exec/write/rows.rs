@@ -52,8 +52,8 @@ fn duplicate_key_error(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: 
     }
 }
 
-/// Inserts rows with their index entries. If `check_absent` is set, first checks that their keys do not
-/// exist.
+/// Inserts rows with their index entries. If `check_absent` is set, first checks that their keys do
+/// not exist.
 pub(super) async fn insert_rows(
     ctx: &mut ExecCtx<'_>,
     rules: &TableRules,
