@@ -1,3 +1,5 @@
+-- The advisory locks of one session: counting, sharing and release.
+
 SELECT pg_advisory_lock(1), pg_try_advisory_lock(1), pg_advisory_lock_shared(1);
 
 SELECT pg_advisory_unlock(1), pg_advisory_unlock(1), pg_advisory_unlock(1);

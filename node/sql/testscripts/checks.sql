@@ -1,3 +1,5 @@
+-- CHECK constraints, on new and on filled tables.
+
 CREATE TABLE t (id INT PRIMARY KEY, a INT CHECK (a > 0), b INT, CHECK (a < b), CONSTRAINT small CHECK (b < 100));
 
 INSERT INTO t VALUES (1, 1, 2), (2, NULL, NULL);
@@ -43,3 +45,15 @@ ALTER TABLE t ADD CHECK (a);
 ALTER TABLE t ADD CHECK (sum(a) > 0);
 
 ALTER TABLE IF EXISTS missing ADD CHECK (a > 0);
+
+-- Literals mean the same in every session.
+
+SET timezone = 'Asia/Tokyo';
+
+CREATE TABLE times (at TIMESTAMPTZ CHECK (at >= '2024-01-01'));
+
+CREATE TABLE times (at TIMESTAMPTZ CHECK (at >= '2023-01-01 00:00Z' AND at < now()));
+
+INSERT INTO times VALUES ('2023-01-01 08:00');
+
+INSERT INTO times VALUES ('2023-01-01 09:00');

@@ -1,3 +1,5 @@
+-- ON CONFLICT and UPSERT with secondary indexes.
+
 CREATE TABLE t (id INT PRIMARY KEY, email TEXT UNIQUE, nick TEXT, gone BOOL DEFAULT false, hits INT DEFAULT 0);
 
 CREATE UNIQUE INDEX t_nick ON t (lower(nick)) WHERE NOT gone;

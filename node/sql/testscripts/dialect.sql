@@ -1,3 +1,5 @@
+-- The differences between the dialects.
+
 SHOW dialect;
 
 CREATE TABLE c (id SERIAL PRIMARY KEY, n INTEGER);

@@ -28,8 +28,6 @@ COMMIT
 
 ALTER TABLE t ADD COLUMN a INT
 
-CREATE INDEX ON t (a)
-
 SELECT 'a' COLLATE "de_DE"
 
 SELECT * FROM nosuchdb.public.t

@@ -1,3 +1,5 @@
+-- Foreign keys: checks, actions, deferral and dependent objects.
+
 CREATE TABLE p (id INT PRIMARY KEY, code TEXT UNIQUE, n INT);
 
 CREATE TABLE c (id INT PRIMARY KEY, p INT REFERENCES p, code TEXT REFERENCES p (code) ON UPDATE CASCADE ON DELETE SET NULL);

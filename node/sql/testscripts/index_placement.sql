@@ -1,3 +1,5 @@
+-- The indexes of partitioned tables, and zone configurations of indexes.
+
 CREATE TABLE t (id INT PRIMARY KEY, region TEXT NOT NULL, email TEXT UNIQUE, n INT, INDEX by_n (n));
 
 INSERT INTO t VALUES (1, 'eu', 'a', 1), (2, 'us', 'b', 1), (3, 'eu', 'c', 2);

@@ -1,3 +1,5 @@
+-- The plans that use secondary indexes and statistics.
+
 CREATE TABLE users (id INT PRIMARY KEY, email TEXT NOT NULL UNIQUE, team INT, age INT NOT NULL, active BOOL, bio TEXT, INDEX by_team (team, age), INDEX by_age (age DESC) STORING (bio));
 
 CREATE TABLE teams (id INT PRIMARY KEY, name TEXT UNIQUE);
@@ -77,3 +79,12 @@ EXPLAIN ANALYZE DELETE FROM posts WHERE author = 7;
 SELECT count(*) FROM posts WHERE author = 7;
 
 EXPLAIN ANALYZE SHOW TABLES;
+
+-- A prefix of the key also finds the rows with NULL in the next column.
+CREATE TABLE sparse (id INT PRIMARY KEY, a INT, b INT, INDEX up (a, b), INDEX down (a, b DESC));
+
+INSERT INTO sparse VALUES (1, 1, NULL), (2, 1, 5), (3, 2, NULL);
+
+SELECT id FROM sparse@up WHERE a = 1 ORDER BY id;
+
+SELECT id FROM sparse@down WHERE a = 1 ORDER BY id;

@@ -121,3 +121,15 @@ SELECT count(*) FROM t WHERE name = 'Name2';
 INSERT INTO t VALUES (2, 0, 'Name2', true, '');
 
 SELECT id FROM t WHERE name = 'Name2';
+
+-- Duplicates that are too far apart for one transaction of the backfill.
+
+CREATE TABLE far (id INT PRIMARY KEY, a INT);
+
+INSERT INTO far SELECT i, i % 2500 FROM generate_series(0, 2500) i;
+
+CREATE UNIQUE INDEX far_a ON far (a);
+
+DELETE FROM far WHERE id = 0;
+
+CREATE UNIQUE INDEX far_a ON far (a);

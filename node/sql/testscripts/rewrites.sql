@@ -4,15 +4,15 @@ CREATE TABLE t (a INT, b TEXT UNIQUE, c INT CHECK (c > 0), INDEX (c));
 
 CREATE TABLE child (b TEXT REFERENCES t (b));
 
-INSERT INTO t VALUES (1, 'x', 1), (1, 'y', 1), (NULL, 'z', 2);
+INSERT INTO t VALUES (1, 'x', 1), (2, 'y', 1), (NULL, 'z', 2);
 
 ALTER TABLE t ADD PRIMARY KEY (a);
 
-UPDATE t SET a = 3 WHERE a IS NULL;
+UPDATE t SET a = 1 WHERE a IS NULL;
 
 ALTER TABLE t ADD PRIMARY KEY (a);
 
-UPDATE t SET a = 2 WHERE b = 'y';
+UPDATE t SET a = 3 WHERE b = 'z';
 
 ALTER TABLE t ADD PRIMARY KEY (a);
 

@@ -1,3 +1,5 @@
+-- Sequences, their functions and identity columns.
+
 CREATE SEQUENCE s;
 
 SELECT last_value, is_called FROM s;
@@ -143,3 +145,15 @@ TRUNCATE i RESTART IDENTITY;
 INSERT INTO i DEFAULT VALUES RETURNING a, b;
 
 CREATE TABLE bad (a TEXT GENERATED ALWAYS AS IDENTITY);
+
+-- The name in a function may have a database.
+
+CREATE DATABASE other;
+
+CREATE SEQUENCE other.same START 100;
+
+CREATE SEQUENCE same;
+
+SELECT nextval('same'), nextval('public.same'), nextval('other.same'), nextval('other.public.same');
+
+SELECT nextval('nowhere.public.same');

@@ -357,6 +357,12 @@ impl Cluster {
         }
     }
 
+    /// Sets the cluster to the newest version, with all nodes in one region.
+    pub(crate) fn upgraded(self: Arc<Self>) -> Arc<Self> {
+        self.set_regions(&vec!["here"; self.nodes.len()]);
+        self
+    }
+
     pub(crate) fn advance(&self, by: Duration) {
         self.wall.advance(by);
     }
@@ -431,6 +437,38 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
             Err(flag.error())
         }
     }
+}
+
+/// Runs statements that are separated by semicolons and must succeed. Returns the rows of the last,
+/// with their values separated by spaces.
+pub(crate) async fn rows(session: &mut Session, script: &str) -> Vec<String> {
+    let mut last = ExecResult::default();
+    for sql in script.split(';') {
+        last = run(session, sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}"));
+    }
+    row_texts(session, &last)
+}
+
+pub(crate) fn row_texts(session: &Session, result: &ExecResult) -> Vec<String> {
+    let columns = result.columns.as_deref().unwrap_or_default();
+    let text = |(value, column): (&Datum, &crdb_sql::Column)| match value {
+        Datum::Null => "NULL".to_owned(),
+        value => value.to_text(column.ty, session.format_settings()),
+    };
+    result
+        .rows
+        .iter()
+        .map(|row| row.iter().zip(columns).map(text).collect::<Vec<_>>().join(" "))
+        .collect()
+}
+
+/// Polls a future `polls` times, and returns its output if it has completed by then.
+pub(crate) fn poll_for<T>(future: &mut BoxFuture<'_, T>, polls: usize) -> Option<T> {
+    let mut cx = Context::from_waker(Waker::noop());
+    (0..polls).find_map(|_| match future.as_mut().poll(&mut cx) {
+        Poll::Ready(value) => Some(value),
+        Poll::Pending => None,
+    })
 }
 
 /// Reads a result to its end, as a client does.

@@ -6,11 +6,15 @@
 
 mod bank;
 mod batches;
+mod catalog_cost;
 mod ddl_race;
 mod harness;
 mod hostile;
+mod index_equivalence;
+mod jobs;
 mod limits;
 mod lookups;
+mod online_changes;
 mod order;
 mod partitions;
 mod prepared;
@@ -19,6 +23,7 @@ mod rekey_race;
 mod results;
 mod retention;
 mod scripts;
+mod session_effects;
 mod sorting;
 mod transactions;
 mod yielding;

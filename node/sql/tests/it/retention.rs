@@ -74,11 +74,15 @@ fn stored_configs(cluster: &Cluster) -> Vec<String> {
     configs(cluster, &stored_keys(cluster))
 }
 
-/// Advances the clock beyond every schema change timeout, and runs catalog maintenance.
+/// Advances the clock beyond every schema change timeout, and runs jobs and catalog maintenance.
 fn maintain(cluster: &Cluster) {
     cluster.advance(Duration::from_secs(40));
     block_on(cluster.heartbeat());
-    block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+    let node = cluster.nodes.last().unwrap();
+    while let Some(job) = block_on(node.adoptable_jobs()).unwrap().first() {
+        block_on(node.adopt_job(*job)).unwrap();
+    }
+    block_on(node.maintain_catalog()).unwrap();
 }
 
 /// Garbage collects all tables, as a store's GC queue would, and runs catalog maintenance.
@@ -238,4 +242,41 @@ fn no_row_is_copied_to_a_range_outside_of_its_region() {
     script(&mut session, "INSERT INTO d.t (id, region) VALUES (3, 'eu')");
     maintain(&cluster);
     assert_eq!(records(&cluster), 1);
+}
+
+#[test]
+fn index_entries_stay_in_the_region_of_their_rows_until_they_are_collected() {
+    let (cluster, mut session) = pinned("PARTITION eu OF TABLE d.t");
+    script(&mut session, "CREATE UNIQUE INDEX i ON d.t (tier, id)");
+    assert_eq!(
+        (stored_keys(&cluster).len(), stored_configs(&cluster)),
+        (4, vec![PINNED.to_owned()])
+    );
+    script(&mut session, &format!("{REWRITE}; DROP INDEX d.t@i"));
+    assert_eq!(
+        (stored_keys(&cluster).len(), stored_configs(&cluster)),
+        (8, vec![PINNED.to_owned()])
+    );
+    collect(&cluster);
+    assert_eq!((stored_keys(&cluster).len(), records(&cluster)), (2, 1));
+}
+
+#[test]
+fn a_dropped_index_keeps_its_own_zone_until_it_is_collected() {
+    let cluster = Cluster::new(2);
+    cluster.set_regions(&["eu", "us"]);
+    let mut session = cluster.session(1);
+    script(
+        &mut session,
+        &format!(
+            "CREATE TABLE t (a INT, INDEX i (a)); ALTER INDEX t@i {PIN}; INSERT INTO t VALUES (1)"
+        ),
+    );
+    let refused = block_on(run(&mut session, "ALTER TABLE t ADD PRIMARY KEY (a)")).unwrap_err();
+    assert_eq!(refused.code, SqlState::FEATURE_NOT_SUPPORTED);
+    script(&mut session, "DROP INDEX i");
+    maintain(&cluster);
+    assert_eq!(stored_configs(&cluster), [PINNED, FREE]);
+    collect(&cluster);
+    assert_eq!((stored_configs(&cluster), records(&cluster)), (vec![FREE.to_owned()], 0));
 }

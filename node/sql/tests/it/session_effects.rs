@@ -1,0 +1,195 @@
+//! Session state across gateways and retries: sequence values, advisory locks, the defaults of a
+//! database, and lookups that prefer the gateway's region.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crdb_allocator::StoreInfo;
+use crdb_keys::NodeId;
+use crdb_kv::{SendError, Sender};
+use crdb_proto::kv;
+use crdb_sql::{Session, SessionArgs, SqlState};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+
+use crate::harness::{Cluster, block_on, interleave, poll_for, rows, run};
+
+fn one(session: &mut Session, script: &str) -> String {
+    block_on(rows(session, script)).join(",")
+}
+
+#[test]
+fn no_sequence_value_is_returned_twice() {
+    let seed = crdb_testkit::seed();
+    let cluster = Cluster::of_seed(3, seed).upgraded();
+    one(
+        &mut cluster.session(0),
+        "CREATE SEQUENCE s CACHE 3; CREATE TABLE hot (n INT); INSERT INTO hot VALUES (0)",
+    );
+    let seen = Mutex::new(BTreeSet::new());
+    let client = async |gateway| {
+        let mut session = cluster.session(gateway);
+        for round in 0..20 {
+            let end = if round % 3 == 0 { "ROLLBACK" } else { "COMMIT" };
+            for sql in [
+                "BEGIN",
+                "SELECT nextval('s') FROM generate_series(0, (SELECT n % 3 FROM hot))",
+                "UPDATE hot SET n = n + 1 + 0 * nextval('s')",
+            ] {
+                for row in run(&mut session, sql).await.map(|it| it.rows).unwrap_or_default() {
+                    assert!(seen.lock().insert(format!("{row:?}")), "seed {seed}: {row:?} again");
+                }
+            }
+            drop(run(&mut session, end).await);
+        }
+    };
+    interleave(seed, (0..3).map(|gateway| client(gateway).boxed()).collect());
+    assert!(seen.lock().len() >= 60);
+}
+
+#[test]
+fn a_replayed_transaction_draws_the_same_values() {
+    let cluster = Cluster::new(2).upgraded();
+    let (mut first, mut second) = (cluster.session(0), cluster.session(1));
+    one(
+        &mut first,
+        "SET dialect = postgresql; CREATE TABLE t (id SERIAL PRIMARY KEY, before INT); CREATE TABLE hot (id INT PRIMARY KEY, n INT); INSERT INTO hot VALUES (1, 0)",
+    );
+    assert_eq!(
+        one(
+            &mut first,
+            "INSERT INTO t DEFAULT VALUES; BEGIN; SELECT id FROM hot; INSERT INTO t VALUES (-1, lastval()); INSERT INTO t DEFAULT VALUES RETURNING id"
+        ),
+        "2"
+    );
+    one(&mut second, "INSERT INTO t DEFAULT VALUES; UPDATE hot SET n = 1");
+    let retries = cluster.nodes.first().unwrap().auto_retries();
+    one(&mut first, "UPDATE hot SET n = n + 1; COMMIT");
+    assert!(cluster.nodes.first().unwrap().auto_retries() > retries);
+    assert_eq!(one(&mut first, "SELECT * FROM t ORDER BY id"), "-1 1,1 NULL,2 NULL,3 NULL");
+}
+
+#[test]
+fn advisory_locks_conflict_across_gateways_by_their_modes() {
+    let cluster = Cluster::new(2).upgraded();
+    let [mut a, mut b, mut c] = [0, 1, 1].map(|gateway| cluster.session(gateway));
+    let tries = "SELECT pg_try_advisory_lock(1), pg_try_advisory_xact_lock(1), pg_try_advisory_xact_lock_shared(1)";
+    one(&mut a, "SELECT pg_advisory_lock(1)");
+    assert_eq!(one(&mut b, tries), "f f f");
+    assert_eq!(one(&mut b, "SELECT pg_advisory_unlock(1), pg_try_advisory_xact_lock(2)"), "f t");
+    one(&mut a, "SELECT pg_advisory_lock_shared(1), pg_advisory_unlock(1)");
+    assert_eq!(one(&mut b, tries), "f f t");
+    // A failed attempt leaves no lock behind, even in a transaction that stays open.
+    one(&mut b, "BEGIN; SELECT pg_try_advisory_xact_lock(1)");
+    assert_eq!(one(&mut c, "SELECT pg_try_advisory_xact_lock_shared(1)"), "t");
+    one(&mut b, "ROLLBACK");
+    let mut waiting = run(&mut b, "SELECT pg_advisory_lock(1)").boxed();
+    assert!(poll_for(&mut waiting, 100).is_none());
+    block_on(a.close());
+    block_on(waiting).unwrap();
+    let mut waiting = run(&mut c, "SELECT pg_advisory_lock_shared(1)").boxed();
+    assert!(poll_for(&mut waiting, 100).is_none());
+    one(&mut b, "DISCARD ALL");
+    block_on(waiting).unwrap();
+}
+
+#[test]
+fn a_transaction_that_unlocked_is_not_replayed() {
+    let cluster = Cluster::new(2).upgraded();
+    let (mut first, mut second) = (cluster.session(0), cluster.session(1));
+    one(
+        &mut first,
+        "CREATE TABLE hot (id INT PRIMARY KEY, n INT); INSERT INTO hot VALUES (1, 0); SELECT pg_advisory_lock(1), pg_advisory_lock(1)",
+    );
+    one(&mut first, "BEGIN; SELECT id FROM hot; SELECT pg_advisory_unlock(1)");
+    one(&mut second, "UPDATE hot SET n = 1");
+    assert_eq!(
+        block_on(run(&mut first, "UPDATE hot SET n = 2")).unwrap_err().code,
+        SqlState::SERIALIZATION_FAILURE
+    );
+    assert_eq!(one(&mut second, "SELECT pg_try_advisory_lock(1)"), "f");
+}
+
+#[test]
+fn the_dialect_comes_from_the_client_then_the_database_then_the_cluster() {
+    let cluster = Cluster::new(1).upgraded();
+    let dialect = |database: &str, given: Option<&str>| {
+        let settings = Vec::from_iter(given.map(|value| ("dialect".to_owned(), value.to_owned())));
+        let args =
+            SessionArgs { database: database.to_owned(), settings, ..SessionArgs::default() };
+        let mut session = Session::new(Arc::clone(cluster.nodes.first().unwrap()), args).unwrap();
+        block_on(session.check_database()).unwrap();
+        one(&mut session, "RESET ALL; SHOW dialect")
+    };
+    assert_eq!(dialect("postgres", None), "cockroachdb");
+    one(
+        &mut cluster.session(0),
+        "SET CLUSTER SETTING sql.defaults.dialect = 'postgresql'; ALTER DATABASE defaultdb SET dialect = cockroachdb",
+    );
+    assert_eq!(dialect("postgres", None), "postgresql");
+    assert_eq!(dialect("defaultdb", None), "cockroachdb");
+    assert_eq!(dialect("defaultdb", Some("postgresql")), "postgresql");
+}
+
+/// A sender that counts gets.
+struct CountingSender(Arc<dyn Sender>, Arc<AtomicUsize>);
+
+impl Sender for CountingSender {
+    fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
+        let gets =
+            batch.requests.iter().filter(|it| matches!(it.kind, Some(kv::request::Kind::Get(_))));
+        self.1.fetch_add(gets.count(), Ordering::SeqCst);
+        self.0.send(batch)
+    }
+}
+
+#[test]
+fn a_lookup_by_a_unique_key_stops_at_a_hit_in_the_own_region() {
+    let gets = Arc::new(AtomicUsize::new(0));
+    let cluster = Cluster::with_sender(2, |local| {
+        Arc::new(CountingSender(Cluster::yielding(local), Arc::clone(&gets)))
+    });
+    cluster.set_regions(&["eu", "us"]);
+    let store = |(id, region): (u32, &str)| StoreInfo {
+        locality: vec![("region".to_owned(), region.to_owned())],
+        ..StoreInfo::empty(NodeId(id))
+    };
+    cluster.stores.set([(1, "eu"), (2, "us")].map(store).into()).unwrap();
+    one(
+        &mut cluster.session(0),
+        "CREATE TABLE t (id INT PRIMARY KEY, region TEXT, email TEXT UNIQUE) PARTITION BY LIST (region) (PARTITION eu VALUES IN ('eu'), PARTITION us VALUES IN ('us')); \
+ALTER PARTITION eu OF TABLE t CONFIGURE ZONE USING constraints = '[+region=eu]'; \
+ALTER PARTITION us OF TABLE t CONFIGURE ZONE USING constraints = '[+region=us]'; \
+INSERT INTO t VALUES (1, 'eu', 'a'), (2, 'us', 'b')",
+    );
+    block_on(cluster.heartbeat());
+    for (gateway, filter, found, keys) in [
+        (0, "id = 1", "1", 1),
+        (0, "id = 2", "2", 2),
+        (1, "id = 2", "2", 1),
+        (1, "id = 3", "", 2),
+        (0, "email = 'a'", "1", 1),
+        (1, "email = 'a'", "1", 2),
+        (1, "email = 'b' FOR UPDATE", "2", 2),
+    ] {
+        let mut session = cluster.session(gateway);
+        gets.store(0, Ordering::SeqCst);
+        let rows = one(&mut session, &format!("SELECT id FROM t WHERE {filter}"));
+        assert_eq!(
+            (rows.as_str(), gets.load(Ordering::SeqCst)),
+            (found, keys),
+            "{filter} on gateway {gateway}"
+        );
+    }
+}
+
+#[test]
+fn a_lock_that_a_savepoint_released_does_not_count_as_held() {
+    let cluster = Cluster::new(1).upgraded();
+    let (mut first, mut second) = (cluster.session(0), cluster.session(0));
+    one(&mut first, "BEGIN; SAVEPOINT s; SELECT pg_advisory_xact_lock(1); ROLLBACK TO s");
+    assert_eq!(one(&mut second, "SELECT pg_try_advisory_lock(1)"), "t");
+    assert_eq!(one(&mut first, "SELECT pg_try_advisory_lock_shared(1)"), "f");
+}
