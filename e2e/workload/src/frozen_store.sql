@@ -38,5 +38,20 @@ CREATE TABLE shop.dropped (id INT PRIMARY KEY);
 ALTER TABLE shop.dropped CONFIGURE ZONE USING gc.ttlseconds = 600;
 INSERT INTO shop.dropped SELECT generate_series(1, 20);
 DROP TABLE shop.dropped;
+CREATE SEQUENCE shop.tickets INCREMENT BY 10 START WITH 100;
+CREATE TABLE shop.orders (
+    id INT GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
+    buyer INT REFERENCES shop.users ON DELETE CASCADE DEFERRABLE,
+    ticket INT UNIQUE,
+    total DECIMAL CHECK (total >= 0),
+    note STRING,
+    INDEX by_total (total DESC, buyer) STORING (note)
+);
+INSERT INTO shop.orders (buyer, ticket, total, note)
+SELECT g, CASE WHEN g % 7 > 0 THEN nextval('shop.tickets') END, (g % 9) * 1.50, 'Note ' || g FROM generate_series(1, 60) g;
+CREATE INDEX by_note ON shop.orders (lower(note)) WHERE total > 3;
+CREATE UNIQUE INDEX by_name ON shop.users (name);
+ANALYZE shop.orders;
+ALTER DATABASE shop SET dialect = 'cockroachdb';
 CREATE TABLE shop.abandoned (id INT PRIMARY KEY, v STRING);
 INSERT INTO shop.abandoned VALUES (1, 'committed');

@@ -30,6 +30,11 @@ use tokio::net::TcpStream;
 use super::rules::Form;
 
 const MAX_OFFSET: Duration = Duration::from_millis(500);
+/// The statements to run, each file with the first version that supports it.
+const FILES: [(Version, &str); 2] = [
+    (Version::PLACEMENT, include_str!("statements.sql")),
+    (Version::INDEXES, include_str!("indexes.sql")),
+];
 
 /// Returns the forms of the first version, and those that differ in each later one.
 pub(crate) async fn forms(versions: &[Version]) -> Vec<Form> {
@@ -56,7 +61,8 @@ async fn run_at(version: Version) -> Vec<Form> {
     let url = node.sql_url();
     let (client, connection) = tokio_postgres::connect(&url, tokio_postgres::NoTls).await.unwrap();
     let statements = async move {
-        for statement in include_str!("statements.sql").split_terminator(";\n") {
+        let files = FILES.iter().filter(|(first, _)| *first <= version);
+        for statement in files.flat_map(|(_, file)| file.split_terminator(";\n")) {
             client.batch_execute(statement).await.expect(statement);
         }
         let shown = client.query_one("SHOW CLUSTER SETTING version", &[]).await.unwrap();
@@ -156,7 +162,14 @@ fn stored(engine: &RocksEngine) -> Vec<Form> {
         Span::new(layout::descriptor_key(FIRST_USER_ID), layout::descriptor_span().end);
     let mut tables = Vec::new();
     for bytes in scan(engine, &descriptors).values() {
-        let Descriptor::Table(table) = Descriptor::decode(bytes).unwrap() else { continue };
+        let table = match Descriptor::decode(bytes).unwrap() {
+            Descriptor::Table(table) => table,
+            Descriptor::Sequence(sequence) => {
+                list(&format!("value of {}", sequence.name), &layout::table_span(sequence.id));
+                continue;
+            }
+            Descriptor::Database(_) => continue,
+        };
         list(&format!("row of {}", table.name), &layout::table_span(table.id));
         let timeless = TableDesc { modified: 0, modified_nanos: 0, ..(*table).clone() };
         tables.push(Form::bytes(format!("descriptor of {}", table.name), timeless.encode()));

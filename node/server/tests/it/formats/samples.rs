@@ -3,6 +3,7 @@
 //! A sample is never edited once it is released. A new encoding gets a new sample, with its gate in
 //! [`Form::comment`]. Matches here are exhaustive, so that a new variant has to be listed.
 
+use std::collections::BTreeMap;
 use std::fs;
 
 use crdb_concurrency::TimestampCache;
@@ -131,9 +132,11 @@ fn records() -> Vec<Form> {
             DescState::Public => "public database",
             DescState::Offline => "offline database",
             DescState::Dropping => "dropping database",
+            DescState::Creating => unreachable!("only tables have this state"),
         };
+        let (id, defaults) = (104, BTreeMap::new());
         let database =
-            DatabaseDesc { id: 104, name: "d".into(), state, modified: 2, modified_nanos: 3 };
+            DatabaseDesc { id, name: "d".into(), defaults, state, modified: 2, modified_nanos: 3 };
         Form::bytes(name, database.encode())
     };
     // A lease transfer carries the hashes of the keys that were read, so the hash function is a
