@@ -17,7 +17,7 @@ pub(crate) const VALUE_BYTES: i64 = 4096;
 /// Loaded rows have `writer` 0. Each statement of the background traffic writes a unique number
 /// there.
 pub(crate) const CREATE: &str =
-    "CREATE TABLE data (k INT, writer INT, n INT, v STRING, PRIMARY KEY (k, writer))";
+    "CREATE TABLE data (k INT, writer INT, n INT, v TEXT, PRIMARY KEY (k, writer))";
 
 /// The bytes that values cycle through. They repeat too far apart for a compressor to notice.
 static VALUES: LazyLock<Vec<u8>> =

@@ -9,9 +9,11 @@ mod availability;
 mod data;
 mod garbage;
 mod idle;
+mod index;
 mod large;
 mod membership;
 mod neighbours;
+mod tables;
 mod traffic;
 
 use anyhow::Result;
@@ -24,6 +26,9 @@ struct Args {
     /// Size of the table, in MiB
     #[arg(long, default_value_t = 2048)]
     mib: i64,
+    /// Number of rows of the index suite
+    #[arg(long, default_value_t = 2_000_000)]
+    rows: i64,
     /// Run only these scenarios of the membership suite
     #[arg(long, value_delimiter = ',')]
     only: Vec<membership::Scenario>,
@@ -51,6 +56,10 @@ enum Suite {
     Neighbours,
     /// Three nodes: garbage collection under a hot row, and disk space after a table is removed
     Garbage,
+    /// Three nodes, and PostgreSQL: a unique index is built under load
+    Index,
+    /// Three nodes: CREATE TABLE and the catalog queries of ORMs, with up to 2,000 tables
+    Tables,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -65,5 +74,7 @@ async fn main() -> Result<()> {
         Suite::Idle => idle::run().await,
         Suite::Neighbours => neighbours::run().await,
         Suite::Garbage => garbage::run(rows, &args.garbage).await,
+        Suite::Index => index::run(args.rows).await,
+        Suite::Tables => tables::run().await,
     }
 }

@@ -57,12 +57,19 @@ pub(crate) struct Traffic {
 impl Traffic {
     /// Starts clients that insert rows among the keys below `rows`.
     pub(crate) fn start(ports: &[u16], rows: i64) -> Self {
-        let (log, mut clients, mut ports) = (Arc::default(), JoinSet::new(), ports.to_vec());
+        Self::start_as(crdb_workload::cluster::LOGIN, ports, rows)
+    }
+
+    /// Like [`Self::start`], with the user and database of the connection string `login`.
+    pub(crate) fn start_as(login: &str, ports: &[u16], rows: i64) -> Self {
+        let (log, mut clients) = (Arc::default(), JoinSet::new());
+        let mut targets: Vec<String> =
+            ports.iter().map(|port| format!("host=127.0.0.1 port={port} {login}")).collect();
         for n in 0..CLIENTS {
-            ports.rotate_left(1);
+            targets.rotate_left(1);
             let schedule =
                 interval_at(Instant::now() + INSERT_INTERVAL * n / CLIENTS, INSERT_INTERVAL);
-            clients.spawn(client(ports.clone(), rows, schedule, Arc::clone(&log)));
+            clients.spawn(client(targets.clone(), rows, schedule, Arc::clone(&log)));
         }
         Self { log, clients }
     }
@@ -87,10 +94,9 @@ impl Traffic {
     }
 }
 
-async fn client(ports: Vec<u16>, rows: i64, mut schedule: Interval, log: Arc<Mutex<Log>>) {
-    for port in ports.iter().cycle() {
-        let target = format!("postgresql://root@127.0.0.1:{port}/defaultdb");
-        let Ok((client, connection)) = tokio_postgres::connect(&target, NoTls).await else {
+async fn client(targets: Vec<String>, rows: i64, mut schedule: Interval, log: Arc<Mutex<Log>>) {
+    for target in targets.iter().cycle() {
+        let Ok((client, connection)) = tokio_postgres::connect(target, NoTls).await else {
             continue;
         };
         // The error goes to the statement if one is in flight, and to the connection otherwise.
