@@ -191,31 +191,33 @@ impl SqlNode {
 
     /// Returns the key after the last row in a span.
     async fn end_of_rows(&self, job: &mut ClaimedJob<'_>, span: &Span) -> Result<Key> {
-        loop {
+        let mut spans = vec![span.clone()];
+        while let Some(rest) = spans.pop() {
             let priority = TxnPriority::PriorityLow;
             let mut kv = self.txns.begin(TxnOptions { priority, ..TxnOptions::default() });
             kv.set_lock_timeout(self.limits.job_lock_timeout);
             let mut batch = Batch::new();
-            batch.scan(span, 1, 0, true);
+            batch.scan(&rest, 1, 0, true);
             let read =
                 StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout).read(batch).await;
             kv.rollback().await;
             match read {
+                // A page may hold nothing but deleted rows.
                 Ok(mut reply) => {
-                    let last = reply.page(0)?.into_rows(&mut Vec::new()).pop();
-                    return Ok(last.map_or_else(
-                        || span.start.clone(),
-                        |row| layout::prefix_span(&row.key).end,
-                    ));
+                    if let Some(last) = reply.page(0)?.into_rows(&mut spans).pop() {
+                        return Ok(layout::prefix_span(&last.key).end);
+                    }
                 }
-                Err(error) if error.retry.is_some() => {}
+                Err(error) if error.retry.is_some() => spans.push(rest),
                 Err(error) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
                     WAITING_FOR_ROW.clone_into(&mut job.record.running_status);
+                    spans.push(rest);
                 }
                 Err(error) => return Err(error),
             }
             job.checkpoint().await?;
         }
+        Ok(span.start.clone())
     }
 
     /// Returns the number of live keys in the ranges that overlap a span.

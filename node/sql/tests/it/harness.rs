@@ -271,9 +271,19 @@ impl Cluster {
         (limits, kv_limits): (Limits, crdb_kv::Limits),
         sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
     ) -> Arc<Self> {
+        Self::with_storage(gateways, (limits, kv_limits, crdb_storage::Limits::default()), sender)
+    }
+
+    /// Like [`Self::with`], also with custom limits for the store.
+    pub(crate) fn with_storage(
+        gateways: u32,
+        (limits, kv_limits, storage): (Limits, crdb_kv::Limits, crdb_storage::Limits),
+        sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
+    ) -> Arc<Self> {
         let wall = Arc::new(ManualClock::new(START_NANOS));
         let clock = Clock::new(Arc::clone(&wall) as _, Duration::from_millis(500));
-        let local = Arc::new(LocalSender::new(clock.clone()));
+        let local =
+            Arc::new(LocalSender::with_limits(clock.clone(), storage, crdb_kv::Limits::default()));
         let timer = Arc::new(TestTimer(OnceLock::new()));
         for (key, value) in crdb_sql::catalog::bootstrap() {
             put(&local, key, value);

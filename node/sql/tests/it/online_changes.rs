@@ -3,13 +3,13 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crdb_sql::{PlantedSqlBug, Session, SqlState};
+use crdb_sql::{Limits, PlantedSqlBug, Session, SqlState};
 use futures::FutureExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
 
-use crate::harness::{Cluster, block_on, interleave, row_texts, rows, run, yield_now};
+use crate::harness::{Cluster, block_on, interleave, poll_for, row_texts, rows, run, yield_now};
 
 const GATEWAYS: u32 = 3;
 const SET_UP: &str = "CREATE TABLE parent (id INT PRIMARY KEY); \
@@ -59,9 +59,16 @@ fn statement(rng: &mut StdRng) -> String {
     }
 }
 
-async fn writer(mut session: Session, seed: u64, stop: &AtomicBool) {
+/// Runs transactions until `stop` is set, and starts none while `pause` is.
+async fn writer(mut session: Session, seed: u64, [stop, pause]: &[AtomicBool; 2]) {
     let mut rng = StdRng::seed_from_u64(seed);
+    // A waiting job advances the test's clock so fast that the edges of a deadlock expire unseen.
+    rows(&mut session, "SET lock_timeout = '200ms'").await;
     while !stop.load(Ordering::SeqCst) {
+        if pause.load(Ordering::SeqCst) {
+            yield_now().await;
+            continue;
+        }
         let isolation = ["SERIALIZABLE", "READ COMMITTED"].choose(&mut rng).unwrap();
         let mut statements: Vec<String> =
             (0..rng.random_range(1..4)).map(|_| statement(&mut rng)).collect();
@@ -82,7 +89,8 @@ async fn writer(mut session: Session, seed: u64, stop: &AtomicBool) {
 
 /// Whether an error is a violated constraint or a conflict.
 fn is_expected(code: SqlState) -> bool {
-    code.as_str().starts_with("23") || code == SqlState::SERIALIZATION_FAILURE
+    code.as_str().starts_with("23")
+        || [SqlState::SERIALIZATION_FAILURE, SqlState::LOCK_NOT_AVAILABLE].contains(&code)
 }
 
 /// Describes the first difference between an index and the table, or the first violated constraint.
@@ -117,14 +125,23 @@ async fn inconsistency(session: &mut Session, applied: &[&str]) -> Option<String
 }
 
 /// Runs one history. Returns the number of changes that succeeded, or the first inconsistency.
-fn race(seed: u64, bug: Option<PlantedSqlBug>) -> Result<usize, String> {
-    let cluster = Cluster::of_seed(GATEWAYS, seed).upgraded();
+fn race(seed: u64, changes: &[&str], bug: Option<PlantedSqlBug>) -> Result<usize, String> {
+    let cluster = if seed % 4 == 3 {
+        // With one key per page, scans also return empty pages.
+        let storage = crdb_storage::Limits { scan_keys: 1, ..Default::default() };
+        let limits = (Limits::default(), crdb_kv::Limits::default(), storage);
+        Cluster::with_storage(GATEWAYS, limits, Cluster::yielding)
+    } else {
+        Cluster::of_seed(GATEWAYS, seed)
+    };
+    let cluster = cluster.upgraded();
     bug.into_iter().for_each(|bug| cluster.nodes.iter().for_each(|node| node.plant(bug)));
     block_on(rows(&mut cluster.session(0), SET_UP));
-    let (stop, mut rng) = (AtomicBool::new(false), StdRng::seed_from_u64(seed));
+    let (flags, mut rng) = (<[AtomicBool; 2]>::default(), StdRng::seed_from_u64(seed));
+    let [stop, pause] = &flags;
     let (mut applied, mut found) = (Vec::new(), None);
     let changes = async {
-        for sql in CHANGES.choose_multiple(&mut rng, 6) {
+        for sql in changes.choose_multiple(&mut rng, 6) {
             let mut session = cluster.session(usize::try_from(seed % u64::from(GATEWAYS)).unwrap());
             match run(&mut session, sql).await {
                 Ok(_) => applied.push(*sql),
@@ -135,12 +152,15 @@ fn race(seed: u64, bug: Option<PlantedSqlBug>) -> Result<usize, String> {
                     "seed {seed}: {sql}: {error:?}"
                 ),
             }
+            // The clock stands still, so every write is uncertain to the check and restarts it.
+            pause.store(true, Ordering::SeqCst);
             found = found.take().or(inconsistency(&mut session, &applied).await);
+            pause.store(false, Ordering::SeqCst);
         }
         stop.store(true, Ordering::SeqCst);
     };
     let writers = (0..4).map(|nth| {
-        writer(cluster.session(nth % 3), seed.wrapping_mul(8).wrapping_add(nth as u64), &stop)
+        writer(cluster.session(nth % 3), seed.wrapping_mul(8).wrapping_add(nth as u64), &flags)
             .boxed()
     });
     interleave(seed, writers.chain([changes.boxed()]).collect());
@@ -153,31 +173,65 @@ fn race(seed: u64, bug: Option<PlantedSqlBug>) -> Result<usize, String> {
 fn indexes_and_constraints_hold_after_changes_under_load() {
     let first = crdb_testkit::seed();
     let seeds = std::env::var("CRDB_INDEX_SEEDS").map_or(12, |count| count.parse().unwrap());
-    let run = |seed| race(seed, None).unwrap_or_else(|found| panic!("seed {seed}: {found}"));
+    let run =
+        |seed| race(seed, CHANGES, None).unwrap_or_else(|found| panic!("seed {seed}: {found}"));
     let applied: usize = (0..seeds).map(|nth| run(first.wrapping_add(nth))).sum();
     assert!(applied > 24, "only {applied} changes succeeded");
 }
 
-/// Searches from `first`, a seed that has found the bug before, so that the search is usually
-/// short.
-fn assert_is_found(bug: PlantedSqlBug, first: u64) {
-    let mut seeds = first..first + 300;
-    assert!(seeds.any(|seed| race(seed, Some(bug)).is_err()), "no seed finds {bug:?}");
+/// Races the changes that contain `word` against writers until a seed shows the bug.
+fn assert_is_found(bug: PlantedSqlBug, word: &str) {
+    let changes: Vec<&str> = CHANGES.iter().copied().filter(|it| it.contains(word)).collect();
+    let is_found = (0..300).any(|seed| race(seed, &changes, Some(bug)).is_err());
+    assert!(is_found, "no seed finds {bug:?}");
+}
+
+/// Halts CREATE INDEX after each of its steps. A row is then inserted at its gateway, and deleted
+/// at another that may lag by one version. Returns whether an entry ever outlives the row.
+fn leaves_an_entry(bug: Option<PlantedSqlBug>) -> bool {
+    for polls in 1.. {
+        let cluster = Cluster::new(2).upgraded();
+        bug.into_iter().for_each(|bug| cluster.nodes.iter().for_each(|node| node.plant(bug)));
+        let [mut builder, mut ahead, mut behind] = [0, 0, 1].map(|at| cluster.session(at));
+        block_on(rows(&mut ahead, "CREATE TABLE t (id INT PRIMARY KEY, k INT)"));
+        let mut create = run(&mut builder, "CREATE INDEX i ON t (k)").boxed();
+        if poll_for(&mut create, polls).is_some() {
+            break;
+        }
+        let mut writes = async {
+            rows(&mut ahead, "INSERT INTO t VALUES (1, 1)").await;
+            rows(&mut behind, "DELETE FROM t WHERE id = 1").await;
+        }
+        .boxed();
+        // The halted job may hold a lock that the writes need.
+        let written = poll_for(&mut writes, 1_000);
+        let rest = async move {
+            if written.is_none() {
+                writes.await;
+            }
+        };
+        block_on(futures::future::join(create, rest)).0.unwrap();
+        if block_on(rows(&mut ahead, "SELECT count(*) FROM t@i")) != ["0"] {
+            return true;
+        }
+    }
+    false
 }
 
 #[test]
 fn a_skipped_delete_only_state_is_found() {
-    assert_is_found(PlantedSqlBug::SkipDeleteOnly, 29);
+    assert!(!leaves_an_entry(None));
+    assert!(leaves_an_entry(Some(PlantedSqlBug::SkipDeleteOnly)));
 }
 
 #[test]
 fn a_backfill_that_revives_a_deleted_row_is_found() {
-    assert_is_found(PlantedSqlBug::BackfillRevivesRows, 7);
+    assert_is_found(PlantedSqlBug::BackfillRevivesRows, "CREATE INDEX");
 }
 
 #[test]
 fn a_foreign_key_check_without_validation_is_found() {
-    assert_is_found(PlantedSqlBug::UnvalidatedForeignKeys, 7);
+    assert_is_found(PlantedSqlBug::UnvalidatedForeignKeys, "FOREIGN KEY");
 }
 
 #[test]
@@ -204,4 +258,14 @@ fn workers_that_skip_locked_rows_through_an_index_claim_each_job_once() {
         ["1"],
         "seed {seed}"
     );
+}
+
+#[test]
+fn a_backfill_finds_the_rows_before_many_deleted_ones() {
+    let storage = crdb_storage::Limits { scan_keys: 3, ..Default::default() };
+    let limits = (Limits::default(), crdb_kv::Limits::default(), storage);
+    let cluster = Cluster::with_storage(1, limits, Cluster::yielding).upgraded();
+    let sql = "CREATE TABLE t (id INT PRIMARY KEY, k INT); INSERT INTO t SELECT i, i FROM generate_series(1, 30) i; \
+               DELETE FROM t WHERE id > 10; CREATE INDEX i ON t (k); SELECT count(*) FROM t@i";
+    assert_eq!(block_on(rows(&mut cluster.session(0), sql)), ["10"]);
 }
