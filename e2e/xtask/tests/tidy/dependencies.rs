@@ -11,7 +11,8 @@ use crate::text::{none, root};
 /// The layers of the crates under `node/`, from the bottom up. A crate may depend only on lower
 /// layers.
 const LAYERS: &[&[&str]] = &[
-    &["crdb-keys", "crdb-proto", "crdb-settings", "crdb-text"],
+    &["crdb-auth", "crdb-keys", "crdb-proto", "crdb-text"],
+    &["crdb-settings", "crdb-tls"],
     &["crdb-storage", "crdb-concurrency", "crdb-liveness", "crdb-allocator"],
     &["crdb-raftstore", "crdb-zoneconfig"],
     &["crdb-kv"],
@@ -26,7 +27,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 /// The crates outside the layers, each with the workspace crates that it may depend on.
 const BESIDE: &[(&str, &[&str])] = &[
-    ("crdb-shell", &["crdb-text"]),
+    ("crdb-shell", &["crdb-text", "crdb-tls"]),
     ("crdb-balancer", &[]),
     ("crdb-testkit", &[]),
     (
@@ -46,13 +47,19 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     ("crdb-api", &[]),
-    ("crdb-operator-core", &["crdb-api", "crdb-balancer", "crdb-settings"]),
-    ("crdb-operator", &["crdb-api", "crdb-balancer", "crdb-operator-core", "crdb-proto"]),
-    ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell"]),
+    ("crdb-operator-core", &["crdb-api", "crdb-balancer", "crdb-settings", "crdb-tls"]),
+    (
+        "crdb-operator",
+        &["crdb-api", "crdb-auth", "crdb-balancer", "crdb-operator-core", "crdb-proto", "crdb-tls"],
+    ),
+    ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell", "crdb-tls"]),
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
-    ("crdb-workload", &["crdb-proto", "crdb-testkit"]),
-    ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-testkit", "crdb-workload"]),
+    ("crdb-workload", &["crdb-proto", "crdb-testkit", "crdb-tls"]),
+    (
+        "crdb-e2e",
+        &["crdb-api", "crdb-proto", "crdb-kind", "crdb-testkit", "crdb-tls", "crdb-workload"],
+    ),
 ];
 /// The crates outside the layers that the `crdb` binary may depend on.
 const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];

@@ -1,0 +1,16 @@
+//! The rules of authentication, without I/O: password verifiers, the SCRAM exchange, host-based
+//! rules and the throttling of failed logins.
+//!
+//! Invariants:
+//! 1. No password or verifier appears in an error or in `Debug` output.
+//! 2. An exchange for an unknown user looks like one with a wrong password.
+
+mod rules;
+mod scram;
+mod throttle;
+mod verifier;
+
+pub use rules::{Attempt, Method, Rules, RulesError};
+pub use scram::{ScramError, ScramExchange};
+pub use throttle::{FailureRate, Throttle};
+pub use verifier::{Verifier, VerifierError};
