@@ -251,6 +251,13 @@ struct Node {
 
 #[tonic::async_trait]
 impl Admin for Node {
+    async fn certificates(
+        &self,
+        _: Request<crdb_proto::admin::CertificatesRequest>,
+    ) -> Result<Response<crdb_proto::admin::CertificatesResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
         let cluster_id = request.into_inner().cluster_id;
         let mut state = self.database.state();
@@ -389,6 +396,27 @@ impl Admin for Node {
     }
 
     async fn ranges(&self, _: Request<RangesRequest>) -> Result<Response<RangesResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn apply_user(
+        &self,
+        _: Request<crdb_proto::admin::ApplyUserRequest>,
+    ) -> Result<Response<crdb_proto::admin::ApplyUserResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn drop_user(
+        &self,
+        _: Request<crdb_proto::admin::DropUserRequest>,
+    ) -> Result<Response<crdb_proto::admin::DropUserResponse>, Status> {
+        Err(Status::unimplemented("the fake database does not implement this call"))
+    }
+
+    async fn apply_database(
+        &self,
+        _: Request<crdb_proto::admin::ApplyDatabaseRequest>,
+    ) -> Result<Response<crdb_proto::admin::ApplyDatabaseResponse>, Status> {
         Err(Status::unimplemented("the fake database does not implement this call"))
     }
 

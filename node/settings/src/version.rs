@@ -61,10 +61,13 @@ impl Version {
     /// shared advisory locks, and defaults of session variables for a database.
     pub const INDEXES: Self = Self::new(0, 1, 6);
 
+    /// There are users and roles, and objects have owners and privileges.
+    pub const ACCESS_CONTROL: Self = Self::new(0, 1, 7);
+
     /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest version that this binary supports. New clusters start at it.
-    pub const NEWEST: Self = Self::INDEXES;
+    pub const NEWEST: Self = Self::ACCESS_CONTROL;
 
     /// Creates the version `major.minor-step`.
     #[must_use]

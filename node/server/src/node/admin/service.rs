@@ -47,6 +47,34 @@ impl AdminService {
 
 #[tonic::async_trait]
 impl Admin for AdminService {
+    async fn certificates(
+        &self,
+        _request: Request<crdb_proto::admin::CertificatesRequest>,
+    ) -> Result<Response<crdb_proto::admin::CertificatesResponse>, Status> {
+        Err(Status::unimplemented("this node does not support Certificates"))
+    }
+
+    async fn apply_user(
+        &self,
+        _request: Request<crdb_proto::admin::ApplyUserRequest>,
+    ) -> Result<Response<crdb_proto::admin::ApplyUserResponse>, Status> {
+        Err(Status::unimplemented("this node does not support ApplyUser"))
+    }
+
+    async fn drop_user(
+        &self,
+        _request: Request<crdb_proto::admin::DropUserRequest>,
+    ) -> Result<Response<crdb_proto::admin::DropUserResponse>, Status> {
+        Err(Status::unimplemented("this node does not support DropUser"))
+    }
+
+    async fn apply_database(
+        &self,
+        _request: Request<crdb_proto::admin::ApplyDatabaseRequest>,
+    ) -> Result<Response<crdb_proto::admin::ApplyDatabaseResponse>, Status> {
+        Err(Status::unimplemented("this node does not support ApplyDatabase"))
+    }
+
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
         let cluster_id = request.into_inner().cluster_id;
         init::init(&self.process.forming, &self.slot, &cluster_id).await.map(Response::new)
