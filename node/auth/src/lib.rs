@@ -5,11 +5,13 @@
 //! 1. No password or verifier appears in an error or in `Debug` output.
 //! 2. An exchange for an unknown user looks like one with a wrong password.
 
+mod policy;
 mod rules;
 mod scram;
 mod throttle;
 mod verifier;
 
+pub use policy::{Account, Decision, Policy, Refusal};
 pub use rules::{Attempt, Method, Rules, RulesError};
 pub use scram::{ScramError, ScramExchange};
 pub use throttle::{FailureRate, Throttle};

@@ -91,6 +91,14 @@ impl Rules {
         Ok(Self { text: text.trim().to_owned(), rules })
     }
 
+    /// Returns rules that reject everybody, as a substitute for `text`, which does not parse.
+    #[must_use]
+    pub fn rejecting(text: &str) -> Self {
+        let (databases, users, method) = (Names::All, Names::All, Method::Reject);
+        let rule = Rule { tls: None, databases, users, network: None, method };
+        Self { text: text.to_owned(), rules: vec![rule] }
+    }
+
     /// The rules as written, with normalised line ends.
     #[must_use]
     pub fn text(&self) -> &str {

@@ -22,6 +22,13 @@ pub struct Definition {
 }
 
 impl Definition {
+    /// Whether the setting decides who can log in as whom, so that only an admin may change it. A
+    /// trusted proxy chooses the client address that the rules match.
+    #[must_use]
+    pub fn requires_admin(&self) -> bool {
+        matches!(self.kind, Kind::Rules) || self.name == "server.proxy_protocol.trusted_cidrs"
+    }
+
     /// The default value as bits.
     pub(crate) fn default_bits(&self) -> u64 {
         // The registry's test proves that every default parses.

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use crdb_auth::Rules;
+
 use crate::networks::Networks;
 use crate::units::{format_bytes, format_duration, parse_bytes, parse_duration};
 use crate::value::{ParseError, UNLIMITED, Value as _};
 use crate::version::Version;
 
-/// The type and valid range of a setting. Values fit into 64 bits, except for [`Kind::Networks`].
+/// The type and valid range of a setting. Values fit into 64 bits, except for the lists.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
     /// A boolean.
@@ -44,6 +46,8 @@ pub enum Kind {
         /// The maximum number of entries.
         max: usize,
     },
+    /// Host-based authentication rules, which are stored like a list of networks.
+    Rules,
 }
 
 impl Kind {
@@ -58,7 +62,7 @@ impl Kind {
             Self::ByteSize { .. } => "z",
             Self::Enum(_) => "e",
             Self::Version => "m",
-            Self::Networks { .. } => "s",
+            Self::Networks { .. } | Self::Rules => "s",
         }
     }
 
@@ -66,6 +70,7 @@ impl Kind {
     pub fn canonical(self, text: &str) -> Result<String, ParseError> {
         match self {
             Self::Networks { max } => Networks::parse(text, max).map(|list| list.text),
+            Self::Rules => parse_rules(text).map(|rules| rules.text().to_owned()),
             _ => self.parse(text).map(|bits| self.format(bits)),
         }
     }
@@ -133,6 +138,7 @@ impl Kind {
                 })
             }
             Self::Networks { max } => Networks::parse(text, max).map(|_| 0),
+            Self::Rules => parse_rules(text).map(|_| 0),
             Self::Version => {
                 let version = text.parse::<Version>();
                 version.map(Version::bits).map_err(|error| ParseError(error.to_string()))
@@ -155,9 +161,13 @@ impl Kind {
                 word.copied().unwrap_or_default().to_owned()
             }
             Self::Version => Version::from_bits(bits).to_string(),
-            Self::Networks { .. } => String::new(),
+            Self::Networks { .. } | Self::Rules => String::new(),
         }
     }
+}
+
+fn parse_rules(text: &str) -> Result<Rules, ParseError> {
+    Rules::parse(text).map_err(|error| ParseError(error.to_string()))
 }
 
 #[cfg(test)]

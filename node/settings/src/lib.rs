@@ -13,7 +13,7 @@
 //! Invariants:
 //! 1. [`Settings::get`] never blocks: each value is one atomic.
 //! 2. A stored value that this version cannot parse leaves the setting at its default. It is
-//!    reported to the caller, and nothing fails.
+//!    reported to the caller, and nothing fails. Unparsable authentication rules reject everybody.
 //! 3. Only settings that some code reads are registered.
 
 mod definition;
@@ -27,8 +27,10 @@ mod version;
 
 use std::collections::HashMap;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use crdb_auth::Rules;
 pub use definition::{Definition, Key};
 pub use kind::Kind;
 pub use limits::{LimitError, LimitValue, draw as draw_limit, pairs as limit_pairs};
@@ -37,11 +39,11 @@ use parking_lot::RwLock;
 pub use registry::{
     AUTOMATIC_STATISTICS, AutoZones, CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL,
     CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION, CONNECTION_MAX_AGE, DECOMMISSION_ALLOW_DEGRADED,
-    DEFAULT_DIALECT, Dialect, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES, PARTITION_AUTO_ZONES,
-    PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW, RESULTS_BUFFER_SIZE,
-    SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT, SHUTDOWN_LEASE_TRANSFER_TIMEOUT,
-    SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE, STRICT_PARTITION_PREFIX,
-    TIME_UNTIL_STORE_DEAD, all, find,
+    DEFAULT_DIALECT, Dialect, FOLLOWER_READS_ENABLED, HOST_BASED_AUTHENTICATION,
+    MAX_BUFFERED_WRITES, PARTITION_AUTO_ZONES, PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED,
+    RECOMMISSION_WINDOW, RESULTS_BUFFER_SIZE, SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT,
+    SHUTDOWN_LEASE_TRANSFER_TIMEOUT, SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE,
+    STRICT_PARTITION_PREFIX, TIME_UNTIL_STORE_DEAD, all, find,
 };
 pub use units::{format_bytes, format_duration, parse_duration};
 pub use value::{ByteSize, ParseError, Value};
@@ -51,6 +53,9 @@ pub use version::{ActiveVersion, ParseVersionError, Version, VersionError};
 #[derive(Debug)]
 pub struct Settings {
     slots: Vec<Slot>,
+    /// The value of the one setting of [`Kind::Rules`].
+    rules: RwLock<Arc<Rules>>,
+    loaded: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -68,7 +73,8 @@ impl Default for Settings {
             overridden: AtomicBool::new(false),
             networks: RwLock::default(),
         };
-        Self { slots: registry::ALL.iter().map(slot).collect() }
+        let slots = registry::ALL.iter().map(slot).collect();
+        Self { slots, rules: RwLock::default(), loaded: AtomicBool::new(false) }
     }
 }
 
@@ -85,6 +91,18 @@ impl Settings {
         self.slots.get(key.index).is_some_and(|slot| slot.networks.read().contains(address))
     }
 
+    /// The host-based authentication rules.
+    #[must_use]
+    pub fn authentication_rules(&self) -> Arc<Rules> {
+        Arc::clone(&self.rules.read())
+    }
+
+    /// Whether the stored values have been loaded. Until then every setting has its default.
+    #[must_use]
+    pub fn is_loaded(&self) -> bool {
+        self.loaded.load(Ordering::Acquire)
+    }
+
     /// Returns a setting's value as text, and whether it was set explicitly.
     #[must_use]
     pub fn display_value(&self, setting: &Definition) -> (String, bool) {
@@ -93,6 +111,7 @@ impl Settings {
             Some(slot) => {
                 let text = match setting.kind {
                     Kind::Networks { .. } => slot.networks.read().text.clone(),
+                    Kind::Rules => self.rules.read().text().to_owned(),
                     kind => kind.format(slot.bits.load(Ordering::Relaxed)),
                 };
                 (text, slot.overridden.load(Ordering::Relaxed))
@@ -120,9 +139,15 @@ impl Settings {
                 let list = given.and_then(|text| Networks::parse(text, max).ok());
                 *slot.networks.write() = list.unwrap_or_default();
             }
+            if setting.kind == Kind::Rules {
+                let text = given.unwrap_or_default();
+                let rules = Rules::parse(text).unwrap_or_else(|_| Rules::rejecting(text));
+                *self.rules.write() = Arc::new(rules);
+            }
             slot.bits.store(bits.unwrap_or_else(|| setting.default_bits()), Ordering::Relaxed);
             slot.overridden.store(bits.is_some(), Ordering::Relaxed);
         }
+        self.loaded.store(true, Ordering::Release);
         unusable
     }
 }
@@ -154,6 +179,19 @@ mod tests {
         assert!(settings.load([]).is_empty());
         assert_eq!(settings.get(CLOSED_TIMESTAMP_TARGET), Duration::from_secs(3));
         assert_eq!(settings.display_value(target), ("3s".to_owned(), false));
+    }
+
+    #[test]
+    fn authentication_rules_of_a_later_version_fail_closed() {
+        let settings = Settings::default();
+        let stored = ("server.host_based_authentication.configuration", "host all all all ldap");
+        assert_eq!(settings.load([stored]).len(), 1);
+        let address = [10, 0, 0, 1].into();
+        let attempt = crdb_auth::Attempt { user: "app", database: "db", address, tls: true };
+        assert_eq!(
+            settings.authentication_rules().method(&attempt),
+            Some(crdb_auth::Method::Reject)
+        );
     }
 
     #[test]

@@ -3,6 +3,8 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
+use crdb_auth::Rules;
+
 use crate::definition::{Definition, Key};
 use crate::kind::Kind;
 use crate::networks::Networks;
@@ -145,6 +147,14 @@ settings! {
         "-1",
         "the time within which a decommissioned node that is still running can be recommissioned; \
          0: never; -1: no limit",
+    );
+    /// The host-based authentication rules.
+    HOST_BASED_AUTHENTICATION: Rules = public(
+        "server.host_based_authentication.configuration",
+        Kind::Rules,
+        "",
+        "lines of TYPE DATABASE USER ADDRESS METHOD that decide how clients of secure nodes log \
+         in; empty: everybody with a certificate or a password",
     );
     /// The addresses from which PROXY protocol headers are accepted.
     PROXY_TRUSTED_CIDRS: Networks = public(

@@ -40,6 +40,7 @@ pub(super) fn column(name: &str) -> Result<Column> {
         | Kind::Enum(_)
         | Kind::Version
         | Kind::Window
+        | Kind::Rules
         | Kind::Networks { .. } => S::Text,
     };
     Ok(Column::new(name, ty))
@@ -62,6 +63,7 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
         | Kind::Enum(_)
         | Kind::Version
         | Kind::Window
+        | Kind::Rules
         | Kind::Networks { .. } => Datum::text(text),
     })
 }
