@@ -127,6 +127,7 @@ where
     let closed = CancellationToken::new();
     let args = SessionArgs {
         user: startup.user,
+        authenticated: false,
         database: startup.database,
         client_address: peer.to_owned(),
         session_id: server.next_session(),

@@ -29,12 +29,12 @@
 //! | `exec` | operators that pull rows, and writes |
 //! | `analyze` | from a syntax tree to a plan |
 //! | `context`, `ranges`, `yield_budget` | services for a running statement |
-//! | `advisory`, `sequences`, `jobs` | advisory locks, sequence values, job records |
+//! | `advisory`, `audit`, `sequences`, `jobs` | advisory locks, events, counters, job records |
 //! | `node` | state that the sessions of a node share |
 //! | `activity` | the registry of sessions, cancellation |
 //! | `plan` | plans as data |
 //! | `expr`, `func` | expressions, operators and functions |
-//! | `catalog`, `encoding` | descriptors, and rows as keys and values |
+//! | `catalog`, `encoding` | descriptors, roles and privileges, and rows as keys and values |
 //! | `kv`, `memory` | KV batches and errors, memory accounting |
 //! | `limits`, `timer`, `planted` | limits and sleeping; values and errors are in `crdb-value` |
 //!
@@ -47,10 +47,13 @@
 //! 3. A commit with an unknown outcome is reported as ambiguous (40003) and never sent again.
 //! 4. An unsupported feature fails with 0A000, and the error names the feature.
 //! 5. Every loop over rows yields to other tasks after a time slice (`yield_budget`).
+//! 6. Every statement lists the privileges that it needs, and each execution checks them against
+//!    the current catalog (`catalog::rights`).
 
 mod activity;
 mod advisory;
 mod analyze;
+mod audit;
 pub mod catalog;
 mod context;
 mod encoding;
@@ -73,6 +76,8 @@ mod timer;
 mod yield_budget;
 
 pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
+pub use audit::Actor;
+pub use crdb_sqlfront::ast::SystemPrivilege;
 pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
     RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
@@ -84,7 +89,7 @@ pub use node::{SqlNode, SqlNodeConfig};
 pub use plan::{Column, Prepared};
 pub use planted::PlantedSqlBug;
 pub use ranges::RangeInfo;
-pub use schema::{ConformanceReport, ZoneAuthor, ZoneReport};
+pub use schema::{ConformanceReport, Login, ZoneAuthor, ZoneReport};
 pub use session::{
     CopyGuard, CopyIn, CopyLines, CopyOut, Effect, ExecResult, Execution, Notice, RemainingRows,
     Session, SessionArgs, Severity, TransactionStatus,

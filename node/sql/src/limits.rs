@@ -211,6 +211,8 @@ crdb_settings::limits! {
         /// The length in bytes to which statement texts are truncated in SHOW QUERIES and similar
         /// lists.
         pub statement_text_bytes: usize = 1000, min 3;
+        /// The length in characters to which a statement is truncated in its audit event.
+        pub audit_text_chars: usize = 16 << 10, min 16 << 10;
         /// The maximum length of a statement text whose plan is cached. Longer texts rarely repeat,
         /// and their trees are large.
         pub plan_text_bytes: usize = 4 << 10, min 0;

@@ -96,6 +96,9 @@ states! {
     GROUPING_ERROR = "42803", "A column is neither grouped nor aggregated.";
     WINDOWING_ERROR = "42P20", "A window function is misplaced.";
     INVALID_RECURSION = "42P19", "A recursive query references itself in an invalid place.";
+    INVALID_GRANT_OPERATION = "0LP01", "The privilege or role cannot be granted like this.";
+    RESERVED_NAME = "42939", "A name is reserved.";
+    OBJECT_IN_USE = "55006", "The object is in use.";
     INVALID_NAME = "42602", "A name is malformed.";
     NAME_TOO_LONG = "42622", "A name is too long.";
     DATATYPE_MISMATCH = "42804", "An expression has the wrong type.";
@@ -247,6 +250,13 @@ impl SqlError {
     #[must_use]
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.fields_mut().detail = Some(detail.into());
+        self
+    }
+
+    /// Removes the detail field.
+    #[must_use]
+    pub fn without_detail(mut self) -> Self {
+        self.fields_mut().detail = None;
         self
     }
 

@@ -12,7 +12,7 @@ pub const CRDB_INTERNAL: &str = "crdb_internal";
 pub const SYSTEM: &str = "system";
 /// Object id of the only collation.
 pub const DEFAULT_COLLATION: u32 = 100;
-/// Object id of the only role.
+/// Object id of the user `root`.
 pub const ROOT_OID: u32 = 10;
 /// Object id of `public`.
 pub const PUBLIC_OID: u32 = 2200;

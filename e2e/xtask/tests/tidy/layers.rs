@@ -16,7 +16,7 @@ const SQL: &[&[&str]] = &[
     &["plan"],
     &["activity"],
     &["node"],
-    &["advisory", "jobs", "sequences"],
+    &["advisory", "audit", "jobs", "sequences"],
     &["context", "ranges", "yield_budget"],
     &["analyze"],
     &["exec"],

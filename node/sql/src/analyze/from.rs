@@ -9,10 +9,13 @@ use super::Analyzer;
 use super::call::function_name;
 use super::index::apply_hint;
 use super::names::NamedRelation;
+use super::needs::virtual_needs;
 use super::raw::{Raw, Typed, lower, lower_all};
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope};
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
+use crate::catalog::Need;
+use crate::catalog::acl::SELECT;
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
 
@@ -94,7 +97,16 @@ impl Analyzer<'_> {
         name: &ast::ObjectName,
         alias: Option<&ast::TableAlias>,
     ) -> Result<(Plan, Scope)> {
-        let (mut plan, mut scope) = match self.lookup(name)? {
+        let relation = self.lookup(name)?;
+        match &relation {
+            NamedRelation::Table(table, _) => self.needs.extend([Need::relation(table.id, SELECT)]),
+            NamedRelation::Sequence(it) => self.needs.extend([Need::relation(it.id, SELECT)]),
+            NamedRelation::Virtual(table) => {
+                self.needs.extend(virtual_needs(self.info, self.snapshot, table));
+            }
+            NamedRelation::Cte(_) => {}
+        }
+        let (mut plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
                 (Plan::Scan(Box::new(self.table_scan(&table)?)), table_scope(&table, &database))
             }

@@ -20,8 +20,10 @@ fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_position(clause.pos.0)
 }
 
-/// Applies a query's locking clauses to the scans of its FROM clause.
-pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
+/// Applies a query's locking clauses to the scans of its FROM clause, and returns the ids of their
+/// tables.
+pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<Vec<u64>> {
+    let mut tables = Vec::new();
     for clause in &query.locking {
         check(query, clause)?;
         let lock = RowLock {
@@ -33,13 +35,13 @@ pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
             },
         };
         if clause.of.is_empty() {
-            if let Some(what) = mark(plan, None, lock).merged {
+            if let Some(what) = mark(plan, None, lock, &mut tables).merged {
                 return Err(not_allowed_error(clause, what));
             }
             continue;
         }
         for name in &clause.of {
-            let found = mark(plan, Some(&name.last().value), lock);
+            let found = mark(plan, Some(&name.last().value), lock, &mut tables);
             match found.merged {
                 _ if found.scan => {}
                 Some(what) => return Err(not_allowed_error(clause, what)),
@@ -57,7 +59,7 @@ pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
             }
         }
     }
-    Ok(())
+    Ok(tables)
 }
 
 /// Rejects locking in a query whose output rows do not correspond to table rows.
@@ -100,9 +102,10 @@ impl LockTargets {
     }
 }
 
-fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> LockTargets {
+fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock, tables: &mut Vec<u64>) -> LockTargets {
     match plan {
         Plan::Scan(scan) if name.is_none_or(|name| scan.alias == name) => {
+            tables.push(scan.table.id);
             scan.lock = Some(lock.and(scan.lock));
             LockTargets { scan: true, merged: None }
         }
@@ -112,10 +115,12 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> LockTargets {
         | Plan::Ordinality(input)
         | Plan::Sort { input, .. }
         | Plan::Limit { input, .. }
-        | Plan::Apply { input, .. } => mark(input, name, lock),
-        Plan::Join(join) => mark(&mut join.left, name, lock).and(mark(&mut join.right, name, lock)),
+        | Plan::Apply { input, .. } => mark(input, name, lock, tables),
+        Plan::Join(join) => {
+            mark(&mut join.left, name, lock, tables).and(mark(&mut join.right, name, lock, tables))
+        }
         Plan::LateralJoin(join) => {
-            mark(&mut join.left, name, lock).and(mark(&mut join.right, name, lock))
+            mark(&mut join.left, name, lock, tables).and(mark(&mut join.right, name, lock, tables))
         }
         Plan::Aggregate { .. } => LockTargets::merged("aggregate functions"),
         Plan::Rank { .. } => LockTargets::merged("window functions"),

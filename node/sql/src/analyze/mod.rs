@@ -14,6 +14,7 @@ mod group;
 mod index;
 mod locking;
 mod names;
+mod needs;
 mod partition;
 mod query;
 mod raw;
@@ -39,6 +40,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use index::add_index;
 pub(crate) use names::{display_name, table_name, user_table};
+pub(crate) use needs::{Caller, grant_objects, schema_database, show_needs, undefined_database};
 pub(crate) use partition::apply_partitioning;
 pub(crate) use rules::job_rules;
 pub(crate) use sequence::{apply_options, new_sequence};
@@ -49,7 +51,7 @@ use self::names::{NamedRelation, lookup_table};
 use self::raw::{Raw, Typed, lower};
 use self::scope::{Clause, Cte, OuterQuery, Scope, find_column, undefined_column};
 use self::types::coerce;
-use crate::catalog::{CatalogData, TableDesc, TableUse};
+use crate::catalog::{CatalogData, Need, TableDesc, TableUse};
 use crate::context::{Params, SessionInfo};
 use crate::expr::{EvalCtx, Expr, SortKey};
 use crate::plan::{Column, Plan, PlanTables, SlotPlan, StatementPlan};
@@ -84,6 +86,10 @@ pub(crate) struct Analyzer<'a> {
     uses: BTreeSet<TableUse>,
     /// The sequences of the default that is being analyzed, which may be in another database.
     default_sequences: Vec<u64>,
+    /// Whether that default is an identity column's.
+    in_identity: bool,
+    /// The privileges that the statement needs.
+    needs: BTreeSet<Need>,
 }
 
 impl<'a> Analyzer<'a> {
@@ -102,6 +108,8 @@ impl<'a> Analyzer<'a> {
             locks: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),
+            in_identity: false,
+            needs: BTreeSet::new(),
         }
     }
 }
@@ -134,7 +142,7 @@ pub(crate) fn analyze(
             })
         })
         .collect::<Result<_>>()?;
-    let tables = PlanTables::new(snapshot, analyzer.uses, &plan);
+    let tables = PlanTables::new(snapshot, analyzer.uses, analyzer.needs, &plan);
     Ok(Analyzed { plan, columns, params, tables })
 }
 

@@ -22,11 +22,11 @@ pub(super) enum NamedRelation {
 
 /// Splits a name into database, schema and object.
 fn qualify<'n>(
-    info: &SessionInfo,
+    current: &str,
     snapshot: &CatalogData,
     name: &'n ast::ObjectName,
 ) -> Result<(String, Option<&'n str>, &'n str)> {
-    let current = info.env.database.clone();
+    let current = current.to_owned();
     match name.parts.as_slice() {
         [object] => Ok((current, None, &object.value)),
         [first, object] => {
@@ -55,7 +55,16 @@ pub(crate) fn table_name(
     snapshot: &CatalogData,
     name: &ast::ObjectName,
 ) -> Result<TableName> {
-    let (database, schema, object) = qualify(info, snapshot, name)?;
+    table_name_in(&info.env.database, snapshot, name)
+}
+
+/// Like [`table_name`], with `current` as the current database.
+pub(super) fn table_name_in(
+    current: &str,
+    snapshot: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<TableName> {
+    let (database, schema, object) = qualify(current, snapshot, name)?;
     let Some(found) = snapshot.database(&database) else {
         return Err(SqlError::new(
             SqlState::INVALID_CATALOG_NAME,
@@ -85,7 +94,7 @@ pub(super) fn lookup_table(
     snapshot: &CatalogData,
     name: &ast::ObjectName,
 ) -> Result<NamedRelation> {
-    let (database, schema, object) = qualify(info, snapshot, name)?;
+    let (database, schema, object) = qualify(&info.env.database, snapshot, name)?;
     let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
     // Unqualified names resolve to system tables first, as in PostgreSQL.
     if let Some(table) = (info.tables.find)(&database, schema, object) {

@@ -8,6 +8,8 @@ use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
 use super::scope::{Clause, Relation, Scope};
 use super::types::common_type;
+use crate::catalog::Need;
+use crate::catalog::acl::UPDATE;
 use crate::expr::Expr;
 use crate::plan::{Column, Plan, SetKind};
 
@@ -126,7 +128,8 @@ impl Analyzer<'_> {
                 self.order_output(relation, &query.order_by)?
             }
         };
-        super::locking::lock_rows(query, &mut relation.plan)?;
+        let locked = super::locking::lock_rows(query, &mut relation.plan)?;
+        self.needs.extend(locked.into_iter().map(|table| Need::relation(table, UPDATE)));
         self.locks |= !query.locking.is_empty();
         self.limit(relation, query.limit.as_ref(), query.offset.as_ref())
     }

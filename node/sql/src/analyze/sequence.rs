@@ -8,14 +8,23 @@ use super::names::{column_id, user_table};
 use super::raw::Raw;
 use super::scope::Relation;
 use super::types::type_spec;
-use crate::catalog::{CatalogData, SequenceDesc, SequenceOwner, TableUse, split_relation_name};
+use crate::catalog::{
+    CatalogData, Need, SequenceDesc, SequenceOwner, TableUse, split_relation_name,
+};
 use crate::context::SessionInfo;
 use crate::expr::{CmpOp, Expr};
 use crate::plan::{ApplyItem, ApplyKind, BlockingFn, Column, Plan};
 
 impl Analyzer<'_> {
-    /// Replaces a constant name of a sequence with its OID, and records the use.
-    pub(super) fn resolve_sequence(&mut self, name: &mut Raw) -> Result<()> {
+    /// Replaces a constant name of a sequence with its OID, and records the use and the need.
+    /// The call itself checks a name that is computed.
+    pub(super) fn resolve_sequence(&mut self, name: &mut Raw, function: BlockingFn) -> Result<()> {
+        if let Raw::Const(Datum::Oid(oid)) = name
+            && self.snapshot.sequence_by_id((*oid).into()).is_some()
+        {
+            // Values for a constant OID are reserved before the call can check.
+            self.needs.insert(Need::relation((*oid).into(), function.sequence_privileges()));
+        }
         let Raw::Cast { expr, .. } = name else { return Ok(()) };
         let Raw::Const(Datum::Text(text)) = &**expr else { return Ok(()) };
         let last = split_relation_name(text).pop().unwrap_or_default();
@@ -29,6 +38,8 @@ impl Analyzer<'_> {
             && self.snapshot.sequence_by_id(oid.into()).is_some()
         {
             self.uses.insert(TableUse { table: oid.into(), writes: false });
+            let need = Need::relation(oid.into(), function.sequence_privileges());
+            self.needs.extend((!self.in_identity).then_some(need));
         }
         *name = Raw::Const(oid);
         Ok(())

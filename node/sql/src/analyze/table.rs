@@ -76,6 +76,7 @@ pub(crate) fn new_table(
     let (key, key_name) = primary_key(create, &mut columns, &name.name)?;
     let desc = TableDesc {
         id: NewTable::OWN_ID,
+        acl: Default::default(),
         elements: Elements::default(),
         database: name.database,
         name: name.name,

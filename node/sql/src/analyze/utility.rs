@@ -54,9 +54,10 @@ impl Analyzer<'_> {
                 CancelIds::Query(query) => self.query_params(query, &[SqlType::Int8]),
             },
             Statement::ConfigureZone(configure) => self.zone_params(&configure.action),
-            // Settings are parsed from text. An unsupported statement fails when it runs.
+            // Settings and passwords are parsed from text. An unsupported statement fails when it runs.
             Statement::SetVariable { value: SetValue::Values(_), .. }
             | Statement::SetClusterSetting { .. }
+            | Statement::Access(_)
             | Statement::Unsupported(_) => {
                 for ty in &mut self.params {
                     ty.get_or_insert(SqlType::Text);

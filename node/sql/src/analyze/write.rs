@@ -11,7 +11,8 @@ use super::index::{apply_hint, parse_stored};
 use super::raw::{Raw, Typed, lower};
 use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope, table_scope};
-use crate::catalog::{ColumnDesc, IdentityKind, TableDesc};
+use crate::catalog::acl::{DELETE, INSERT, Mask, SELECT, TRUNCATE, UPDATE};
+use crate::catalog::{ColumnDesc, IdentityKind, Need, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{
     Column, ColumnDefault, Conflict, DeletePlan, InsertPlan, Join, JoinKind, Plan, QueryPlan,
@@ -64,12 +65,14 @@ impl Analyzer<'_> {
     fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
         self.default_sequences.clone_from(&column.sequences);
+        self.in_identity = column.identity.is_some();
         let typed = self.expr(
             &mut Scope::default(),
             &parse_stored(text)?,
             Clause::Plain("DEFAULT expressions"),
         );
         self.default_sequences.clear();
+        self.in_identity = false;
         Ok(Some(self.assign(typed?, column)?))
     }
 
@@ -123,6 +126,11 @@ impl Analyzer<'_> {
             defaults.push(if source.is_some() { None } else { self.column_default(column)? });
         }
         let conflict = self.conflict(insert, &table, &database)?;
+        let updates = matches!(conflict, Conflict::Upsert { .. } | Conflict::DoUpdate { .. });
+        let reads = updates || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some());
+        let needed = [(INSERT, true), (UPDATE, updates), (SELECT, reads)];
+        let needed = needed.into_iter().filter(|(_, is_needed)| *is_needed);
+        self.needs.extend(needed.map(|(privilege, _)| Need::relation(table.id, privilege)));
         let updated: Vec<usize> = match &conflict {
             Conflict::Fail | Conflict::DoNothing => Vec::new(),
             Conflict::Upsert { .. } => (0..table.columns.len())
@@ -139,6 +147,7 @@ impl Analyzer<'_> {
             let mut scope = table_scope(&table, &database);
             rename_scope(&mut scope, insert.alias.as_ref());
             let (exprs, columns) = self.returning(&mut scope, &insert.returning)?;
+            self.need_write(&table, INSERT, &scope);
             (Some(exprs), Some(columns))
         };
         // Last, because ON CONFLICT and RETURNING may add subqueries.
@@ -306,9 +315,6 @@ impl Analyzer<'_> {
         if let Some(alias) = &target.alias {
             rename_scope(&mut scope, Some(&alias.name));
         }
-        for column in &mut scope.columns {
-            column.used = true;
-        }
         if extra.is_empty() {
             return Ok((table, plan, scope));
         }
@@ -367,6 +373,7 @@ impl Analyzer<'_> {
         let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
         let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
+        self.need_write(&table, UPDATE, &scope);
         mark_all_columns_used(&mut plan, &scope);
         optimize_from(&mut plan)?;
         if scoped {
@@ -387,6 +394,7 @@ impl Analyzer<'_> {
         let mut plan =
             self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
         let (returning, columns) = self.write_returning(&mut scope, &delete.returning)?;
+        self.need_write(&table, if delete.truncates { TRUNCATE } else { DELETE }, &scope);
         mark_all_columns_used(&mut plan, &scope);
         optimize_from(&mut plan)?;
         if scoped {
@@ -399,6 +407,15 @@ impl Analyzer<'_> {
         )?;
         let plan = DeletePlan { table, rules, query, returning };
         Ok((StatementPlan::Delete(Box::new(plan)), columns))
+    }
+
+    /// Records the need for a write to `table`, whose columns come first in `scope`. A statement
+    /// that refers to one of them also needs SELECT.
+    fn need_write(&mut self, table: &TableDesc, privilege: Mask, scope: &Scope) {
+        self.needs.insert(Need::relation(table.id, privilege));
+        if scope.columns.iter().take(table.columns.len()).any(|column| column.used) {
+            self.needs.insert(Need::relation(table.id, SELECT));
+        }
     }
 
     fn write_returning(

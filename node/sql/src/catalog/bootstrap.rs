@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
 
+use super::acl::DatabaseAccess;
 use super::desc::{DatabaseDesc, DescState};
 use super::version::VersionRecord;
 
@@ -27,6 +28,7 @@ pub fn bootstrap() -> Vec<(Key, Bytes)> {
             id,
             name: name.to_owned(),
             defaults: BTreeMap::new(),
+            access: DatabaseAccess::default(),
             state: DescState::Public,
             modified: 1,
             modified_nanos: 0,

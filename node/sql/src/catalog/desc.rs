@@ -8,7 +8,9 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use prost::Message;
 
 use super::Partitioning;
+use super::acl::{Acl, DatabaseAccess};
 use super::elements::{Elements, Rewrite};
+use super::role::RoleDesc;
 use super::sequence::SequenceDesc;
 
 /// First byte of every stored descriptor.
@@ -37,6 +39,8 @@ pub struct DatabaseDesc {
     pub name: String,
     /// The defaults of session variables, from ALTER DATABASE ... SET.
     pub defaults: BTreeMap<String, String>,
+    /// The owners and privileges.
+    pub access: DatabaseAccess,
     /// The schema change state.
     pub state: DescState,
     /// Catalog version that wrote this descriptor.
@@ -112,6 +116,8 @@ pub struct TableDesc {
     pub primary: IndexDesc,
     /// The secondary indexes, constraints and statistics.
     pub elements: Elements,
+    /// The owner and privileges.
+    pub acl: Acl,
     /// The next free id of an index.
     pub next_index_id: u64,
     /// The index to which the rows are being copied while the table is offline for a new primary
@@ -240,6 +246,9 @@ struct WireDescriptor {
     /// Written from `Version::INDEXES` on.
     #[prost(message, optional, tag = "6")]
     sequence: Option<SequenceDesc>,
+    /// Written from `Version::ACCESS_CONTROL` on.
+    #[prost(message, optional, tag = "7")]
+    role: Option<RoleDesc>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -251,6 +260,9 @@ struct WireDatabase {
     /// Written from `Version::INDEXES` on.
     #[prost(btree_map = "string, string", tag = "3")]
     defaults: BTreeMap<String, String>,
+    /// Written from `Version::ACCESS_CONTROL` on.
+    #[prost(message, optional, tag = "4")]
+    access: Option<DatabaseAccess>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -279,6 +291,9 @@ struct WireTable {
     /// Written from `Version::INDEXES` on.
     #[prost(message, optional, tag = "11")]
     elements: Option<Elements>,
+    /// Written from `Version::ACCESS_CONTROL` on.
+    #[prost(message, optional, tag = "12")]
+    acl: Option<Acl>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -389,6 +404,8 @@ pub enum Descriptor {
     Table(Arc<TableDesc>),
     /// A sequence descriptor.
     Sequence(Arc<SequenceDesc>),
+    /// A role descriptor.
+    Role(Arc<RoleDesc>),
 }
 
 impl Descriptor {
@@ -399,11 +416,15 @@ impl Descriptor {
         if let Some(sequence) = wire.sequence {
             return Ok(Self::Sequence(Arc::new(sequence)));
         }
+        if let Some(role) = wire.role {
+            return Ok(Self::Role(Arc::new(role)));
+        }
         match (wire.database, wire.table) {
             (Some(db), None) => Ok(Self::Database(Arc::new(DatabaseDesc {
                 id: db.id,
                 name: db.name,
                 defaults: db.defaults,
+                access: db.access.unwrap_or_default(),
                 state,
                 modified: wire.modified,
                 modified_nanos: wire.modified_nanos,
@@ -447,6 +468,7 @@ impl Descriptor {
                         partitioning: table.partitioning.unwrap_or_default(),
                     },
                     elements: table.elements.unwrap_or_default(),
+                    acl: table.acl.unwrap_or_default(),
                     next_index_id: table.next_index_id.unwrap_or(table.index_id + 1),
                     rewriting: table.rewriting,
                     state,
@@ -468,8 +490,10 @@ impl DatabaseDesc {
                 id: self.id,
                 name: self.name.clone(),
                 defaults: self.defaults.clone(),
+                access: (self.access != DatabaseAccess::default()).then(|| self.access.clone()),
             }),
             table: None,
+            role: None,
             sequence: None,
             state: state_number(self.state),
             modified: self.modified,
@@ -499,6 +523,7 @@ impl TableDesc {
         });
         encode(&WireDescriptor {
             database: None,
+            role: None,
             sequence: None,
             table: Some(WireTable {
                 id: self.id,
@@ -510,6 +535,7 @@ impl TableDesc {
                 index_id: self.primary.id,
                 next_index_id: Some(self.next_index_id),
                 rewriting: self.rewriting,
+                acl: self.acl.stored(),
                 elements: (self.elements != Elements::default()).then(|| self.elements.clone()),
                 partitioning: (self.primary.partitioning.last_id > 0)
                     .then(|| self.primary.partitioning.clone()),
@@ -525,6 +551,14 @@ impl SequenceDesc {
     /// Encodes the descriptor for storage, which needs `Version::INDEXES`.
     pub(crate) fn encode_descriptor(&self) -> Bytes {
         encode(&WireDescriptor { sequence: Some(self.clone()), ..WireDescriptor::default() })
+    }
+}
+
+impl RoleDesc {
+    /// Encodes the descriptor for storage, which needs `Version::ACCESS_CONTROL`.
+    #[must_use]
+    pub fn encode_descriptor(&self) -> Bytes {
+        encode(&WireDescriptor { role: Some(self.clone()), ..WireDescriptor::default() })
     }
 }
 

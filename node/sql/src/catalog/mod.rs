@@ -1,4 +1,4 @@
-//! The catalog: a node's cache of all database and table descriptors.
+//! The catalog: a node's cache of all descriptors.
 //!
 //! It holds a snapshot of the current catalog version, tracks which older versions running
 //! statements still use, and caches historical versions for AS OF SYSTEM TIME (`history`). Changes
@@ -17,6 +17,7 @@
 //! 4. No statement touches the rows of an offline table. So no row is written to the old index
 //!    after the switch to a new one, and the switch neither loses nor resurrects a row.
 
+pub(crate) mod acl;
 mod bootstrap;
 pub(crate) mod definition;
 mod desc;
@@ -30,6 +31,8 @@ pub(crate) mod partition;
 mod pins;
 mod relation;
 mod retained;
+mod rights;
+pub(crate) mod role;
 mod sequence;
 pub(crate) mod shown;
 mod snapshot;
@@ -39,6 +42,7 @@ mod zone_object;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
+pub use acl::{Acl, DatabaseAccess};
 pub(crate) use bootstrap::ROOT;
 pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
 use bytes::Bytes;
@@ -63,6 +67,8 @@ pub(crate) use relation::{
     undefined_table,
 };
 pub(crate) use retained::Retained;
+pub(crate) use rights::{Identity, NO_ROLE, Need, Object, ObjectInfo, Rights, denied};
+pub use role::RoleDesc;
 pub use sequence::SequenceDesc;
 pub(crate) use sequence::SequenceOwner;
 pub use snapshot::{CatalogData, Snapshot};

@@ -92,6 +92,7 @@ mod tests {
         let partitioning = Partitioning::default();
         let table = TableDesc {
             id: 104,
+            acl: Default::default(),
             database: 100,
             name: "t".to_owned(),
             columns: Vec::new(),

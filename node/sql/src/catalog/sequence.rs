@@ -8,6 +8,8 @@ use crdb_keys::{Key, encoding as prim, layout};
 use crdb_value::SqlType;
 use prost::Message;
 
+use super::acl::Acl;
+
 /// A sequence. Written from `Version::INDEXES` on.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct SequenceDesc {
@@ -46,6 +48,10 @@ pub struct SequenceDesc {
     /// The catalog version that wrote this descriptor. Sessions discard older cached values.
     #[prost(uint64, tag = "14")]
     pub(crate) modified: u64,
+    /// The owner and privileges, unless they are the default. Written from
+    /// `Version::ACCESS_CONTROL` on.
+    #[prost(message, optional, tag = "15")]
+    pub(crate) stored_acl: Option<Acl>,
 }
 
 /// The column that owns a sequence.
@@ -60,6 +66,14 @@ pub(crate) struct SequenceOwner {
 impl SequenceDesc {
     pub(crate) fn oid(&self) -> u32 {
         u32::try_from(self.id).unwrap_or(u32::MAX)
+    }
+
+    pub(crate) fn acl(&self) -> &Acl {
+        self.stored_acl.as_ref().unwrap_or(Acl::OF_ROOT)
+    }
+
+    pub(crate) fn with_acl(self, acl: &Acl) -> Self {
+        Self { stored_acl: acl.stored(), ..self }
     }
 
     pub(crate) fn ty(&self) -> SqlType {

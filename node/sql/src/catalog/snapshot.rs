@@ -14,6 +14,7 @@ use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 use super::elements::ForeignKey;
 use super::lease::CatalogLease;
 use super::pins::{TablePin, TableUse, VersionPins};
+use super::role::Roles;
 use super::{
     ChangedKeys, DatabaseDesc, DescState, Descriptor, Retained, SequenceDesc, TableDesc,
     VersionRecord,
@@ -32,6 +33,7 @@ pub struct CatalogData {
     pub(super) sequences: HashMap<u64, Arc<SequenceDesc>>,
     /// The ids of tables and sequences, by database and name.
     pub(super) names: BTreeMap<(u64, Arc<str>), u64>,
+    pub(crate) roles: Roles,
     /// The zone configurations of databases, tables and built-in zones.
     pub(crate) zones: ZoneConfigs,
     /// The keys that keep their zone configuration until they are collected, oldest first.
@@ -42,13 +44,14 @@ pub struct CatalogData {
     pub(super) links: OnceLock<Arc<TableLinks>>,
 }
 
-/// The reverse mappings of the elements of all tables.
+/// The reverse mappings of databases, and of the elements of all tables.
 #[derive(Debug, Default)]
 pub(super) struct TableLinks {
     /// The tables with a foreign key to each table, sorted.
     children: HashMap<u64, BTreeSet<u64>>,
     /// The table of each index and constraint, by OID.
     owners: HashMap<u32, u64>,
+    databases: HashMap<u64, Arc<DatabaseDesc>>,
 }
 
 impl CatalogData {
@@ -67,6 +70,11 @@ impl CatalogData {
     #[must_use]
     pub fn database(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
         self.databases.get(name).filter(|d| d.state == DescState::Public)
+    }
+
+    /// Finds a database by id, unless it is being dropped.
+    pub(crate) fn database_by_id(&self, id: u64) -> Option<&Arc<DatabaseDesc>> {
+        self.links().databases.get(&id)
     }
 
     /// Finds a database by name, in any state.
@@ -153,6 +161,7 @@ impl CatalogData {
                 }
                 links.owners.extend(table.elements.oids().map(|oid| (oid, table.id)));
             }
+            links.databases.extend(self.databases().map(|it| (it.id, Arc::clone(it))));
             Arc::new(links)
         })
     }
@@ -206,6 +215,7 @@ impl CatalogData {
             sequences: HashMap::new(),
             links: OnceLock::new(),
             names: BTreeMap::new(),
+            roles: Roles::default(),
             zones: ZoneConfigs::default(),
             retained: Vec::new(),
             dropped_databases: BTreeMap::new(),
@@ -252,6 +262,7 @@ impl CatalogData {
                 self.names.insert((sequence.database, sequence.name.as_str().into()), sequence.id);
                 self.sequences.insert(sequence.id, sequence);
             }
+            Descriptor::Role(role) => self.roles.insert(role),
         }
     }
 
@@ -260,7 +271,7 @@ impl CatalogData {
             self.names.remove(&(table.database, table.name.as_str().into()));
         } else if let Some(sequence) = self.sequences.remove(&id) {
             self.names.remove(&(sequence.database, sequence.name.as_str().into()));
-        } else {
+        } else if !self.roles.remove(id) {
             self.databases.retain(|_, database| database.id != id);
         }
     }
@@ -291,6 +302,7 @@ impl CatalogData {
                     id,
                     name,
                     defaults: BTreeMap::new(),
+                    access: Default::default(),
                     state,
                     modified: 0,
                     modified_nanos: 0,

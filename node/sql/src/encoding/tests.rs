@@ -67,6 +67,7 @@ fn table(types: &[SqlType], keys: usize, descending: bool) -> TableDesc {
         sequences: Vec::new(),
     });
     TableDesc {
+        acl: Default::default(),
         id: 104,
         database: 100,
         name: "t".to_owned(),

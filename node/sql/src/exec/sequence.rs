@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
-use crate::catalog::SequenceDesc;
+use crate::catalog::{Need, SequenceDesc};
 use crate::context::SessionInfo;
 use crate::plan::BlockingFn;
 
@@ -32,6 +32,10 @@ fn check_writable(info: &SessionInfo, function: &str) -> Result<()> {
     Err(SqlError::new(SqlState::READ_ONLY_TRANSACTION, message))
 }
 
+fn check_privilege(info: &SessionInfo, function: BlockingFn, sequence: u64) -> Result<()> {
+    info.env.rights.check(&[Need::relation(sequence, function.sequence_privileges())])
+}
+
 fn undefined_error(what: &str) -> SqlError {
     SqlError::new(
         SqlState::OBJECT_NOT_IN_STATE,
@@ -47,10 +51,18 @@ pub(super) async fn call(
 ) -> Result<Datum> {
     let (node, values) = (&info.node, &info.effects.sequences);
     let Some((Datum::Oid(oid), args)) = args.split_first() else {
+        values
+            .last_sequence()
+            .into_iter()
+            .try_for_each(|id| check_privilege(info, function, id))?;
         let last = values.last_sequence().and_then(|sequence| values.current_value(sequence));
         return last.map(Datum::Int).ok_or_else(|| undefined_error("lastval"));
     };
     let sequence = find(info, *oid)?;
+    let is_identity = function == BlockingFn::NextValue && !args.is_empty();
+    if !is_identity {
+        check_privilege(info, function, sequence.id)?;
+    }
     match (function, args) {
         (BlockingFn::NextValue, _) => {
             check_writable(info, "nextval")?;

@@ -8,7 +8,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::ExecCtx;
 use crate::advisory::LockRequest;
-use crate::catalog::CatalogData;
+use crate::catalog::{CatalogData, Need};
 use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
 use crate::kv::Batch;
@@ -42,6 +42,7 @@ pub(super) async fn call(
             None => Ok(Datum::Null),
         },
         (BlockingFn::DatabaseSize, [Datum::Text(name)]) => {
+            env.rights.check(&[Need::connect(database_id(catalog, name)?)])?;
             let mut bytes = 0;
             for table in catalog.tables(database_id(catalog, name)?).cloned().collect::<Vec<_>>() {
                 let spans = index_spans(catalog, table.oid(), SizedPart::All);
@@ -50,7 +51,9 @@ pub(super) async fn call(
             Ok(Datum::Int(bytes))
         }
         (BlockingFn::AdvisoryLock(mode, wait), numbers) => {
-            let key = advisory_key(database_id(catalog, &env.database)?, numbers);
+            let database = database_id(catalog, &env.database)?;
+            env.rights.check(&[Need::connect(database)])?;
+            let key = advisory_key(database, numbers);
             let SessionInfo { node, effects, .. } = ctx.info;
             if mode.shared {
                 node.require_version(Version::INDEXES, "shared advisory locks").await?;

@@ -13,14 +13,19 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::Vars;
-use crate::catalog::CatalogData;
+use crate::catalog::role::ROOT_ROLE;
+use crate::catalog::{CatalogData, Identity, NO_ROLE, Rights};
 use crate::limits::Limits;
 
 /// The evaluation environment of one session.
 #[derive(Clone)]
 pub(crate) struct Env {
     pub(crate) node: Arc<NodeEnv>,
+    /// The name of the session's user.
     pub(crate) user: String,
+    pub(crate) identity: Identity,
+    /// The rights of the current user, as of the start of the running statement.
+    pub(crate) rights: Rights,
     pub(crate) database: String,
     pub(crate) session_id: u64,
     pub(crate) vars: Vars,
@@ -32,7 +37,7 @@ pub(crate) struct Env {
     pub(crate) statement_micros: i64,
     pub(crate) txn: TxnVariables,
     /// Generated on first use in each transaction.
-    identity: Arc<OnceLock<TxnIdentity>>,
+    txn_identity: Arc<OnceLock<TxnIdentity>>,
     /// The pending `set_config` calls, which the session applies when the statement ends.
     pub(crate) changes: Arc<Mutex<Vec<VarChange>>>,
 }
@@ -79,11 +84,13 @@ impl TxnVariables {
 }
 
 impl Env {
-    /// Creates the environment of a new session.
+    /// Creates the environment of the node itself, which a session then gives its own identity.
     pub(crate) fn new(node: Arc<NodeEnv>, user: String, session_id: u64, vars: Vars) -> Self {
         Self {
             node,
             user,
+            identity: Identity::Role(ROOT_ROLE),
+            rights: Rights::of_node(),
             database: String::new(),
             session_id,
             vars,
@@ -92,9 +99,24 @@ impl Env {
             catalog: None,
             statement_micros: 0,
             txn: TxnVariables::none(),
-            identity: Arc::default(),
+            txn_identity: Arc::default(),
             changes: Arc::default(),
         }
+    }
+
+    /// Returns the value of the variable `role`.
+    pub(crate) fn role(&self) -> &str {
+        self.vars.get("role").unwrap_or(NO_ROLE)
+    }
+
+    /// Returns the name of the role whose privileges count.
+    pub(crate) fn current_user(&self) -> &str {
+        Some(self.role()).filter(|role| *role != NO_ROLE).unwrap_or(&self.user)
+    }
+
+    /// Returns the rights of the current user at a catalog version.
+    pub(crate) fn rights_at(&self, catalog: &Arc<CatalogData>) -> Rights {
+        self.identity.at(catalog, &self.user).rights(catalog, self.role())
     }
 
     /// Returns the value of a session variable.
@@ -114,7 +136,7 @@ impl Env {
     }
 
     pub(crate) fn transaction_identity(&self) -> TxnIdentity {
-        *self.identity.get_or_init(|| TxnIdentity {
+        *self.txn_identity.get_or_init(|| TxnIdentity {
             id: self.node.unique_row_id(),
             timestamp: self.txn.read_timestamp.unwrap_or_else(|| self.node.clock.now()),
         })
@@ -122,8 +144,8 @@ impl Env {
 
     /// Clears the identity of the previous transaction.
     pub(crate) fn begin_transaction(&mut self) {
-        if self.identity.get().is_some() {
-            self.identity = Arc::default();
+        if self.txn_identity.get().is_some() {
+            self.txn_identity = Arc::default();
         }
     }
 

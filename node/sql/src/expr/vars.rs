@@ -7,6 +7,7 @@ use crdb_value::civil::SECOND;
 use crdb_value::datetime::{offset_text, parse_zone};
 use crdb_value::{Interval, Result, SqlError, SqlState};
 
+use crate::catalog::NO_ROLE;
 use crate::func::POSTGRES_VERSION;
 
 /// The type of a variable's value.
@@ -95,6 +96,7 @@ const VARIABLES: &[Variable] = &[
     var("max_identifier_length", "128", VarKind::Fixed),
     var("max_index_keys", "32", VarKind::Fixed),
     var("null_ordered_last", "off", VarKind::OneOf(&["off"])),
+    var("role", NO_ROLE, VarKind::Text),
     var("search_path", "\"$user\", public", VarKind::Text),
     var("serial_normalization", "rowid", VarKind::OneOf(&["rowid"])),
     reported("server_encoding", "server_encoding", "UTF8", VarKind::Fixed),
@@ -415,13 +417,17 @@ impl Vars {
     /// Resets all variables, and returns the changes to report.
     pub(crate) fn reset_all(&mut self) -> Vec<(String, String)> {
         self.custom.clear();
-        let changeable = variables().filter(|v| v.kind != VarKind::Fixed && v.name != "database");
+        let is_kept =
+            |v: &Variable| v.kind == VarKind::Fixed || ["database", "role"].contains(&v.name);
+        let changeable = variables().filter(|v| !is_kept(v));
         changeable.filter_map(|v| self.reset(v.name).ok().flatten()).collect()
     }
 
-    /// Returns all built-in variables with their values.
+    /// Returns the built-in variables with their values. As in PostgreSQL, `role` is not listed.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        variables().map(|v| (v.name, self.values.get(v.name).map_or(v.default, String::as_str)))
+        variables()
+            .filter(|v| v.name != "role")
+            .map(|v| (v.name, self.values.get(v.name).map_or(v.default, String::as_str)))
     }
 
     /// Returns the variables that are reported to clients in ParameterStatus messages.

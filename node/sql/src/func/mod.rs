@@ -7,6 +7,7 @@ pub(crate) mod json;
 mod math;
 mod missing;
 pub(crate) mod op;
+mod privilege;
 pub(crate) mod procs;
 mod resolve;
 mod string;

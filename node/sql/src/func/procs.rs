@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use crdb_value::SqlType;
 
 use super::builtin::{Arg, Builtin, Ret};
-use super::{json, math, string, system, time, to_char};
+use super::{json, math, privilege, string, system, time, to_char};
 
 /// The OID of the first I/O function.
 const FIRST_OF_TYPES: u32 = 15_000;
@@ -40,9 +40,17 @@ const IO_FUNCTIONS: [(IoFunction, &str); 4] = [
 
 /// Returns all overloads of all functions.
 fn library() -> impl Iterator<Item = &'static Builtin> {
-    [string::TABLE, math::TABLE, time::TABLE, to_char::TABLE, system::TABLE, json::TABLE]
-        .into_iter()
-        .flatten()
+    [
+        string::TABLE,
+        math::TABLE,
+        time::TABLE,
+        to_char::TABLE,
+        system::TABLE,
+        json::TABLE,
+        privilege::TABLE,
+    ]
+    .into_iter()
+    .flatten()
 }
 
 pub(super) static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>> =

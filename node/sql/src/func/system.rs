@@ -1,7 +1,7 @@
 //! System information, catalog, array and id generation functions.
 
 use crdb_settings::Dialect;
-use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC, ROOT_OID};
+use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::builtin::t::{BOOL, INT, OID, TEXT};
@@ -185,10 +185,10 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("current_schemas", &[BOOL], S::Name, |c, a| Ok(schemas(c, bool_at(a, 0))))
         .returns(Ret::T(S::Array(&S::Name)))
         .stable(),
-    Builtin::new("current_user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
+    Builtin::new("current_user", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
     Builtin::new("session_user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
-    Builtin::new("current_role", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
-    Builtin::new("user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
+    Builtin::new("current_role", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
+    Builtin::new("user", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
     Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).non_strict().volatile(),
@@ -226,10 +226,6 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("format_type", &[OID, INT], S::Text, |_, a| format_type(a)).non_strict(),
-    Builtin::new("pg_get_userbyid", &[OID], S::Name, |_, a| match oid_at(a) {
-        ROOT_OID => text("root"),
-        other => text(format!("unknown (OID={other})")),
-    }),
     Builtin::new("pg_table_is_visible", &[OID], S::Bool, |c, a| {
         Ok(table_is_visible(c, oid_at(a)).map_or(Datum::Null, Datum::Bool))
     })
@@ -280,11 +276,6 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Bool(false))
     })
     .stable(),
-    Builtin::new("has_table_privilege", &[Arg::Any, TEXT], S::Bool, |_, _| Ok(Datum::Bool(true))),
-    Builtin::new("has_schema_privilege", &[Arg::Any, TEXT], S::Bool, |_, _| Ok(Datum::Bool(true))),
-    Builtin::new("has_database_privilege", &[Arg::Any, TEXT], S::Bool, |_, _| {
-        Ok(Datum::Bool(true))
-    }),
     Builtin::new("array_length", &[ARR, INT], S::Int8, |_, a| {
         Ok(match array_at(a, 0) {
             Some(array) if int_at(a, 1) == 1 && !array.items.is_empty() => {

@@ -41,6 +41,7 @@ pub(crate) use write::{
     Reference, TableRules, UpdatePlan, WriteRules,
 };
 
+use crate::catalog::acl::{Mask, SELECT, UPDATE, USAGE};
 use crate::catalog::{TableDesc, VirtualDesc};
 use crate::expr::{AggCall, CmpOp, Expr, SortKey, SrfKind};
 use crate::func::agg::AggKind;
@@ -176,12 +177,26 @@ pub(crate) enum BlockingFn {
         shared: bool,
     },
     AdvisoryUnlockAll,
+    /// `nextval`. A second operand marks the default of an identity column, which needs no
+    /// privilege on its sequence.
     NextValue,
     CurrentValue,
     LastValue,
     SetValue,
     /// The state of a sequence, as an array of `last_value` and, as 0 or 1, `is_called`.
     SequenceState,
+}
+
+impl BlockingFn {
+    /// Returns the privileges on a sequence of which the function needs one.
+    pub(crate) fn sequence_privileges(self) -> Mask {
+        match self {
+            Self::NextValue => USAGE | UPDATE,
+            Self::SetValue => UPDATE,
+            Self::SequenceState => SELECT,
+            _ => USAGE | SELECT,
+        }
+    }
 }
 
 /// The part of a table whose size a function returns.
@@ -221,7 +236,7 @@ impl ApplyItem {
     /// Returns the sequence from which the item draws one value for every row, if it does.
     pub(crate) fn drawn_sequence(&self) -> Option<u32> {
         match (&self.kind, self.operands.as_slice(), &self.when) {
-            (ApplyKind::Call(BlockingFn::NextValue), [Expr::Const(Datum::Oid(oid))], None) => {
+            (ApplyKind::Call(BlockingFn::NextValue), [Expr::Const(Datum::Oid(oid)), ..], None) => {
                 Some(*oid)
             }
             _ => None,

@@ -9,7 +9,7 @@ use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
 
 use super::StatementPlan;
-use crate::catalog::{CatalogData, DescState, TableUse};
+use crate::catalog::{CatalogData, DescState, Need, TableUse};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,11 +57,13 @@ pub(crate) struct CachedPlan {
     pub(crate) tables: PlanTables,
 }
 
-/// The tables that a plan uses.
+/// The tables that a plan uses, and the privileges that it needs.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlanTables {
     /// The uses, sorted.
     pub(crate) uses: Arc<[TableUse]>,
+    /// The needs, which do not depend on the user, because sessions share plans.
+    pub(crate) needs: Vec<Need>,
     /// The newest catalog version that changed one of the tables.
     pub(crate) modified: u64,
     /// For each table that is offline, the catalog version that took it offline.
@@ -74,6 +76,7 @@ impl PlanTables {
     pub(crate) fn new(
         catalog: &CatalogData,
         uses: BTreeSet<TableUse>,
+        needs: BTreeSet<Need>,
         plan: &StatementPlan,
     ) -> Self {
         let target = plan.target().filter(|table| table.state == DescState::Creating);
@@ -83,6 +86,7 @@ impl PlanTables {
             modified: tables().map(|table| table.modified).max().unwrap_or(0),
             offline: offline.map(|table| table.modified).collect(),
             creating: target.map(|table| table.id),
+            needs: needs.into_iter().collect(),
             uses: uses.into_iter().collect(),
         }
     }

@@ -13,7 +13,7 @@ use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
 use crate::activity::CancelFlag;
-use crate::analyze::{add_constraint, add_index, dependent_keys};
+use crate::analyze::{Caller, add_constraint, add_index, dependent_keys};
 use crate::catalog::elements::{IndexState, Validity};
 use crate::catalog::{DescState, TableDesc, TableName, undefined_index, undefined_table};
 use crate::context::SessionInfo;
@@ -24,6 +24,7 @@ use crate::planted::PlantedSqlBug;
 /// A statement that may start a schema change job.
 pub(crate) struct SchemaStatement<'a> {
     pub(crate) info: &'a SessionInfo,
+    pub(crate) statement: &'a ast::Statement,
     pub(crate) text: &'a str,
     /// The id for its job.
     pub(crate) job: i64,
@@ -61,6 +62,8 @@ impl SqlNode {
         let mut new_parents = Vec::new();
         let (((has_job, has_zones), mut notices), version) = self
             .change_catalog(|snapshot, now| {
+                Caller { info: statement.info, statement: statement.statement }
+                    .authorize(snapshot)?;
                 let table = match snapshot
                     .table(name.database, &name.name)
                     .filter(|it| it.state != DescState::Dropping)
@@ -99,7 +102,7 @@ impl SqlNode {
                         statement.job,
                         JobKind::SchemaChange,
                         text,
-                        &statement.info.env.user,
+                        statement.info.env.current_user(),
                         now,
                     );
                     job.claim = Some(Claim { node: self.node_id.get(), token: statement.token });

@@ -11,6 +11,7 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 
+use crate::audit::AuditEvent;
 use crate::catalog::elements::Elements;
 use crate::catalog::{
     Catalog, ChangedKeys, DatabaseDesc, DescState, DroppedSpan, Snapshot, TableDesc,
@@ -92,6 +93,12 @@ impl Change {
     pub(super) fn set_name(&mut self, parent: u64, name: &str, id: Option<u64>) {
         let value = id.map(|id| Bytes::copy_from_slice(&id.to_be_bytes()));
         self.writes.push((layout::namespace_key(parent, name), value));
+    }
+
+    /// Adds the audit event of the change.
+    pub(super) fn record(&mut self, node: &SqlNode, event: &AuditEvent) {
+        let (key, value) = event.row(node);
+        self.writes.push((key, Some(value)));
     }
 
     /// Stores the zone configuration of an object.

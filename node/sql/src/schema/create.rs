@@ -6,15 +6,19 @@
 
 use std::collections::BTreeMap;
 
-use crdb_settings::Version;
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::change::{Change, Decision, mark_table};
 use super::rekey::implicit_notice;
 use super::wait::{CatalogWait, waiting_error};
 use crate::activity::format_id;
+use crate::analyze::Caller;
+use crate::catalog::acl::ObjectKind;
+use crate::catalog::role::{ADMIN_ROLE, ROOT_ROLE, RoleId};
 use crate::catalog::{
-    CatalogData, DatabaseDesc, DescState, NewTable, ROOT, Snapshot, TableDesc, duplicate_relation,
+    Acl, CatalogData, DatabaseAccess, DatabaseDesc, DescState, NewTable, ROOT, Snapshot, TableDesc,
+    duplicate_relation,
 };
 use crate::node::SqlNode;
 
@@ -65,10 +69,38 @@ impl Change {
 }
 
 impl SqlNode {
-    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it.
-    pub(crate) async fn create_database(&self, name: &str, if_not_exists: bool) -> Result<bool> {
+    /// Returns the owner to store for a new object of `role`. The only roles before
+    /// `Version::ACCESS_CONTROL` are the built-in ones, and no owner is stored for root.
+    fn stored_owner(&self, role: RoleId) -> RoleId {
+        let is_storable = self.settings.get(CLUSTER_VERSION) >= Version::ACCESS_CONTROL;
+        if role == ADMIN_ROLE && !is_storable { ROOT_ROLE } else { role }
+    }
+
+    /// Returns the owner and privileges of a new table or sequence.
+    pub(super) fn new_acl(
+        &self,
+        catalog: &CatalogData,
+        database: u64,
+        kind: ObjectKind,
+        creator: RoleId,
+    ) -> Result<Acl> {
+        let dropped =
+            || SqlError::new(SqlState::INVALID_CATALOG_NAME, "the database was dropped meanwhile");
+        let database = catalog.database_by_id(database).ok_or_else(dropped)?;
+        Ok(database.access.new_acl(kind, self.stored_owner(creator)))
+    }
+
+    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it. `owner` authorizes it at a
+    /// catalog version, and returns the owner.
+    pub(crate) async fn create_database(
+        &self,
+        name: &str,
+        if_not_exists: bool,
+        owner: &(dyn Fn(&Snapshot) -> Result<RoleId> + Sync),
+    ) -> Result<bool> {
         let (created, version) = self
             .change_catalog(|snapshot, now| {
+                let owner = self.stored_owner(owner(snapshot)?);
                 if let Some(found) = snapshot.database_in_any_state(name) {
                     return match (found.state, if_not_exists) {
                         (DescState::Public, true) => Ok(Decision::Done(false)),
@@ -84,6 +116,7 @@ impl SqlNode {
                     id: change.take_id(),
                     name: name.to_owned(),
                     defaults: BTreeMap::new(),
+                    access: DatabaseAccess::owned_by(owner),
                     state: DescState::Public,
                     modified: snapshot.version() + 1,
                     modified_nanos: now,
@@ -100,12 +133,14 @@ impl SqlNode {
     /// Edits the defaults of session variables in a database.
     pub(crate) async fn alter_database_defaults(
         &self,
+        caller: Caller<'_>,
         name: &str,
         edit: impl Fn(&mut BTreeMap<String, String>),
     ) -> Result<()> {
         self.require_version(Version::INDEXES, "defaults of a database").await?;
         let ((), version) = self
             .change_catalog(|snapshot, now| {
+                caller.authorize(snapshot)?;
                 let missing = || {
                     SqlError::new(
                         SqlState::INVALID_CATALOG_NAME,
@@ -131,6 +166,7 @@ impl SqlNode {
     /// version.
     pub(crate) async fn create_table(
         &self,
+        caller: Caller<'_>,
         analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
         if_not_exists: bool,
     ) -> Result<Vec<String>> {
@@ -143,6 +179,7 @@ impl SqlNode {
         let placement = if partitioned { Some(self.placement().await?) } else { None };
         let ((notices, creating), version) = self
             .change_catalog(|snapshot, now| {
+                let owner = caller.authorize(snapshot)?.role()?;
                 if snapshot.table(*database, name).is_some_and(|it| it.state == DescState::Dropping)
                 {
                     return Ok(Decision::Wait);
@@ -156,7 +193,12 @@ impl SqlNode {
                         Err(duplicate_relation(name))
                     };
                 }
-                let new = analyze(snapshot)?;
+                let mut new = analyze(snapshot)?;
+                let acl = |kind| self.new_acl(snapshot, new.desc.database, kind, owner);
+                let (table, sequence) = (acl(ObjectKind::Table)?, acl(ObjectKind::Sequence)?);
+                new.desc.acl = table;
+                new.sequences =
+                    new.sequences.into_iter().map(|it| it.with_acl(&sequence)).collect();
                 if new.desc.has_offline_parent(snapshot) {
                     return Ok(Decision::Wait);
                 }

@@ -9,6 +9,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::change::{Change, Decision, mark_table};
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
+use crate::analyze::Caller;
 use crate::catalog::{
     CatalogData, DatabaseDesc, DescState, ROOT, TableDesc, TableName, undefined_table,
 };
@@ -18,12 +19,14 @@ impl SqlNode {
     /// Runs DROP TABLE for several tables at once, and returns the notices.
     pub(crate) async fn drop_tables(
         &self,
+        caller: Caller<'_>,
         names: &[TableName],
         if_exists: bool,
         cascade: bool,
     ) -> Result<Vec<String>> {
         let ((ids, notices), _) = self
             .change_catalog(|snapshot, now| {
+                caller.authorize(snapshot)?;
                 let (mut edits, mut tables) = (TableEdits::new(snapshot, now), BTreeMap::new());
                 for name in names {
                     match snapshot
@@ -64,12 +67,14 @@ impl SqlNode {
     /// Drops a database with its tables. Returns false if IF EXISTS skipped it.
     pub(crate) async fn drop_database(
         &self,
+        caller: Caller<'_>,
         name: &str,
         if_exists: bool,
         restrict: bool,
     ) -> Result<bool> {
         let ((found, _), _) = self
             .change_catalog(|snapshot, now| {
+                caller.authorize(snapshot)?;
                 let Some(database) = snapshot.database(name) else {
                     if if_exists {
                         return Ok(Decision::Done((None, Vec::new())));
@@ -112,9 +117,14 @@ impl SqlNode {
     }
 
     /// Runs TRUNCATE for several tables at once.
-    pub(crate) async fn truncate_tables(&self, names: &[TableName]) -> Result<()> {
+    pub(crate) async fn truncate_tables(
+        &self,
+        caller: Caller<'_>,
+        names: &[TableName],
+    ) -> Result<()> {
         let ((ids, _), _) = self
             .change_catalog(|snapshot, now| {
+                caller.authorize(snapshot)?;
                 let (mut edits, tables) =
                     (TableEdits::new(snapshot, now), truncated_tables(snapshot, names, false)?);
                 if tables

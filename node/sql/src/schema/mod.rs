@@ -16,6 +16,7 @@
 //!
 //! The invariants are those of `catalog`.
 
+mod access;
 mod alter;
 mod auto_zones;
 mod backfill;
@@ -38,6 +39,8 @@ mod wait;
 mod zone_history;
 mod zones;
 
+pub use access::Login;
+pub(crate) use access::{AccessNotice, RoleChange, resolve_role};
 pub(crate) use alter::{ElementName, SchemaStatement};
 pub use conformance::ConformanceReport;
 pub(crate) use ddl::truncated_tables;

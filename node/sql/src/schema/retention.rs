@@ -98,7 +98,7 @@ impl Change {
     fn new_record(&mut self, catalog: &CatalogData, table: &TableDesc) -> Retained {
         let database_name =
             catalog.database_of(table).map(|it| it.name.clone()).unwrap_or_default();
-        let mut table = TableDesc { columns: Vec::new(), ..table.clone() };
+        let mut table = TableDesc { columns: Vec::new(), acl: Default::default(), ..table.clone() };
         table.primary.key.clear();
         table.elements = Elements { indexes: table.elements.indexes, ..Elements::default() };
         let (id, table) = (self.take_id(), Arc::new(table));

@@ -29,6 +29,7 @@ use crate::node::SqlNode;
 fn layout_of(table: &TableDesc) -> TableDesc {
     TableDesc {
         elements: Elements { indexes: table.elements.indexes.clone(), ..Elements::default() },
+        acl: Default::default(),
         ..table.clone()
     }
 }

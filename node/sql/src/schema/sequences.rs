@@ -9,11 +9,11 @@ use super::change::{Change, Decision};
 use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
-use crate::analyze::{apply_options, new_sequence};
+use crate::analyze::{Caller, apply_options, new_sequence};
+use crate::catalog::acl::ObjectKind;
 use crate::catalog::{
     DescState, SequenceDesc, Snapshot, TableName, duplicate_relation, undefined_table,
 };
-use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
 impl Change {
@@ -37,19 +37,15 @@ impl SqlNode {
     /// Runs CREATE SEQUENCE, and returns the notices.
     pub(crate) async fn create_sequence(
         &self,
-        info: &SessionInfo,
+        caller: Caller<'_>,
         name: &TableName,
         create: &ast::CreateSequence,
     ) -> Result<Vec<String>> {
         self.require_version(Version::INDEXES, "sequences").await?;
         let (notices, version) = self
             .change_catalog(|snapshot, _| {
-                if snapshot.databases().all(|it| it.id != name.database) {
-                    return Err(SqlError::new(
-                        SqlState::INVALID_CATALOG_NAME,
-                        "the database was dropped meanwhile",
-                    ));
-                }
+                let owner = caller.authorize(snapshot)?.role()?;
+                let acl = self.new_acl(snapshot, name.database, ObjectKind::Sequence, owner)?;
                 if snapshot.has_relation(name.database, &name.name) {
                     let skipped =
                         vec![format!("relation \"{}\" already exists, skipping", name.name)];
@@ -60,7 +56,7 @@ impl SqlNode {
                     };
                 }
                 let sequence = new_sequence(
-                    info,
+                    caller.info,
                     snapshot,
                     (name.database, &name.name),
                     SqlType::Int8,
@@ -68,7 +64,7 @@ impl SqlNode {
                 )?;
                 let mut change = Change::new(snapshot);
                 let id = change.take_id();
-                change.put_sequence(snapshot, SequenceDesc { id, ..sequence });
+                change.put_sequence(snapshot, SequenceDesc { id, ..sequence }.with_acl(&acl));
                 Ok(Decision::Publish(change, Vec::new()))
             })
             .await?;
@@ -78,7 +74,7 @@ impl SqlNode {
     /// Runs ALTER SEQUENCE.
     pub(crate) async fn alter_sequence(
         &self,
-        info: &SessionInfo,
+        caller: Caller<'_>,
         name: &TableName,
         options: &ast::SequenceOptions,
     ) -> Result<()> {
@@ -88,8 +84,9 @@ impl SqlNode {
         let (last, is_called) = self.sequence_state(&before).await?;
         let (new, version) = self
             .change_catalog(|snapshot, _| {
+                caller.authorize(snapshot)?;
                 let old = find(snapshot, name)?.ok_or_else(|| undefined_table(&name.shown))?;
-                let new = apply_options(info, snapshot, old, options)?;
+                let new = apply_options(caller.info, snapshot, old, options)?;
                 let owner = old.owner.and_then(|it| {
                     snapshot
                         .table_by_id(it.table)?
@@ -133,6 +130,7 @@ impl SqlNode {
     /// Runs DROP SEQUENCE, and returns the notices.
     pub(crate) async fn drop_sequences(
         &self,
+        caller: Caller<'_>,
         names: &[TableName],
         if_exists: bool,
         cascade: bool,
@@ -140,6 +138,7 @@ impl SqlNode {
         self.has_version(Version::INDEXES).await?;
         let (((), notices), version) = self
             .change_catalog(|snapshot, now| {
+                caller.authorize(snapshot)?;
                 let mut edits = TableEdits::new(snapshot, now);
                 for (at, name) in names.iter().enumerate() {
                     let missing = format!("sequence \"{}\" does not exist", name.shown);

@@ -13,6 +13,7 @@ use prost::Message as _;
 
 use super::ZoneAuthor;
 use super::change::{Change, Decision};
+use crate::audit::AuditEvent;
 use crate::catalog::{ZoneName, ZoneObject, zone_error};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
@@ -64,7 +65,7 @@ impl SqlNode {
         author: ZoneAuthor<'_>,
     ) -> Result<bool> {
         let object = name.find(&self.catalog().pin().await?.data())?;
-        self.configure_zone(&object, change, author).await
+        self.configure_zone(&object, change, author, None).await
     }
 
     /// Changes the zone configuration of an object. False if there was nothing to discard.
@@ -73,6 +74,7 @@ impl SqlNode {
         object: &ZoneObject,
         change: &ZoneChange,
         author: ZoneAuthor<'_>,
+        event: Option<&AuditEvent>,
     ) -> Result<bool> {
         let needed = if object.is_subzone() { Version::PLACEMENT } else { Version::ZONE_CONFIGS };
         self.require_version(needed, "zone configurations").await?;
@@ -82,9 +84,10 @@ impl SqlNode {
         let range_max_bytes_min =
             i64::try_from(self.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
-        let path = object.path();
+        let (path, mut is_changed) = (object.path(), false);
         let (known, version) = self
             .change_catalog(|snapshot, now| {
+                is_changed = false;
                 object.check(snapshot)?;
                 let zones = &snapshot.zones;
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
@@ -106,9 +109,12 @@ impl SqlNode {
                 }) {
                     placement.clone()?;
                 }
+                event.into_iter().for_each(|event| change.record(self, event));
+                is_changed = true;
                 Ok(Decision::Publish(change, true))
             })
             .await?;
+        event.into_iter().filter(|_| is_changed).for_each(AuditEvent::log);
         self.announce_zones(version).await;
         Ok(known)
     }

@@ -12,6 +12,9 @@ use crate::plan::Column;
 pub struct SessionArgs {
     /// User name.
     pub user: String,
+    /// Whether the client has proven that it is `user`. If not, a name that is no role's acts as
+    /// root. If so, such a name has no rights.
+    pub authenticated: bool,
     /// Database; empty for `defaultdb`.
     pub database: String,
     /// Address of the client, host:port.

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
+use crdb_proto::peer::SqlSession;
 use crdb_sqlfront::ast;
-use crdb_sqlfront::ast::{CancelIds, CancelKind};
+use crdb_sqlfront::ast::{CancelIds, CancelKind, SystemPrivilege};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::{CancelTarget, node_of};
 use crate::analyze::constant;
+use crate::catalog::Need;
 use crate::context::Params;
 use crate::node::SqlNode;
 
@@ -49,7 +51,12 @@ impl Session {
         let node = Arc::clone(&self.info.node);
         let mut count = 0_u64;
         for target in targets {
-            match cancel_one(&node, what, target).await? {
+            let outcome = match self.check_cancels(target).await {
+                Ok(()) => cancel_one(&node, what, target).await?,
+                Err(missing) if missing.code == SqlState::UNDEFINED_OBJECT => Err(missing),
+                Err(error) => return Err(error),
+            };
+            match outcome {
                 Ok(()) => count += 1,
                 Err(_) if statement.if_exists => {}
                 Err(missing) => return Err(missing),
@@ -60,6 +67,43 @@ impl Session {
             CancelKind::Session => format!("CANCEL SESSIONS {count}"),
         };
         Ok(ExecResult { tag, ..ExecResult::default() })
+    }
+
+    /// Fails unless the target is one of the user's own, or the user may cancel those of others.
+    /// Only an admin may cancel an admin.
+    async fn check_cancels(&self, target: CancelTarget) -> Result<()> {
+        let (node, env) = (&self.info.node, &self.info.env);
+        if env.rights.is_admin() {
+            return Ok(());
+        }
+        let (CancelTarget::Query(id) | CancelTarget::Session(id)) = target;
+        let owner = node_of(id);
+        let sessions = match node.peers().filter(|peers| peers.nodes().contains(&owner)) {
+            Some(peers) if owner != node.node_id => {
+                peers.sessions(owner).await.map_err(|reason| {
+                    SqlError::new(
+                        SqlState::SYSTEM_ERROR,
+                        format!("{owner} does not answer: {reason}"),
+                    )
+                })?
+            }
+            _ => node.sessions(),
+        };
+        let is_id = |bytes: &[u8]| bytes == id.to_be_bytes();
+        let found = sessions.iter().find(|session| match target {
+            CancelTarget::Query(_) => session.statement.as_ref().is_some_and(|it| is_id(&it.id)),
+            CancelTarget::Session(_) => is_id(&session.id),
+        });
+        // An id that is not listed yet could belong to anybody by the time it is cancelled.
+        let Some(SqlSession { user, .. }) = found else { return Err(not_found(target)) };
+        if env.rights.acts_as(user) {
+            return Ok(());
+        }
+        env.rights.check(&[Need::system(SystemPrivilege::CancelQuery)])?;
+        match node.login(user) {
+            Some(login) if !login.is_admin => Ok(()),
+            _ => env.rights.check(&[Need::Admin("cancel the statements and sessions of an admin")]),
+        }
     }
 
     /// Evaluates the ids to cancel as text, skipping NULLs.
@@ -123,11 +167,16 @@ async fn cancel_one(
             })?,
         }
     };
-    if found {
-        return Ok(Ok(()));
-    }
-    Ok(Err(SqlError::new(
+    Ok(if found { Ok(()) } else { Err(not_found(target)) })
+}
+
+fn not_found(target: CancelTarget) -> SqlError {
+    let (noun, shown) = match target {
+        CancelTarget::Query(id) => (noun(CancelKind::Query), crate::activity::format_id(id)),
+        CancelTarget::Session(id) => (noun(CancelKind::Session), crate::activity::format_id(id)),
+    };
+    SqlError::new(
         SqlState::UNDEFINED_OBJECT,
         format!("could not cancel {noun} {shown}: {noun} ID {shown} not found"),
-    )))
+    )
 }

@@ -100,6 +100,7 @@ impl Session {
         };
         let statement = Statement::Copy(Box::new(copy.clone()));
         self.check_usable(&statement)?;
+        self.authorize(&statement).await?;
         let snapshot = self.begin_statement().await?;
         let table = user_table(&self.info, &snapshot, name)?;
         let mut columns: Vec<(String, SqlType)> = Vec::new();

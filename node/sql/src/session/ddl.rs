@@ -9,19 +9,21 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::utility::{tagged, unsupported_statement};
 use super::{CancelFlag, ExecResult, Notice, Session, literal_text};
-use crate::analyze::{apply_partitioning, new_table, table_name, user_table, with_primary_key};
-use crate::catalog::{TableDesc, TableName, undefined_index};
+use crate::analyze::{
+    Caller, apply_partitioning, new_table, table_name, user_table, with_primary_key,
+};
+use crate::catalog::{Identity, Need, Object, Snapshot, TableDesc, TableName, undefined_index};
 use crate::expr::Vars;
-use crate::schema::{ElementName, SchemaStatement};
+use crate::schema::{ElementName, SchemaStatement, resolve_role};
 
 pub(super) fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
     ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
 }
 
-/// The text and the cancel flag of a running statement.
+/// A running statement and its cancel flag.
 #[derive(Clone, Copy)]
 struct Source<'a> {
-    text: &'a str,
+    parsed: &'a Parsed,
     cancel: &'a CancelFlag,
 }
 
@@ -32,21 +34,27 @@ impl Session {
         parsed: &Parsed,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
-        let (node, source) = (Arc::clone(&self.info.node), Source { text: &parsed.text, cancel });
+        let (node, source) = (Arc::clone(&self.info.node), Source { parsed, cancel });
         let started = node.clock.wall_nanos();
         self.begin_statement().await?;
         let (tag, outcome) = match &parsed.statement {
             Statement::CreateDatabase(create) => {
-                ("CREATE DATABASE", self.create_database(create).await)
+                ("CREATE DATABASE", self.create_database(source, create).await)
             }
-            Statement::DropDatabase(drop) => ("DROP DATABASE", self.drop_database(drop).await),
+            Statement::DropDatabase(drop) => {
+                ("DROP DATABASE", self.drop_database(source, drop).await)
+            }
             Statement::SetDatabaseDefault(set) => {
-                ("ALTER DATABASE", self.set_database_default(set).await)
+                ("ALTER DATABASE", self.set_database_default(source, set).await)
             }
             Statement::CreateTable(create) => {
                 let (info, if_not_exists) = (&self.info, create.if_not_exists);
                 let created = node
-                    .create_table(&|catalog| new_table(info, catalog, create), if_not_exists)
+                    .create_table(
+                        self.caller(source),
+                        &|catalog| new_table(info, catalog, create),
+                        if_not_exists,
+                    )
                     .await;
                 return created.map(|notices| with_notices("CREATE TABLE", notices));
             }
@@ -55,6 +63,7 @@ impl Session {
                 (
                     "DROP TABLE",
                     node.drop_tables(
+                        self.caller(source),
                         &names,
                         drop.if_exists,
                         drop.behavior == DropBehavior::Cascade,
@@ -80,12 +89,12 @@ impl Session {
             ),
             Statement::CreateSequence(create) => {
                 let name = self.relation_name(&create.name).await?;
-                ("CREATE SEQUENCE", node.create_sequence(&self.info, &name, create).await)
+                ("CREATE SEQUENCE", node.create_sequence(self.caller(source), &name, create).await)
             }
             Statement::AlterSequence(alter) => {
                 let (name, exists) = self.altered_name(&alter.name, alter.if_exists).await?;
                 let altered = if exists {
-                    node.alter_sequence(&self.info, &name, &alter.options).await
+                    node.alter_sequence(self.caller(source), &name, &alter.options).await
                 } else {
                     Ok(())
                 };
@@ -96,6 +105,7 @@ impl Session {
                 (
                     "DROP SEQUENCE",
                     node.drop_sequences(
+                        self.caller(source),
                         &names,
                         drop.if_exists,
                         drop.behavior == DropBehavior::Cascade,
@@ -113,16 +123,21 @@ impl Session {
         outcome.map(|notices| with_notices(tag, notices))
     }
 
+    fn caller<'a>(&'a self, source: Source<'a>) -> Caller<'a> {
+        Caller { info: &self.info, statement: &source.parsed.statement }
+    }
+
     /// Describes the statement to `schema`, and remembers the job that it may start.
     fn schema_statement<'a>(
         &'a mut self,
-        Source { text, cancel }: Source<'a>,
+        Source { parsed, cancel }: Source<'a>,
     ) -> SchemaStatement<'a> {
         let env = &self.info.node.env;
         let (job, token) = *self.running_job.insert((env.unique_row_id(), env.random_u64()));
         SchemaStatement {
             info: &self.info,
-            text,
+            statement: &parsed.statement,
+            text: &parsed.text,
             job,
             token,
             lock_timeout: self.lock_timeout,
@@ -169,15 +184,40 @@ impl Session {
         Ok(found)
     }
 
-    async fn create_database(&self, create: &ast::CreateDatabase) -> Result<Vec<String>> {
-        let name = &create.name.value;
-        let created = self.info.node.create_database(name, create.if_not_exists).await?;
-        Ok(Vec::from_iter(
-            (!created).then(|| format!("database \"{name}\" already exists, skipping")),
-        ))
+    async fn create_database(
+        &self,
+        source: Source<'_>,
+        create: &ast::CreateDatabase,
+    ) -> Result<Vec<String>> {
+        let (name, env) = (&create.name.value, &self.info.env);
+        // Without authentication any name is accepted, as a user and also as an owner.
+        let is_unknown = |spec: &&ast::RoleSpec| {
+            matches!(spec, ast::RoleSpec::Named(owner) if !self.is_authenticated
+                && env.rights.is_admin()
+                && Identity::new(env.catalog.as_deref(), &owner.value, false) == Identity::Unchecked)
+        };
+        let named = create.owner.as_ref().filter(|spec| !is_unknown(spec));
+        let owner = |snapshot: &Snapshot| {
+            let rights = self.caller(source).authorize(snapshot)?;
+            let Some(spec) = named else { return rights.role() };
+            let owner = resolve_role(env, &snapshot.roles, &rights, spec)?;
+            rights.check(&[Need::Member(owner)]).map(|()| owner)
+        };
+        let created = self.info.node.create_database(name, create.if_not_exists, &owner).await?;
+        Ok(Vec::from_iter(match &create.owner {
+            _ if !created => Some(format!("database \"{name}\" already exists, skipping")),
+            Some(owner) if named.is_none() => {
+                Some(format!("role {owner} does not exist, so the current user owns the database"))
+            }
+            _ => None,
+        }))
     }
 
-    async fn drop_database(&self, drop: &ast::DropDatabase) -> Result<Vec<String>> {
+    async fn drop_database(
+        &self,
+        source: Source<'_>,
+        drop: &ast::DropDatabase,
+    ) -> Result<Vec<String>> {
         let name = &drop.name.value;
         if name == "system" {
             return Err(SqlError::new(
@@ -188,19 +228,28 @@ impl Session {
         let dropped = self
             .info
             .node
-            .drop_database(name, drop.if_exists, drop.behavior == DropBehavior::Restrict)
+            .drop_database(
+                self.caller(source),
+                name,
+                drop.if_exists,
+                drop.behavior == DropBehavior::Restrict,
+            )
             .await?;
         Ok(Vec::from_iter(
             (!dropped).then(|| format!("database \"{name}\" does not exist, skipping")),
         ))
     }
 
-    async fn set_database_default(&self, set: &ast::SetDatabaseDefault) -> Result<Vec<String>> {
+    async fn set_database_default(
+        &self,
+        source: Source<'_>,
+        set: &ast::SetDatabaseDefault,
+    ) -> Result<Vec<String>> {
         let value = match (&set.name, &set.value) {
-            (Some(name), _) if name == "database" => {
+            (Some(name), _) if name == "database" || name == "role" => {
                 return Err(SqlError::new(
                     SqlState("55P02"),
-                    "parameter \"database\" cannot have a default",
+                    format!("parameter \"{name}\" cannot have a default"),
                 ));
             }
             (Some(name), SetValue::Values(values)) => {
@@ -219,7 +268,11 @@ impl Session {
                 (Some(name), None) => drop(defaults.remove(name)),
                 (None, _) => defaults.clear(),
             };
-        self.info.node.alter_database_defaults(&set.database.value, edit).await.map(|()| Vec::new())
+        self.info
+            .node
+            .alter_database_defaults(self.caller(source), &set.database.value, edit)
+            .await
+            .map(|()| Vec::new())
     }
 
     /// Runs the actions of an ALTER TABLE one after the other.
@@ -348,7 +401,8 @@ impl Session {
         if let Some(database) =
             catalog.database(&self.info.env.database).filter(|_| names.is_empty())
         {
-            tables.extend(catalog.tables(database.id).cloned());
+            let owns = |id| self.info.env.rights.allows(Need::Owner(Object::Relation(id)));
+            tables.extend(catalog.tables(database.id).filter(|it| owns(it.id)).cloned());
         }
         for table in tables {
             node.analyze_table(&table, cancel).await?;

@@ -1,13 +1,24 @@
 //! PAUSE, RESUME and CANCEL JOB.
 
-use crdb_sqlfront::ast::{CancelIds, ControlJobs, JobCommand};
+use crdb_sqlfront::ast::{CancelIds, ControlJobs, JobCommand, SystemPrivilege};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
+use crate::catalog::Need;
 use crate::context::Params;
 
 impl Session {
+    /// Fails unless the job is the user's own, or the user may control all.
+    async fn check_controls(&self, id: i64) -> Result<()> {
+        let (rights, need) = (&self.info.env.rights, Need::system(SystemPrivilege::ControlJob));
+        if rights.allows(need) {
+            return Ok(());
+        }
+        let is_own = self.info.node.jobs(Some(id)).await?.iter().all(|it| rights.acts_as(&it.user));
+        if is_own { Ok(()) } else { rights.check(&[need]) }
+    }
+
     /// Applies a command to jobs, and stops at the first failure. NULL ids are skipped.
     pub(super) async fn control_jobs(
         &mut self,
@@ -32,6 +43,7 @@ impl Session {
         let mut count = 0;
         for id in ids {
             if let Datum::Int(id) = id {
+                self.check_controls(id).await?;
                 self.info.node.control_job(id, control.command).await?;
                 count += 1;
             }

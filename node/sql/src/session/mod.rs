@@ -7,6 +7,7 @@
 //!          └─ a plan in an open transaction ──────▶ run_in_transaction ─▶ log, replay
 //! ```
 
+mod access;
 mod api;
 mod as_of;
 mod cancel;
@@ -51,7 +52,7 @@ use txn::{Modes, OpenTxn};
 use crate::activity::{
     CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
 };
-use crate::catalog::{DEFAULT_DATABASE, Snapshot};
+use crate::catalog::{CatalogData, DEFAULT_DATABASE, Identity, Need, Rights, Snapshot};
 use crate::context::SessionInfo;
 use crate::expr::{Env, Vars, backend_pid};
 use crate::func::version_text;
@@ -88,6 +89,10 @@ pub struct Session {
     client_variables: Vec<String>,
     /// The id and claim token of the job that the running statement waits for.
     running_job: Option<(i64, u64)>,
+    client_address: String,
+    is_authenticated: bool,
+    /// The catalog version that the session's rights come from.
+    rights_catalog: Option<Arc<CatalogData>>,
 }
 
 impl Session {
@@ -99,7 +104,7 @@ impl Session {
         vars.set_fixed("crdb_version", version_text(&node.env.build_tag));
         let who = ClientInfo {
             user: args.user.clone(),
-            client_address: args.client_address,
+            client_address: args.client_address.clone(),
             backend_pid: backend_pid(args.session_id),
         };
         let registration = node.activity.register(who, node.clock.wall_nanos());
@@ -108,9 +113,13 @@ impl Session {
             if args.database.is_empty() { DEFAULT_DATABASE.to_owned() } else { args.database };
         vars.set("database", &database)?;
         vars.set("dialect", node.settings.get(DEFAULT_DIALECT).name())?;
+        let catalog = node.catalog().latest();
+        let identity = Identity::new(catalog.as_deref(), &args.user, args.authenticated);
+        let mut env = Env::new(Arc::clone(&node.env), args.user, args.session_id, vars);
+        (env.identity, env.rights) = (identity, Rights::default());
         let mut session = Self {
             info: SessionInfo {
-                env: Env::new(Arc::clone(&node.env), args.user, args.session_id, vars),
+                env,
                 node,
                 memory: registration.memory(),
                 tables: &SYSTEM_TABLES,
@@ -136,17 +145,24 @@ impl Session {
                 .map(|(name, _)| name.to_ascii_lowercase())
                 .collect(),
             running_job: None,
+            client_address: args.client_address,
+            is_authenticated: args.authenticated,
+            rights_catalog: None,
         };
         session.apply_variables()?;
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;
         }
+        catalog.into_iter().for_each(|catalog| session.use_rights(catalog));
+        // The client gets all values with `parameters`.
+        session.pending_parameters.clear();
         // RESET restores the values that the client connected with, which connection pools rely on.
         session.info.env.vars.save_as_reset_values();
         Ok(session)
     }
 
-    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist.
+    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist,
+    /// or with 42501 if the user may not connect to it.
     /// Call it once, before confirming the connection to the client.
     pub async fn check_database(&mut self) -> Result<()> {
         let snapshot = self.refresh_names().await?;
@@ -157,7 +173,10 @@ impl Session {
                 format!("database \"{name}\" does not exist"),
             )
         };
-        for (name, value) in &snapshot.database(name).ok_or_else(missing)?.defaults {
+        let database = snapshot.database(name).ok_or_else(missing)?;
+        self.check_role(&snapshot.data(), self.info.env.role())?;
+        self.info.env.rights.check(&[Need::connect(database.id)])?;
+        for (name, value) in &database.defaults {
             if !self.client_variables.contains(name) {
                 self.set_variable(name, value)?;
             }
@@ -168,9 +187,7 @@ impl Session {
 
     /// Refreshes the catalog that resolves the relation names in `regclass` parameters.
     pub async fn refresh_names(&mut self) -> Result<Arc<Snapshot>> {
-        let snapshot = self.info.node.catalog().pin().await?;
-        self.use_catalog(&snapshot);
-        Ok(snapshot)
+        self.begin_statement_at(None).await
     }
 
     /// Returns the variables to send as ParameterStatus messages when the client connects.
@@ -276,6 +293,11 @@ impl Session {
             self.plan_settings = Arc::new(settings);
         }
         if self.applied != self.info.env.vars {
+            let has_other_role = self.applied.get("role")? != self.info.env.role();
+            match self.rights_catalog.clone().filter(|_| has_other_role) {
+                Some(catalog) => self.use_rights(catalog),
+                None => self.report_superuser(),
+            }
             self.applied.clone_from(&self.info.env.vars);
             // A replay under different variables could give different results.
             if let Some(open) = &mut self.txn {
@@ -287,7 +309,7 @@ impl Session {
     }
 
     /// Pins the current catalog, or the historical one if the open transaction has an AS OF SYSTEM
-    /// TIME.
+    /// TIME. Either way the rights come from the current one.
     async fn begin_statement(&mut self) -> Result<Arc<Snapshot>> {
         self.begin_statement_at(self.txn_as_of()).await
     }
@@ -299,6 +321,12 @@ impl Session {
             Some(as_of) => catalog.at(as_of).await?,
         };
         self.use_catalog(&snapshot);
+        let is_known = |it: &CatalogData| std::ptr::eq(it, &**snapshot);
+        if as_of.is_some() {
+            Box::pin(self.refresh_rights()).await?;
+        } else if !self.rights_catalog.as_deref().is_some_and(is_known) {
+            self.use_rights(snapshot.data());
+        }
         Ok(snapshot)
     }
 

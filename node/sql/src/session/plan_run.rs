@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_kv::Txn;
-use crdb_value::{Datum, Result, Row, SqlError};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::open_result::OpenResult;
 use super::txn::no_transaction;
@@ -73,7 +73,32 @@ impl PlanRun<'_> {
         Ok(PlanResult::Complete(result))
     }
 
+    /// Runs a write. Its errors show the values of a row only to a user who may read the table.
     async fn write(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        plan: &StatementPlan,
+        deferred: Option<&mut DeferredChecks>,
+    ) -> Result<ExecResult> {
+        self.run_write(ctx, plan, deferred).await.map_err(|error| {
+            let rules = match plan {
+                StatementPlan::Insert(insert) => &insert.rules,
+                StatementPlan::Update(update) => &update.rules,
+                StatementPlan::Delete(delete) => &delete.rules,
+                _ => return error,
+            };
+            // A foreign key involves two tables, so its check decides by itself.
+            let shows_row = error.code == SqlState::PROGRAM_LIMIT
+                || error.code.0.starts_with("23") && error.code != SqlState::FOREIGN_KEY_VIOLATION;
+            let name = error.fields().table;
+            let written = [&rules.target].into_iter().chain(&rules.cascades).map(|it| &it.table);
+            let mut meant = written.filter(|it| name.as_ref().is_none_or(|name| *name == it.name));
+            let is_readable = meant.all(|table| self.info.env.rights.may_read(table.id));
+            if shows_row && !is_readable { error.without_detail() } else { error }
+        })
+    }
+
+    async fn run_write(
         &self,
         ctx: &mut ExecCtx<'_>,
         plan: &StatementPlan,

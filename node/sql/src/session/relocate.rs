@@ -57,14 +57,15 @@ impl Session {
             let range = ranges.iter().find(|range| {
                 u64::try_from(number).is_ok_and(|number| range.descriptor.range_id == number)
             });
+            let shown = |key: &[u8]| pretty(self.info.env.rights.visible_key(key));
             let (shown, result) = match (range, from) {
                 (None, _) => (String::new(), format!("r{number} was not found")),
                 (Some(range), None) => {
-                    (pretty(range.start()), transfer_lease(&node, range.start().clone(), to).await?)
+                    (shown(range.start()), transfer_lease(&node, range.start().clone(), to).await?)
                 }
                 (Some(range), Some(from)) => {
                     let result = move_replica(&node, range.start(), (from, to), cancel).await?;
-                    (pretty(range.start()), result)
+                    (shown(range.start()), result)
                 }
             };
             rows.push(vec![Datum::Int(number), Datum::text(shown), Datum::text(result)]);

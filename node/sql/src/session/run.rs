@@ -219,9 +219,22 @@ impl Session {
         open.log_step(step);
     }
 
+    /// Returns the plan to run, after checking the privileges that it needs. Every execution of a
+    /// plan comes through here, whichever session made it.
+    pub(super) async fn plan_of(
+        &mut self,
+        prepared: &Prepared,
+        cancel: &CancelFlag,
+        as_of: Option<AsOf>,
+    ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
+        let (snapshot, plan) = self.current_plan(prepared, cancel, as_of).await?;
+        self.info.env.rights.check(&plan.tables.needs)?;
+        Ok((snapshot, plan))
+    }
+
     /// Pins the current or historical catalog, and plans the statement again if its plan is for
     /// another version.
-    pub(super) async fn plan_of(
+    async fn current_plan(
         &mut self,
         prepared: &Prepared,
         cancel: &CancelFlag,

@@ -9,6 +9,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::{ExecResult, literal_text, version};
+use crate::audit::AuditEvent;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::tables::settings::setting;
@@ -18,12 +19,15 @@ pub(super) async fn set(
     node: &SqlNode,
     name: &str,
     value: Option<&ast::Expr>,
+    event: AuditEvent,
 ) -> Result<ExecResult> {
-    if setting(name)?.kind == Kind::Version {
-        return version::set(node, value).await;
+    let (setting, text) = (setting(name)?, value.map(literal_text).transpose()?);
+    let event =
+        event.with("SettingName", setting.name).with("Value", text.as_deref().unwrap_or("DEFAULT"));
+    if setting.kind == Kind::Version {
+        return version::set(node, value, &event).await;
     }
-    let text = value.map(literal_text).transpose()?;
-    let set = node.set_cluster_setting(name, text.as_deref()).await;
+    let set = node.store_setting(name, text.as_deref(), Some(&event)).await;
     set.map_err(|error| match value {
         Some(value) if error.code == SqlState::INVALID_PARAMETER_VALUE => {
             error.with_position(value.pos().0)
@@ -38,6 +42,15 @@ impl SqlNode {
     /// Sets a cluster setting, or resets it if `value` is `None`. Rejects `version`, which only SET
     /// CLUSTER SETTING may raise.
     pub async fn set_cluster_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
+        self.store_setting(name, value, None).await
+    }
+
+    async fn store_setting(
+        &self,
+        name: &str,
+        value: Option<&str>,
+        event: Option<&AuditEvent>,
+    ) -> Result<()> {
         let setting = setting(name)?;
         if setting.kind == Kind::Version {
             return Err(SqlError::unsupported("changing the cluster version through this API")
@@ -56,7 +69,7 @@ impl SqlNode {
                 batch.put(key, text);
             }
         }
-        sql(self.kv.send(batch, None, None).await)?;
+        self.send_audited(batch, event).await?;
         self.refresh_settings().await?;
         Ok(())
     }

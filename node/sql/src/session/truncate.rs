@@ -9,6 +9,7 @@ use crdb_value::system_names::PUBLIC;
 
 use super::ddl::with_notices;
 use super::{CancelFlag, ExecResult, Session};
+use crate::analyze::Caller;
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, ZoneObject};
 use crate::schema::truncated_tables;
 
@@ -44,6 +45,7 @@ impl Session {
     /// Runs TRUNCATE outside a transaction.
     pub(super) async fn truncate(
         &mut self,
+        statement: &Statement,
         truncate: &ast::Truncate,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
@@ -71,7 +73,8 @@ impl Session {
                 name: it.name.clone(),
                 shown: it.name.clone(),
             };
-            node.truncate_tables(&tables.iter().map(name).collect::<Vec<_>>()).await?;
+            let caller = Caller { info: &self.info, statement };
+            node.truncate_tables(caller, &tables.iter().map(name).collect::<Vec<_>>()).await?;
             node.delete_dropped_rows(started).await;
         }
         for sequence in tables

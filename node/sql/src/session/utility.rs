@@ -6,6 +6,8 @@ use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
+use crate::analyze::undefined_database;
+use crate::catalog::Need;
 use crate::context::Params;
 use crate::expr::VarChange;
 use crate::tables::show::show_rows;
@@ -27,6 +29,7 @@ impl Session {
         if let Some(result) = Box::pin(self.control(statement, cancel)).await? {
             return Ok(result);
         }
+        Box::pin(self.authorize(statement)).await?;
         // A schema change waits for all users of the old catalog, this session's transaction too.
         if let Some(what) = schema_change(statement)
             && let Some(done) = self.before_schema_change(what, statement, cancel).await?
@@ -34,7 +37,12 @@ impl Session {
             return Ok(done);
         }
         match statement {
-            Statement::Truncate(truncate) => Box::pin(self.truncate(truncate, cancel)).await,
+            Statement::Truncate(truncate) => {
+                Box::pin(self.truncate(statement, truncate, cancel)).await
+            }
+            Statement::Access(access) => {
+                Box::pin(self.change_access(parsed, access, params, cancel)).await
+            }
             Statement::SetConstraints(set) => Box::pin(self.set_constraints(set, cancel)).await,
             Statement::ControlJobs(control) => {
                 Box::pin(self.control_jobs(control, params, cancel)).await
@@ -76,7 +84,8 @@ impl Session {
             Statement::SetClusterSetting { name, value, pos } => {
                 let node = std::sync::Arc::clone(&self.info.node);
                 let value = value.as_ref().map(|it| self.bind_setting(it, params)).transpose()?;
-                let set = super::settings::set(&node, name, value.as_ref()).await;
+                let event = self.audit_event("set_cluster_setting", &statement.to_string());
+                let set = super::settings::set(&node, name, value.as_ref(), event).await;
                 set.map_err(|error| error.with_position(pos.0))
             }
             Statement::Cancel(ids) => self.cancel(ids, params, cancel).await,
@@ -179,12 +188,12 @@ impl Session {
         }
         if name == "database" {
             let snapshot = self.info.node.catalog().pin().await?;
-            if snapshot.database(value).is_none() {
-                return Err(SqlError::new(
-                    SqlState::INVALID_CATALOG_NAME,
-                    format!("database \"{value}\" does not exist"),
-                ));
-            }
+            let database = snapshot.database(value).ok_or_else(|| undefined_database(value))?;
+            self.info.env.rights.check(&[Need::connect(database.id)])?;
+        }
+        if name == "role" {
+            let snapshot = self.info.node.catalog().pin().await?;
+            self.check_role(&snapshot.data(), value)?;
         }
         self.set_variable(name, value)
     }
@@ -290,6 +299,7 @@ impl Session {
                     ));
                 }
                 let parameters = self.info.env.vars.reset_all();
+                self.info.env.vars.reset("role")?;
                 self.apply_variables()?;
                 self.info.effects.sequences.discard();
                 self.info.effects.locks.unlock_all().await;
@@ -322,6 +332,7 @@ fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::AlterSequence(_) => "ALTER SEQUENCE",
         Statement::DropSequence(_) => "DROP SEQUENCE",
         Statement::SetDatabaseDefault(_) => "ALTER DATABASE",
+        Statement::Access(access) => access.tag(),
         Statement::SetClusterSetting { .. } => "SET CLUSTER SETTING",
         Statement::AddPrimaryKey(_) => "ALTER TABLE ... ADD PRIMARY KEY",
         Statement::Repartition(_) => "ALTER TABLE ... PARTITION BY",

@@ -18,6 +18,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use prost::Message as _;
 
 use super::{ExecResult, literal_text};
+use crate::audit::AuditEvent;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
@@ -57,7 +58,11 @@ impl StoredVersion {
 }
 
 /// Runs SET CLUSTER SETTING version. RESET, which has no value, is rejected.
-pub(super) async fn set(node: &SqlNode, value: Option<&ast::Expr>) -> Result<ExecResult> {
+pub(super) async fn set(
+    node: &SqlNode,
+    value: Option<&ast::Expr>,
+    event: &AuditEvent,
+) -> Result<ExecResult> {
     let refused = |message: String| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message);
     let Some(value) = value else {
         return Err(refused("the version of the cluster cannot be reset".to_owned()));
@@ -78,7 +83,7 @@ pub(super) async fn set(node: &SqlNode, value: Option<&ast::Expr>) -> Result<Exe
             "Start every node with the newer binary, or decommission those that are gone.",
         ));
     }
-    node.store_version(&stored, wanted).await?;
+    node.store_version(&stored, wanted, Some(event)).await?;
     node.refresh_settings().await?;
     Ok(ExecResult { tag: "SET CLUSTER SETTING".to_owned(), ..ExecResult::default() })
 }
@@ -92,7 +97,7 @@ impl SqlNode {
         }
         let stored = self.stored_version().await?;
         let Some(next) = stored.next() else { return Ok(None) };
-        self.store_version(&stored, next).await?;
+        self.store_version(&stored, next, None).await?;
         Ok(Some(next))
     }
 
@@ -133,11 +138,16 @@ impl SqlNode {
         Ok(StoredVersion { text, active, newest })
     }
 
-    async fn store_version(&self, stored: &StoredVersion, next: Version) -> Result<()> {
+    async fn store_version(
+        &self,
+        stored: &StoredVersion,
+        next: Version,
+        event: Option<&AuditEvent>,
+    ) -> Result<()> {
         let mut batch = Batch::new();
         let key = layout::setting_key("version");
         batch.conditional_put(key, next.to_string().into(), stored.text.clone());
-        sql(self.kv.send(batch, None, None).await).map(drop)
+        self.send_audited(batch, event).await
     }
 }
 

@@ -87,8 +87,13 @@ impl Session {
         };
         let node = Arc::clone(&self.info.node);
         let topology = node.topology().await?;
-        let known =
-            node.configure_zone(&object, &change, ZoneAuthor::User(&self.info.env.user)).await?;
+        let event = self.audit_event("set_zone_config", &configure.to_string());
+        let types = params.values.iter().zip(params.types);
+        let values: Vec<_> =
+            types.map(|(it, ty)| it.to_text(*ty, self.format_settings())).collect();
+        let event = event.with("PlaceholderValues", values.join(", "));
+        let author = ZoneAuthor::User(&self.info.env.user);
+        let known = node.configure_zone(&object, &change, author, Some(&event)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {
             let whole = catalog.zones.effective(&object.nearest_configured(&catalog).path());

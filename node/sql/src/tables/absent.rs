@@ -33,8 +33,6 @@ macro_rules! absent {
 
 pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     PG_CATALOG:
-    // Members of roles.
-    pg_auth_members 1261 { roleid: Oid, member: Oid, grantor: Oid, admin_option: Bool }
     // Settings of roles and databases.
     pg_db_role_setting 2964 { setdatabase: Oid, setrole: Oid, setconfig: TEXTS }
     // Extensions.
@@ -44,10 +42,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_extension 3079 {
         oid: Oid, extname: Name, extowner: Oid, extnamespace: Oid, extrelocatable: Bool,
         extversion: Text, extconfig: OIDS, extcondition: TEXTS
-    }
-    // Default privileges.
-    pg_default_acl 826 {
-        oid: Oid, defaclrole: Oid, defaclnamespace: Oid, defaclobjtype: QChar, defaclacl: TEXTS
     }
     // Dependencies on shared objects.
     pg_shdepend 1214 {

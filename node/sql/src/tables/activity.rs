@@ -5,14 +5,13 @@
 
 use crdb_keys::NodeId;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
-use crdb_sqlfront::ast::Activity;
+use crdb_sqlfront::ast::{Activity, SystemPrivilege};
 use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::virtual_table::text;
 use crate::activity::format_id;
 use crate::context::SessionInfo;
-use crate::node::SqlNode;
 use crate::plan::Column;
 
 /// The prefix of the application names of internal sessions.
@@ -135,7 +134,7 @@ pub(crate) fn columns(what: Activity) -> Vec<Column> {
 
 /// Returns the rows of SHOW. Internal sessions are included only with `all`.
 pub(crate) async fn rows(info: &SessionInfo, what: Activity, local: bool, all: bool) -> Vec<Row> {
-    let listed = sessions(&info.node, local).await;
+    let listed = sessions(info, local).await;
     let theirs = |session: &SqlSession| all || !session.application_name.starts_with(INTERNAL);
     let rows = session_rows(what, &listed, theirs);
     let places: Vec<usize> = show_column_positions(what).collect();
@@ -145,14 +144,16 @@ pub(crate) async fn rows(info: &SessionInfo, what: Activity, local: bool, all: b
 
 /// The rows of a table of `crdb_internal`.
 pub(crate) async fn table_rows(info: &SessionInfo, what: Activity, local: bool) -> Vec<Row> {
-    session_rows(what, &sessions(&info.node, local).await, |_| true)
+    session_rows(what, &sessions(info, local).await, |_| true)
 }
 
 /// A node's sessions, or the error from requesting them.
 type NodeSessions = (NodeId, Result<Vec<SqlSession>, String>);
 
 /// Collects the sessions of this node and, unless `local` is set, of all others, in node order.
-async fn sessions(node: &SqlNode, local: bool) -> Vec<NodeSessions> {
+/// Those of other users need VIEWACTIVITY.
+async fn sessions(info: &SessionInfo, local: bool) -> Vec<NodeSessions> {
+    let (node, rights) = (&info.node, &info.env.rights);
     let mut listed: Vec<NodeSessions> = Vec::new();
     if let Some(peers) = node.peers().filter(|_| !local) {
         let asked =
@@ -161,6 +162,10 @@ async fn sessions(node: &SqlNode, local: bool) -> Vec<NodeSessions> {
     }
     listed.push((node.node_id, Ok(node.sessions())));
     listed.sort_by_key(|(id, _)| *id);
+    if !rights.has_system(SystemPrivilege::ViewActivity) {
+        let sessions = listed.iter_mut().filter_map(|(_, response)| response.as_mut().ok());
+        sessions.for_each(|sessions| sessions.retain(|session| rights.acts_as(&session.user)));
+    }
     listed
 }
 

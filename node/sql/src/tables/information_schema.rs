@@ -5,7 +5,7 @@ use crdb_value::{Datum, Row, SqlType as S};
 
 use super::constraints;
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text, yes_or_no};
-use crate::catalog::{ColumnDesc, SequenceDesc};
+use crate::catalog::{ColumnDesc, Object, SequenceDesc};
 
 const BY_TABLE: Keys = &[("table_name", Key::Name)];
 const BY_CONSTRAINT: Keys = &[("table_name", Key::Name), ("constraint_name", Key::ConstraintName)];
@@ -17,9 +17,14 @@ pub(super) const TABLES: &[VirtualTable] = &[
         oid: 13_001,
         columns: &[("catalog_name", S::Name), ("schema_name", S::Name), ("schema_owner", S::Name)],
         rows: Rows::Computed(|info| {
+            let catalog = info.env.catalog.as_ref();
+            let owner = catalog.and_then(|catalog| {
+                Some(catalog.owner_name(Object::Schema(catalog.database(&info.env.database)?.id)))
+            });
+            let owner = |schema| owner.as_deref().filter(|_| schema == PUBLIC).unwrap_or("root");
             Ok([CRDB_INTERNAL, PG_CATALOG, PUBLIC, INFORMATION_SCHEMA]
                 .into_iter()
-                .map(|s| vec![text(info.env.database.as_str()), text(s), text("root")])
+                .map(|s| vec![text(info.env.database.as_str()), text(s), text(owner(s))])
                 .collect())
         }),
     },

@@ -1,5 +1,6 @@
 //! SHOW JOBS and `crdb_internal.jobs`.
 
+use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::{int, text};
@@ -21,9 +22,11 @@ pub(super) const COLUMNS: [(&str, S); 12] = [
     ("coordinator_id", S::Int8),
 ];
 
-/// Returns the row of one job, or those of all jobs, oldest first.
+/// Returns the row of one job, or those of all that the user may see, oldest first.
 pub(super) async fn rows(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Row>> {
-    Ok(info.node.jobs(id).await?.into_iter().map(row).collect())
+    let (rights, mut jobs) = (&info.env.rights, info.node.jobs(id).await?);
+    jobs.retain(|job| rights.has_system(SystemPrivilege::ViewJob) || rights.acts_as(&job.user));
+    Ok(jobs.into_iter().map(row).collect())
 }
 
 fn row(job: JobInfo) -> Row {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use crdb_settings::Dialect;
 use crdb_value::Datum;
+use crdb_value::system_names::INFORMATION_SCHEMA;
 
 use super::virtual_table::{Key, Listing, VirtualTable};
 use crate::catalog::{CatalogData, DescState, TableDesc};
@@ -89,7 +90,22 @@ impl<'a> Wanted<'a> {
 
 impl<'a> Listing<'a> {
     /// Selects the objects of the current database for which `table` may have rows with `values`.
+    /// As in PostgreSQL, `information_schema` has only those on which the user has a privilege.
     pub(super) fn new(
+        info: &'a SessionInfo,
+        catalog: &'a CatalogData,
+        (table, values): (&VirtualTable, &[KeyValues]),
+        virtuals: impl Iterator<Item = &'static VirtualTable>,
+    ) -> Self {
+        let mut listing = Self::by_keys(info, catalog, (table, values), virtuals);
+        if table.schema == INFORMATION_SCHEMA {
+            listing.tables.retain(|it| info.env.rights.sees(it.id));
+            listing.sequences.retain(|it| info.env.rights.sees(it.id));
+        }
+        listing
+    }
+
+    fn by_keys(
         info: &'a SessionInfo,
         catalog: &'a CatalogData,
         (table, values): (&VirtualTable, &[KeyValues]),

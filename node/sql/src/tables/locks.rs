@@ -5,6 +5,7 @@ use crdb_keys::encoding::next_key;
 use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv;
 use crdb_proto::kv::{Isolation, LockInfo, LockStrength, request, response};
+use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlType as S};
 
@@ -36,7 +37,8 @@ pub(crate) const COLUMNS: [(&str, S); 16] = [
     ("isolation_level", S::Text),
 ];
 
-/// Returns, for each lock, a row for its holder followed by one per waiter.
+/// Returns, for each lock, a row for its holder followed by one per waiter. The locks of a table
+/// that the user may not read need VIEWACTIVITY, and their keys have no values.
 pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
     let catalog = info.env.catalog.as_ref();
     let catalog = catalog.ok_or_else(|| SqlError::internal("locks without a catalog"))?;
@@ -44,8 +46,14 @@ pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
     let ranges = load(&info.node, &all, false).await?;
     let mut out = Vec::new();
     for range in ranges.iter().filter(|range| range.status.is_some()) {
-        for lock in locks_of(&info.node, range).await? {
-            lock_rows(catalog, &lock, &mut out);
+        for mut lock in locks_of(&info.node, range).await? {
+            let (rights, table) = (&info.env.rights, layout::parse_table_key(&lock.key));
+            if rights.has_system(SystemPrivilege::ViewActivity)
+                || table.is_some_and(|(table, ..)| rights.may_read(table))
+            {
+                lock.key.truncate(rights.visible_key(&lock.key).len());
+                lock_rows(catalog, &lock, &mut out);
+            }
         }
     }
     Ok(out)

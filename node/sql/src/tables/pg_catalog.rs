@@ -1,4 +1,4 @@
-//! The `pg_catalog` tables about databases, tables, indexes, roles and settings.
+//! The `pg_catalog` tables about databases, tables, indexes and settings.
 
 use crdb_value::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, DEFAULT_COLLATION, INFORMATION_SCHEMA,
@@ -6,9 +6,12 @@ use crdb_value::system_names::{
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
+use super::grants::acl_column;
 pub(super) use super::virtual_table::oid;
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text};
 use super::{constraints, indexes, relations};
+use crate::catalog::Acl;
+use crate::catalog::role::role_oid;
 use crate::context::SessionInfo;
 
 pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
@@ -30,6 +33,10 @@ const fn listed(
     rows: fn(&Listing<'_>) -> Vec<Row>,
 ) -> VirtualTable {
     VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Listed(keys, rows) }
+}
+
+pub(super) fn owner_oid(acl: &Acl) -> Datum {
+    oid(role_oid(acl.owner()))
 }
 
 pub(super) fn char1(c: &str) -> Datum {
@@ -82,7 +89,16 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("nspowner", S::Oid),
             ("nspacl", S::Array(&S::Text)),
         ],
-        |_| {
+        |info| {
+            let catalog = info.env.catalog.as_ref();
+            let public = catalog.and_then(|it| Some((it, it.database(&info.env.database)?)));
+            let access = |id| match public.filter(|_| id == PUBLIC_OID) {
+                Some((catalog, database)) => {
+                    let acl = &database.access.schema;
+                    [owner_oid(acl), acl_column(&catalog.roles, acl)]
+                }
+                None => [oid(ROOT_OID), Datum::Null],
+            };
             Ok([
                 (PG_CATALOG_OID, PG_CATALOG),
                 (PUBLIC_OID, PUBLIC),
@@ -90,7 +106,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                 (CRDB_INTERNAL_OID, CRDB_INTERNAL),
             ]
             .into_iter()
-            .map(|(id, name)| vec![oid(id), text(name), oid(ROOT_OID), Datum::Null])
+            .map(|(id, name)| [[oid(id), text(name)], access(id)].concat())
             .collect())
         },
     ),
@@ -143,13 +159,14 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("datacl", S::Array(&S::Text)),
         ],
         |info| {
-            let databases = info.env.catalog.iter().flat_map(|c| c.databases());
-            Ok(databases
+            let Some(catalog) = &info.env.catalog else { return Ok(Vec::new()) };
+            Ok(catalog
+                .databases()
                 .map(|d| {
                     vec![
                         oid(u32::try_from(d.id).unwrap_or(u32::MAX)),
                         text(d.name.as_str()),
-                        oid(ROOT_OID),
+                        owner_oid(&d.access.database),
                         int(6),
                         text("en_US.utf8"),
                         text("en_US.utf8"),
@@ -157,7 +174,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                         Datum::Bool(true),
                         int(-1),
                         oid(DEFAULT_TABLESPACE),
-                        Datum::Null,
+                        acl_column(&catalog.roles, &d.access.database),
                     ]
                 })
                 .collect())
@@ -248,29 +265,6 @@ pub(super) const TABLES: &[VirtualTable] = &[
         ],
         &[("tablename", Key::Name)],
         relations::tables,
-    ),
-    table(
-        12_001,
-        "pg_roles",
-        &[
-            ("oid", S::Oid),
-            ("rolname", S::Name),
-            ("rolsuper", S::Bool),
-            ("rolcreaterole", S::Bool),
-            ("rolcreatedb", S::Bool),
-            ("rolcanlogin", S::Bool),
-            ("rolinherit", S::Bool),
-            ("rolreplication", S::Bool),
-            ("rolbypassrls", S::Bool),
-            ("rolconnlimit", S::Int4),
-            ("rolvaliduntil", S::TimestampTz),
-        ],
-        |_| {
-            let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-            let mut row = vec![oid(ROOT_OID), text("root"), yes(), yes(), yes(), yes(), yes()];
-            row.extend([no(), no(), int(-1), Datum::Null]);
-            Ok(vec![row])
-        },
     ),
     table(
         12_002,

@@ -9,7 +9,7 @@ use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Decimal, Json, SqlType as S};
 
 use super::virtual_table::text;
-use crate::catalog::TableDesc;
+use crate::catalog::{Rights, TableDesc};
 use crate::ranges::keys::{Bounds, KeyFormat};
 use crate::ranges::{RangeInfo, keys};
 
@@ -125,8 +125,9 @@ impl TableSpans {
 }
 
 /// The inputs for one row of SHOW RANGES.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy)]
 pub(super) struct RangeRow<'a> {
+    pub(super) rights: &'a Rights,
     pub(super) range: &'a RangeInfo,
     pub(super) object: Option<&'a TableSpans>,
     pub(super) form: KeyFormat,
@@ -149,12 +150,18 @@ impl RangeRow<'_> {
     /// The value of a column.
     pub(super) fn cell(&self, column: Col) -> Datum {
         match column {
-            Col::StartKey => text(keys::start(self.form, self.range.start(), self.bounds())),
-            Col::EndKey => text(keys::end(self.form, self.range.end(), self.bounds())),
-            Col::RawStartKey => bytes(self.range.start()),
-            Col::RawEndKey => bytes(self.range.end()),
-            Col::StartPretty => text(keys::pretty(self.range.start())),
-            Col::EndPretty => text(keys::pretty(self.range.end())),
+            Col::StartKey => text(keys::start(
+                self.form,
+                self.rights.visible_key(self.range.start()),
+                self.bounds(),
+            )),
+            Col::EndKey => {
+                text(keys::end(self.form, self.rights.visible_key(self.range.end()), self.bounds()))
+            }
+            Col::RawStartKey => bytes(self.rights.visible_key(self.range.start())),
+            Col::RawEndKey => bytes(self.rights.visible_key(self.range.end())),
+            Col::StartPretty => text(keys::pretty(self.rights.visible_key(self.range.start()))),
+            Col::EndPretty => text(keys::pretty(self.rights.visible_key(self.range.end()))),
             Col::RangeId => int(self.range.descriptor.range_id),
             Col::RangeSizeMb
             | Col::LeaseHolder

@@ -8,7 +8,8 @@ use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
 use super::range_columns::{Col, RangeRow, TableSpans};
 use crate::analyze::{constant, user_table};
-use crate::catalog::{CatalogData, TableDesc};
+use crate::catalog::acl::SELECT;
+use crate::catalog::{CatalogData, Need, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::encoding::encode_key_datum;
 use crate::plan::Column;
@@ -234,7 +235,13 @@ pub(crate) async fn ranges_rows(
     let columns = request.columns();
     let mut rows = Vec::new();
     let mut line = |range: &RangeInfo, object: Option<&TableSpans>| {
-        let line = RangeRow { range, object, form: request.key_format(), localities: &localities };
+        let line = RangeRow {
+            rights: &info.env.rights,
+            range,
+            object,
+            form: request.key_format(),
+            localities: &localities,
+        };
         let zone = zones.as_ref().map(|zones| zone_config(catalog, zones, range.start()));
         rows.push(columns.iter().map(|column| line.cell(*column)).chain(zone).collect());
     };
@@ -293,7 +300,13 @@ pub(crate) async fn row_range(
     let localities = localities(&info.node).await?;
     let row = |range: &RangeInfo| {
         let form = KeyFormat::Row;
-        let line = RangeRow { range, object: Some(object), form, localities: &localities };
+        let line = RangeRow {
+            rights: &info.env.rights,
+            range,
+            object: Some(object),
+            form,
+            localities: &localities,
+        };
         ROW_COLUMNS.iter().map(|column| line.cell(*column)).collect()
     };
     Ok(ranges.iter().map(row).collect())
@@ -322,8 +335,13 @@ pub(crate) async fn internal_rows(info: &SessionInfo, columns: &[Col]) -> Result
     let ranges = load(&info.node, &all_keys(), with_stats).await?;
     let localities = localities(&info.node).await?;
     let row = |range: &RangeInfo| {
-        let line =
-            RangeRow { range, object: None, form: KeyFormat::Whole, localities: &localities };
+        let line = RangeRow {
+            rights: &info.env.rights,
+            range,
+            object: None,
+            form: KeyFormat::Whole,
+            localities: &localities,
+        };
         columns.iter().map(|column| line.cell(*column)).collect()
     };
     Ok(ranges.iter().map(row).collect())
@@ -338,6 +356,8 @@ pub(crate) async fn range_of_row(
     params: Params<'_>,
 ) -> Result<Vec<Row>> {
     let object = table_of(info, catalog, of)?;
+    // Probing with values would reveal the split keys.
+    info.env.rights.check(&[Need::relation(object.table.id, SELECT)])?;
     let key = &object.table.primary.key;
     if values.len() != key.len() {
         let error = SqlError::syntax(format!(

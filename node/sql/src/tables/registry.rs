@@ -5,8 +5,8 @@ use crdb_value::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
 
 use super::virtual_table::{Listing, Rows, VirtualTable};
 use super::{
-    absent, conformance, crdb_internal, information_schema, pg_catalog, sequences, server, system,
-    types,
+    absent, conformance, crdb_internal, grants, information_schema, pg_catalog, roles, sequences,
+    server, system, types,
 };
 use crate::catalog::{VirtualDesc, undefined_table};
 use crate::context::{FetchedRows, KeyValues, SessionInfo};
@@ -16,6 +16,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
     pg_catalog::TABLES
         .iter()
         .chain(types::TABLES)
+        .chain(roles::TABLES)
+        .chain(grants::TABLES)
         .chain(server::TABLES)
         .chain(sequences::TABLES)
         .chain(absent::OF_PG_CATALOG)

@@ -5,9 +5,12 @@ use crdb_value::system_names::{
 };
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec};
 
+use super::grants::acl_column;
 use super::indexes::{access_method, key_name, key_type};
+use super::pg_catalog::owner_oid;
 use super::virtual_table::{Listing, int, oid, text};
-use crate::catalog::{IdentityKind, TableDesc};
+use crate::catalog::{Acl, IdentityKind, TableDesc};
+use crate::context::SessionInfo;
 
 /// The columns of a sequence that is read as a table.
 const SEQUENCE_COLUMNS: [(&str, S); 3] =
@@ -26,6 +29,8 @@ struct Class<'a> {
     rows: Option<u64>,
     has_indexes: bool,
     has_triggers: bool,
+    /// The list that has the owner, which for an index is its table's.
+    acl: Option<&'a Acl>,
 }
 
 impl<'a> Class<'a> {
@@ -34,14 +39,15 @@ impl<'a> Class<'a> {
     }
 
     #[expect(clippy::cast_precision_loss, reason = "reltuples is an estimate")]
-    fn row(self) -> Row {
+    fn row(self, listing: &Listing<'_>) -> Row {
+        let privileges = self.acl.filter(|_| self.kind != "i");
         let no = || Datum::Bool(false);
         vec![
             oid(self.oid),
             text(self.name),
             oid(self.namespace),
             oid(0),
-            oid(ROOT_OID),
+            self.acl.map_or(oid(ROOT_OID), owner_oid),
             oid(self.access_method),
             oid(0),
             Datum::Null,
@@ -64,7 +70,7 @@ impl<'a> Class<'a> {
             oid(0),
             oid(0),
             no(),
-            Datum::Null,
+            privileges.map_or(Datum::Null, |acl| acl_column(&listing.catalog.roles, acl)),
         ]
     }
 }
@@ -76,6 +82,12 @@ fn has_triggers(listing: &Listing<'_>, table: &TableDesc) -> bool {
         || listing.catalog.foreign_keys_to(table.id).next().is_some()
 }
 
+/// Returns the number of rows in a table's statistics, if the user may read the table.
+pub(super) fn estimated_rows(info: &SessionInfo, table: &TableDesc) -> Option<u64> {
+    let statistics = table.elements.statistics.as_ref();
+    statistics.filter(|_| info.env.rights.may_read(table.id)).map(|it| it.rows)
+}
+
 pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
     let mut rows = Vec::new();
     let (access_method, _) = access_method(listing.dialect());
@@ -83,25 +95,27 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
         let indexes: Vec<_> = table.shown_indexes(listing.dialect()).collect();
         let class = Class {
             checks: table.elements.checks.len(),
-            rows: table.elements.statistics.as_ref().map(|it| it.rows),
+            rows: estimated_rows(listing.info, table),
+            acl: Some(&table.acl),
             has_indexes: !indexes.is_empty(),
             has_triggers: has_triggers(listing, table),
             ..Class::new(table.oid(), &table.name, "r", table.columns.len())
         };
-        rows.push(class.row());
+        rows.push(class.row(listing));
         rows.extend(indexes.iter().map(|index| {
             let columns = index.key.len() + index.stored.len();
-            Class { access_method, ..Class::new(index.oid, &index.name, "i", columns) }.row()
+            let class = Class::new(index.oid, &index.name, "i", columns);
+            Class { access_method, acl: Some(&table.acl), ..class }.row(listing)
         }));
     }
     for sequence in &listing.sequences {
         let class = Class::new(sequence.oid(), &sequence.name, "S", SEQUENCE_COLUMNS.len());
-        rows.push(Class { rows: Some(1), ..class }.row());
+        rows.push(Class { rows: Some(1), acl: Some(sequence.acl()), ..class }.row(listing));
     }
     for table in &listing.virtuals {
         let namespace = schema_oid(table.schema).unwrap_or(INFORMATION_SCHEMA_OID);
         let class = Class::new(table.oid, table.name, "v", table.columns.len());
-        rows.push(Class { namespace, ..class }.row());
+        rows.push(Class { namespace, ..class }.row(listing));
     }
     rows
 }
@@ -209,7 +223,7 @@ pub(super) fn tables(listing: &Listing<'_>) -> Vec<Row> {
         vec![
             text(PUBLIC),
             text(table.name.as_str()),
-            text("root"),
+            text(listing.catalog.roles.name(table.acl.owner())),
             Datum::Null,
             Datum::Bool(table.shown_indexes(listing.dialect()).next().is_some()),
             Datum::Bool(false),

@@ -6,6 +6,8 @@ use futures::FutureExt as _;
 use futures::future::try_join_all;
 
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, int, oid, text, yes_or_no};
+use crate::catalog::Need;
+use crate::catalog::acl::{SELECT, USAGE};
 
 /// The OID of `pg_class`.
 const PG_CLASS: u32 = 1259;
@@ -115,11 +117,12 @@ async fn states(listing: &Listing<'_>) -> Result<Vec<Row>> {
             sequences.iter().map(|it| listing.info.node.sequence_state(it)).collect();
         let states = try_join_all(reads).await?;
         for (it, (last, is_called)) in sequences.iter().zip(states) {
-            let mut row =
-                vec![text(PUBLIC), text(it.name.as_str()), text("root"), oid(it.type_oid)];
+            let owner = listing.catalog.roles.name(it.acl().owner());
+            let may_read = listing.info.env.rights.allows(Need::relation(it.id, SELECT | USAGE));
+            let mut row = vec![text(PUBLIC), text(it.name.as_str()), text(owner), oid(it.type_oid)];
             row.extend([it.start, it.min, it.max, it.increment].map(Datum::Int));
             row.extend([Datum::Bool(it.cycle), Datum::Int(it.cache)]);
-            row.push(if is_called { Datum::Int(last) } else { Datum::Null });
+            row.push(if is_called && may_read { Datum::Int(last) } else { Datum::Null });
             rows.push(row);
         }
     }

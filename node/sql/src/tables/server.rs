@@ -1,4 +1,4 @@
-//! The `pg_catalog` tables that PostgreSQL's tools query about users, sessions, locks and
+//! The `pg_catalog` tables that PostgreSQL's tools query about sessions, locks and
 //! tablespaces.
 
 use std::collections::HashMap;
@@ -13,6 +13,7 @@ use super::activity::{SESSIONS, table_rows};
 use super::locks;
 use super::pg_catalog::{DEFAULT_TABLESPACE, oid, table};
 use super::virtual_table::{Rows, VirtualTable, text};
+use crate::catalog::role::role_oid;
 use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[
@@ -34,27 +35,6 @@ pub(super) const TABLES: &[VirtualTable] = &[
                 Datum::Null,
                 Datum::Null,
             ]])
-        },
-    ),
-    table(
-        12_011,
-        "pg_user",
-        &[
-            ("usename", S::Name),
-            ("usesysid", S::Oid),
-            ("usecreatedb", S::Bool),
-            ("usesuper", S::Bool),
-            ("userepl", S::Bool),
-            ("usebypassrls", S::Bool),
-            ("passwd", S::Text),
-            ("valuntil", S::TimestampTz),
-            ("useconfig", S::Array(&S::Text)),
-        ],
-        |_| {
-            let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-            let mut row = vec![text("root"), oid(ROOT_OID), yes(), yes(), no(), no()];
-            row.extend([text("********"), Datum::Null, Datum::Null]);
-            Ok(vec![row])
         },
     ),
     VirtualTable {
@@ -113,17 +93,19 @@ pub(super) const TABLES: &[VirtualTable] = &[
 fn activity(info: &SessionInfo) -> BoxFuture<'_, Result<Vec<Row>>> {
     async move {
         let sessions = table_rows(info, Activity::Sessions, false).await;
-        Ok(sessions.iter().map(|session| activity_row(session)).collect())
+        Ok(sessions.iter().map(|session| activity_row(info, session)).collect())
     }
     .boxed()
 }
 
-fn activity_row(session: &[Datum]) -> Row {
+fn activity_row(info: &SessionInfo, session: &[Datum]) -> Row {
     let of = |name| cell(SESSIONS, session, name);
     let (address, port) = match of("client_address").as_str().and_then(|at| at.rsplit_once(':')) {
         Some((host, port)) => (text(host), port.parse().map_or(Datum::Null, Datum::Int)),
         None => (Datum::Null, Datum::Null),
     };
+    let user = of("user_name");
+    let role = info.env.catalog.as_ref().and_then(|it| it.roles.find(user.as_str()?));
     let running = of("active_queries");
     let is_running = running.as_str().is_some_and(|query| !query.is_empty());
     let state = match (is_running, of("kv_txn").is_null()) {
@@ -135,7 +117,7 @@ fn activity_row(session: &[Datum]) -> Row {
         Datum::Null,
         Datum::Null,
         of("pg_backend_pid"),
-        oid(ROOT_OID),
+        role.map_or(Datum::Null, |it| oid(role_oid(it.id))),
         of("user_name"),
         of("application_name"),
         address,

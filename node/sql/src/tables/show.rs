@@ -5,11 +5,15 @@ use crdb_value::names::quote_ident;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 
+use super::relations::estimated_rows;
 use super::show_create::create_table;
 use super::virtual_table::{int, text};
-use super::{activity, constraints, indexes, jobs, partitions, registry, settings, zones};
-use crate::analyze::{display_name, user_table};
-use crate::catalog::{CatalogData, TableDesc};
+use super::{
+    activity, constraints, grants, indexes, jobs, partitions, registry, roles, settings, zones,
+};
+use crate::analyze::{display_name, show_needs, user_table};
+use crate::catalog::role::ROOT_ROLE;
+use crate::catalog::{CatalogData, Object, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
@@ -95,6 +99,7 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
             ("member_of", S::Array(&S::Text)),
         ]),
         ast::Show::Ranges { of, options, .. } => ranges_columns(of, options)?,
+        ast::Show::Grants(show) => grants::columns(show),
         ast::Show::RangeForRow { .. } => row_columns(),
         ast::Show::ClusterSetting { name, pos } => {
             vec![settings::column(name).map_err(|error| error.with_position(pos.0))?]
@@ -138,6 +143,10 @@ pub(crate) async fn show_rows(
 ) -> Result<Vec<Row>> {
     let catalog = info.env.catalog.clone();
     let catalog = catalog.ok_or_else(|| SqlError::internal("SHOW without a catalog"))?;
+    // A session whose role is gone can still see its variables.
+    if !matches!(show, ast::Show::Variable { .. } | ast::Show::All) {
+        info.env.rights.check(&show_needs(info, &catalog, show))?;
+    }
     match show {
         ast::Show::Ranges { of, options, .. } => ranges_rows(info, &catalog, of, options).await,
         ast::Show::RangeForRow { of, values, pos } => {
@@ -169,7 +178,8 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::Databases => snapshot
             .databases()
             .map(|db| {
-                let owner = if db.name == "system" { "node" } else { "root" };
+                let owner = snapshot.owner_name(Object::Database(db.id));
+                let owner = if db.name == "system" { "node" } else { &owner };
                 vec![
                     text(db.name.as_str()),
                     text(owner),
@@ -182,11 +192,15 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             .collect(),
         ast::Show::Schemas { database } => {
             let name = database.as_ref().map_or(info.env.database.as_str(), |d| &d.value);
-            database_id(snapshot, name)?;
+            let schema = snapshot.object(Object::Schema(database_id(snapshot, name)?));
+            // CockroachDB shows `admin` for the schemas that a cluster begins with.
+            let owner = schema.map(|it| it.acl.owner()).filter(|owner| *owner != ROOT_ROLE);
+            let owner =
+                text(owner.map_or_else(|| "admin".to_owned(), |it| snapshot.roles.name(it)));
             SCHEMAS
                 .iter()
                 .map(|s| {
-                    let owner = if *s == PUBLIC { text("admin") } else { Datum::Null };
+                    let owner = if *s == PUBLIC { owner.clone() } else { Datum::Null };
                     vec![text(*s), owner]
                 })
                 .collect()
@@ -200,6 +214,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::Statistics(table) => statistics(&*user_table(info, snapshot, table)?),
         ast::Show::Sequences => {
             let sequences = snapshot.sequences(database_id(snapshot, &info.env.database)?);
+            let sequences = sequences.filter(|it| info.env.rights.sees(it.id));
             sequences.map(|it| vec![text(PUBLIC), text(it.name.as_str())]).collect()
         }
         ast::Show::CreateTable { table } => {
@@ -225,10 +240,8 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         }
         ast::Show::ClusterSetting { name, .. } => vec![vec![settings::value(info, name)?]],
         ast::Show::ClusterSettings { all } => settings::rows(info, *all),
-        ast::Show::Users => {
-            let empty = || Datum::array(S::Text, Vec::new());
-            vec![vec![text("root"), empty(), Datum::array(S::Text, vec![text("admin")])]]
-        }
+        ast::Show::Users => roles::show_rows(info)?,
+        ast::Show::Grants(show) => grants::rows(info, snapshot, show)?,
         ast::Show::Zone { target } => vec![zones::row(info, snapshot, target)?],
         ast::Show::Zones => zones::rows(snapshot),
         other => return Err(unavailable(other)),
@@ -260,19 +273,19 @@ fn tables(
     let id = database_id(snapshot, database)?;
     if schema != PUBLIC {
         let listed = registry::all().filter(|t| t.schema == schema);
-        return Ok(listed.map(|t| table_row(schema, t.name, "table", None)).collect());
+        return Ok(listed.map(|t| table_row(schema, t.name, "table", Datum::Null, None)).collect());
     }
-    let tables = snapshot
-        .tables(id)
-        .map(|t| (&t.name, "table", t.elements.statistics.as_ref().map(|it| it.rows)));
-    let mut all: Vec<_> =
-        tables.chain(snapshot.sequences(id).map(|it| (&it.name, "sequence", None))).collect();
+    let tables = snapshot.tables(id).map(|t| (&t.name, t.id, "table", estimated_rows(info, t)));
+    let sequences = snapshot.sequences(id).map(|it| (&it.name, it.id, "sequence", None));
+    let mut all: Vec<_> = tables.chain(sequences).filter(|it| info.env.rights.sees(it.1)).collect();
     all.sort();
-    Ok(all.into_iter().map(|(name, kind, rows)| table_row(PUBLIC, name, kind, rows)).collect())
+    let rows = all.into_iter().map(|(name, id, kind, rows)| {
+        table_row(PUBLIC, name, kind, text(snapshot.owner_name(Object::Relation(id))), rows)
+    });
+    Ok(rows.collect())
 }
 
-fn table_row(schema: &str, name: &str, kind: &str, rows: Option<u64>) -> Row {
-    let owner = if schema == PUBLIC { text("root") } else { Datum::Null };
+fn table_row(schema: &str, name: &str, kind: &str, owner: Datum, rows: Option<u64>) -> Row {
     vec![text(schema), text(name), text(kind), owner, rows.map_or(Datum::Null, int), Datum::Null]
 }
 

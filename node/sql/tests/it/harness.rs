@@ -381,6 +381,18 @@ impl Cluster {
         let args = SessionArgs { user: "root".to_owned(), ..SessionArgs::default() };
         Session::new(Arc::clone(&self.nodes[gateway]), args).expect("a session starts")
     }
+
+    /// Starts the session of an authenticated user.
+    pub(crate) fn login(&self, gateway: usize, user: &str, database: &str) -> Session {
+        let args = SessionArgs {
+            user: user.to_owned(),
+            authenticated: true,
+            database: database.to_owned(),
+            client_address: "10.0.0.1:5".to_owned(),
+            ..SessionArgs::default()
+        };
+        Session::new(Arc::clone(&self.nodes[gateway]), args).expect("a session starts")
+    }
 }
 
 pub(crate) fn put(local: &LocalSender, key: Bytes, value: Bytes) {

@@ -4,6 +4,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
+mod access;
 mod bank;
 mod batches;
 mod catalog_cost;
@@ -18,6 +19,7 @@ mod online_changes;
 mod order;
 mod partitions;
 mod prepared;
+mod privilege_table;
 mod ranges;
 mod rekey_race;
 mod results;

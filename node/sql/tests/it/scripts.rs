@@ -20,8 +20,10 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_placement",
     "index_plans",
     "indexes",
+    "privileges",
     "reflection",
     "rewrites",
+    "roles",
     "sequences",
     "show_elements",
 ];
@@ -52,6 +54,14 @@ fn run_on(cluster: &Arc<Cluster>, name: &str) {
             out.push_str(&format!("{statement}\n\n"));
             continue;
         }
+        if let Some(target) = statement.strip_prefix("\\connect ") {
+            let (user, database) = target.split_once(' ').unwrap_or((target, ""));
+            session = cluster.login(0, user, database);
+            let refusal =
+                block_on(session.check_database()).err().map(|it| show(&session, &Err(it)));
+            out.push_str(&format!("{statement}\n{}\n", refusal.unwrap_or_default()));
+            continue;
+        }
         let result = block_on(run(&mut session, statement.trim_end_matches(';')));
         out.push_str(&format!("{statement}\n----\n{}\n", show(&session, &result)));
     }
@@ -71,8 +81,9 @@ scripts! {
     advisory_locks bulk_changes casts catalog catalog_elements checks clients cluster_settings
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
     index_placement index_plans indexes joined_changes joins jsonb lateral multi_region numerics
-    operators ordering partition_keys partition_zones partitions patterns primary_key psql ranking
-    records recursion reflection rewrites row_changes row_sources sequences sets settings
+    operators ordering partition_keys partition_zones partitions patterns primary_key privileges psql
+    ranking records recursion reflection rewrites roles row_changes row_sources sequences sets
+    settings
     show_elements splits sqlstates subqueries system_functions texts time_zones times types upsert
     zone_errors zones
 }

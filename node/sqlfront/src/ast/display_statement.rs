@@ -20,8 +20,10 @@ impl Display for Statement {
             Statement::Delete(delete) => delete.fmt(f),
             Statement::CreateDatabase(create) => {
                 let exists = if create.if_not_exists { "IF NOT EXISTS " } else { "" };
-                write!(f, "CREATE DATABASE {exists}{}", create.name)
+                write!(f, "CREATE DATABASE {exists}{}", create.name)?;
+                create.owner.iter().try_for_each(|owner| write!(f, " OWNER {owner}"))
             }
+            Statement::Access(statement) => statement.fmt(f),
             Statement::DropDatabase(drop) => {
                 let exists = if drop.if_exists { "IF EXISTS " } else { "" };
                 write!(f, "DROP DATABASE {exists}{}{}", drop.name, drop.behavior)

@@ -12,6 +12,7 @@
 //!    balanced, so recursive passes are safe on an ordinary thread stack.
 //! 3. `Display` of an expression is SQL that parses to the same expression.
 
+mod access;
 mod admin;
 mod constraint;
 mod display;
@@ -22,6 +23,7 @@ mod expr;
 mod list;
 mod name;
 mod partition;
+mod privilege;
 mod query;
 mod sequence;
 mod show;
@@ -29,6 +31,7 @@ mod statement;
 mod target;
 mod zone;
 
+pub use access::{AccessStatement, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec};
 pub use admin::{
     AddPrimaryKey, Cancel, CancelIds, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget,
     RangeIds, Relocate, Scatter, SplitAt, UnsplitAt,
@@ -44,6 +47,7 @@ pub use expr::{
 };
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
+pub use privilege::{GrantTarget, Privilege, ShowGrants, ShownGrants, SystemPrivilege};
 pub use query::{
     Assignment, AssignmentTarget, ConflictTarget, Cte, DataStatement, Delete, Distinct, Insert,
     InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,

@@ -3,7 +3,7 @@
 use std::fmt::{self, Display, Formatter};
 
 use super::list::list;
-use super::{Ident, ObjectName, Pos, TableOrIndex, ZoneTarget};
+use super::{Ident, ObjectName, Pos, ShowGrants, TableOrIndex, ZoneTarget};
 
 /// A SHOW statement whose arguments are expressions of type `E`.
 #[derive(Clone, Debug)]
@@ -100,6 +100,8 @@ pub enum ShowStatement<E> {
     Locality,
     /// `SHOW USERS` and `SHOW ROLES`.
     Users,
+    /// `SHOW [SYSTEM] GRANTS`.
+    Grants(ShowGrants),
     /// `SHOW [ALL] [CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
     Activity {
         /// The kind of activity to list.
@@ -183,6 +185,7 @@ impl<E: Display> Display for ShowStatement<E> {
             Self::Sequences => f.write_str("SEQUENCES"),
             Self::Statistics(table) => write!(f, "STATISTICS FOR TABLE {table}"),
             Self::Locality => f.write_str("LOCALITY"),
+            Self::Grants(grants) => grants.fmt(f),
             Self::Users => f.write_str("USERS"),
             Self::Activity { kind, local, all } => {
                 f.write_str(if *all { "ALL " } else { "" })?;

@@ -1,10 +1,11 @@
 //! The `Statement` enum, and the DDL and session statements.
 
 use super::{
-    AddPrimaryKey, AlterSequence, AlterTable, Cancel, CancelIds, ConfigureZone, Copy, CreateIndex,
-    CreateSequence, DataStatement, Delete, DropBehavior, DropIndex, DropSequence, Expr, Ident,
-    Identity, Insert, ObjectName, PartitionBy, Pos, Query, Relocate, Repartition, Scatter,
-    SetConstraints, Show, SplitAt, TableConstraint, TypeName, UnsplitAt, Update,
+    AccessStatement, AddPrimaryKey, AlterSequence, AlterTable, Cancel, CancelIds, ConfigureZone,
+    Copy, CreateIndex, CreateSequence, DataStatement, Delete, DropBehavior, DropIndex,
+    DropSequence, Expr, Ident, Identity, Insert, ObjectName, PartitionBy, Pos, Query, Relocate,
+    Repartition, RoleSpec, Scatter, SetConstraints, Show, SplitAt, TableConstraint, TypeName,
+    UnsplitAt, Update,
 };
 
 /// One statement.
@@ -44,6 +45,8 @@ pub enum Statement {
     DropSequence(DropSequence),
     /// `ALTER DATABASE ... SET` and `RESET`.
     SetDatabaseDefault(SetDatabaseDefault),
+    /// A change of roles, privileges or owners.
+    Access(Box<AccessStatement>),
     /// `PAUSE`, `RESUME` or `CANCEL JOB`.
     ControlJobs(ControlJobs),
     /// `ANALYZE [table, ...]`; without tables, all those of the current database.
@@ -189,6 +192,8 @@ pub struct CreateDatabase {
     pub name: Ident,
     /// `IF NOT EXISTS`.
     pub if_not_exists: bool,
+    /// `OWNER`.
+    pub owner: Option<RoleSpec>,
 }
 
 /// A change of a session variable's default in one database.

@@ -4,7 +4,7 @@
 use sqlparser::tokenizer::TokenWithSpan;
 
 use super::cursor::Cursor;
-use super::{alter_table, partition, prepass, sequence, session, unsupported, zone};
+use super::{alter_table, grant, partition, prepass, role, sequence, session, unsupported, zone};
 use crate::ast::{
     Cancel, CancelIds, CancelKind, ControlJobs, Expr, JobCommand, Pos, Query, RangeIds, Relocate,
     Repartition, Scatter, SplitAt, Statement, UnsplitAt, Unsupported,
@@ -16,7 +16,12 @@ use crate::source::is_word;
 /// Parses an ALTER statement.
 pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let start = cursor.pos();
+    if cursor.eat_words(&["ALTER", "DEFAULT", "PRIVILEGES"]) {
+        return grant::default_privileges(cursor);
+    }
     match cursor.peek_nth_word(1).as_deref() {
+        _ if role::is_role_at(cursor, 1) => role::alter_role(cursor),
+        _ if role::sets_owner(cursor) => role::set_owner(cursor),
         Some("TABLE" | "INDEX") => {
             cursor.next();
             table_or_index(cursor, start)

@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use super::{column, constraint, index, partition, sequence, unsupported};
+use super::{column, constraint, index, partition, role, sequence, unsupported};
 use crate::ast::{CreateDatabase, CreateTable, IndexKind, Maintenance, Statement, TableConstraint};
 use crate::convert::{Result, unsupported_feature};
 use crate::error::ParseError;
@@ -17,6 +17,9 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     if cursor.eat_word("TABLE") {
         return create_table(cursor);
+    }
+    if role::is_role_at(cursor, 0) {
+        return role::create_role(cursor);
     }
     if cursor.eat_word("EXTENSION") {
         cursor.skip_rest();
@@ -160,7 +163,7 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let name = cursor.ident()?;
     let with = cursor.eat_word("WITH");
-    let mut options = 0;
+    let (mut options, mut owner) = (0, None);
     loop {
         let pos = cursor.pos();
         let Some(option) = cursor.peek_word() else { break };
@@ -180,11 +183,14 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
             cursor.expect_word("LIMIT")?;
         }
         cursor.eat_equals();
-        let value = cursor.setting_text()?;
         options += 1;
+        if option == "OWNER" {
+            owner = (!cursor.eat_word("DEFAULT")).then(|| role::role_spec(cursor)).transpose()?;
+            continue;
+        }
+        let value = cursor.setting_text()?;
         // Tools spell out the defaults, so values that change nothing are accepted.
         let acceptable = match option.as_str() {
-            "OWNER" => true,
             "TEMPLATE" => matches!(value.as_str(), "template0" | "template1" | "default"),
             "ENCODING" => matches!(
                 value.to_ascii_uppercase().as_str(),
@@ -201,5 +207,5 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if with && options == 0 {
         return cursor.syntax_here();
     }
-    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists }))
+    Ok(Statement::CreateDatabase(CreateDatabase { name, if_not_exists, owner }))
 }

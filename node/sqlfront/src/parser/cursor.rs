@@ -64,6 +64,14 @@ impl<'a> Cursor<'a> {
         &self.parser.peek_nth_token_ref(offset).token
     }
 
+    /// Whether any remaining token matches.
+    pub(crate) fn has_token(&mut self, matches: impl Fn(&Token) -> bool) -> bool {
+        let tokens = self.take_rest();
+        let found = tokens.iter().any(|it| matches(&it.token));
+        self.replace(tokens);
+        found
+    }
+
     /// Returns the position of the next token.
     pub(crate) fn pos(&self) -> Pos {
         match self.token() {

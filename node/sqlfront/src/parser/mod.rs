@@ -7,11 +7,14 @@ mod constraint;
 mod copy;
 mod create;
 mod cursor;
+mod grant;
 mod index;
 mod insert;
 mod library_error;
 mod partition;
+mod password;
 mod prepass;
+mod role;
 pub(crate) mod scanner;
 mod select_list;
 mod sequence;
@@ -39,7 +42,7 @@ const DEEP_STACK_BYTES: usize = 64 << 20;
 pub struct Parsed {
     /// The statement.
     pub statement: Statement,
-    /// Its source text, without the semicolon and surrounding blanks.
+    /// Its source text, without the semicolon and surrounding blanks. It never has a password.
     pub text: String,
     /// The highest `$n` it uses, 0 for none.
     pub placeholders: u16,
@@ -66,7 +69,10 @@ pub fn parse(sql: &str) -> Result<Vec<Parsed>> {
         return Err(error);
     }
     let source = Source::new(sql);
-    source.statements()?.into_iter().map(|statement| parse_one(&source, statement)).collect()
+    let parsed = source.statements().and_then(|statements| {
+        statements.into_iter().map(|statement| parse_one(&source, statement)).collect()
+    });
+    parsed.map_err(|error| password::without_password(sql, error))
 }
 
 /// Parses one scalar expression, such as a stored default.
@@ -111,6 +117,13 @@ fn parse_one(source: &Source<'_>, statement: StatementTokens) -> Result<Parsed> 
             }
             result => result?,
         };
+        let may_have_password = match &statement {
+            Statement::Access(_) | Statement::Explain(_) | Statement::Unsupported(_) => {
+                password::can_set_password(&text)
+            }
+            _ => false,
+        };
+        let text = if may_have_password { statement.to_string() } else { text };
         Ok(Parsed { statement, text, placeholders: cursor.placeholders() })
     })
 }
@@ -137,6 +150,8 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("COPY") => copy::copy(cursor)?,
         Some("CREATE") => create::create(cursor)?,
         Some("DROP") => drop_object(cursor)?,
+        Some("GRANT" | "REVOKE") => grant::grant(cursor)?,
+        Some("REASSIGN") => role::reassign_owned(cursor)?,
         Some("TRUNCATE") => truncate(cursor)?,
         Some("EXPLAIN") => return explain(cursor),
         Some("SHOW") => show::show(cursor)?,
@@ -212,6 +227,12 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     if cursor.eat_word("SEQUENCE") {
         return sequence::drop_sequence(cursor);
+    }
+    if role::is_role_at(cursor, 0) {
+        return role::drop_role(cursor);
+    }
+    if cursor.eat_word("OWNED") {
+        return role::drop_owned(cursor);
     }
     unsupported::object_command(cursor, "DROP", start)
 }

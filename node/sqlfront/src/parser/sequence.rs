@@ -12,8 +12,8 @@ use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
 
 /// The first words of each unimplemented form of ALTER SEQUENCE.
-const UNSUPPORTED_ACTIONS: [&[&str]; 5] =
-    [&["RENAME"], &["OWNER", "TO"], &["SET", "SCHEMA"], &["SET", "LOGGED"], &["SET", "UNLOGGED"]];
+const UNSUPPORTED_ACTIONS: [&[&str]; 4] =
+    [&["RENAME"], &["SET", "SCHEMA"], &["SET", "LOGGED"], &["SET", "UNLOGGED"]];
 
 /// Parses the rest of a statement after `CREATE SEQUENCE`.
 pub(super) fn create_sequence(cursor: &mut Cursor<'_>) -> Result<Statement> {

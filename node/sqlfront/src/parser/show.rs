@@ -86,6 +86,10 @@ fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
             cursor.next();
             Ok(Show::Users)
         }
+        "GRANTS" => super::grant::show_grants(cursor).map(Show::Grants),
+        "SYSTEM" if cursor.peek_nth_word(1).as_deref() == Some("GRANTS") => {
+            super::grant::show_grants(cursor).map(Show::Grants)
+        }
         "SESSIONS" | "QUERIES" | "STATEMENTS" | "TRANSACTIONS" | "LOCAL" => activity(cursor, false),
         "TYPES" => {
             cursor.next();
@@ -312,7 +316,7 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
 
 /// Parses SHOW of a session variable, and rejects CockroachDB's unimplemented SHOW forms.
 fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
-    const UNIMPLEMENTED: [&str; 13] = [
+    const UNIMPLEMENTED: [&str; 12] = [
         "SURVIVAL",
         "CHANGEFEED",
         "BACKUP",
@@ -320,7 +324,6 @@ fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
         "SCHEDULE",
         "SCHEDULES",
         "HISTOGRAM",
-        "GRANTS",
         "ENUMS",
         "FUNCTIONS",
         "TRACE",

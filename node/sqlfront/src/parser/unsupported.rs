@@ -5,7 +5,7 @@ use crate::ast::{Pos, Statement, Unsupported};
 use crate::convert::Result;
 
 /// The first keywords of unimplemented PostgreSQL and CockroachDB statements, with optional hints.
-const HEADS: [(&str, Option<&str>); 34] = [
+const HEADS: [(&str, Option<&str>); 31] = [
     ("ALTER", None),
     ("BACKUP", None),
     ("CALL", None),
@@ -17,7 +17,6 @@ const HEADS: [(&str, Option<&str>); 34] = [
     ("EXPERIMENTAL", None),
     ("EXPORT", None),
     ("FETCH", None),
-    ("GRANT", None),
     ("IMPORT", None),
     ("INSPECT", None),
     ("LISTEN", None),
@@ -27,10 +26,8 @@ const HEADS: [(&str, Option<&str>); 34] = [
     ("MOVE", None),
     ("NOTIFY", None),
     ("PREPARE", Some("Use the extended protocol of your driver to prepare statements.")),
-    ("REASSIGN", None),
     ("REFRESH", None),
     ("RESTORE", None),
-    ("REVOKE", None),
     ("SCRUB", None),
     ("SECURITY", None),
     ("SPLIT", None),

@@ -19,7 +19,7 @@ use crdb_server::address::Address;
 use crdb_server::store_file::{StoreIdent, StoreMembership};
 use crdb_server::{AllLimits, HttpAddress, Node, NodeConfig, StartMode, StoreDir};
 use crdb_settings::Version;
-use crdb_sql::catalog::{Descriptor, FIRST_USER_ID, TableDesc};
+use crdb_sql::catalog::{DatabaseAccess, DatabaseDesc, Descriptor, FIRST_USER_ID, TableDesc};
 use crdb_storage::{Family, Reader as _, mvcc};
 use crdb_testkit::Timeout;
 use futures::future::join_all;
@@ -31,9 +31,10 @@ use super::rules::Form;
 
 const MAX_OFFSET: Duration = Duration::from_millis(500);
 /// The statements to run, each file with the first version that supports it.
-const FILES: [(Version, &str); 2] = [
+const FILES: [(Version, &str); 3] = [
     (Version::PLACEMENT, include_str!("statements.sql")),
     (Version::INDEXES, include_str!("indexes.sql")),
+    (Version::ACCESS_CONTROL, include_str!("access.sql")),
 ];
 
 /// Returns the forms of the first version, and those that differ in each later one.
@@ -166,6 +167,16 @@ fn stored(engine: &RocksEngine) -> Vec<Form> {
             Descriptor::Table(table) => table,
             Descriptor::Sequence(sequence) => {
                 list(&format!("value of {}", sequence.name), &layout::table_span(sequence.id));
+                continue;
+            }
+            Descriptor::Role(role) => {
+                tables.push(Form::bytes(format!("role {}", role.name), role.encode_descriptor()));
+                continue;
+            }
+            Descriptor::Database(database) if database.access != DatabaseAccess::default() => {
+                let timeless =
+                    DatabaseDesc { modified: 0, modified_nanos: 0, ..(*database).clone() };
+                tables.push(Form::bytes(format!("database {}", database.name), timeless.encode()));
                 continue;
             }
             Descriptor::Database(_) => continue,

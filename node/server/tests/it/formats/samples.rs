@@ -135,8 +135,15 @@ fn records() -> Vec<Form> {
             DescState::Creating => unreachable!("only tables have this state"),
         };
         let (id, defaults) = (104, BTreeMap::new());
-        let database =
-            DatabaseDesc { id, name: "d".into(), defaults, state, modified: 2, modified_nanos: 3 };
+        let database = DatabaseDesc {
+            id,
+            name: "d".into(),
+            defaults,
+            access: Default::default(),
+            state,
+            modified: 2,
+            modified_nanos: 3,
+        };
         Form::bytes(name, database.encode())
     };
     // A lease transfer carries the hashes of the keys that were read, so the hash function is a

@@ -158,6 +158,9 @@ pub(super) fn orphan_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Dat
         (&key.desc.name, &key.child.scan.table.name, &key.parent.scan.table.name);
     let detail = match value.iter().any(Datum::is_null) {
         true => "MATCH FULL does not allow mixing of null and nonnull key values.".to_owned(),
+        false if !ctx.info.env.rights.may_read(key.child.scan.table.id) => {
+            format!("Key is not present in table \"{parent}\".")
+        }
         false => {
             format!("Key {} is not present in table \"{parent}\".", key.child.format(ctx, value))
         }
@@ -177,10 +180,13 @@ fn still_referenced_error(ctx: &ExecCtx<'_>, key: &ForeignKeyPlan, value: &[Datu
         format!(
             "update or delete on table \"{parent}\" violates foreign key constraint \"{name}\" on table \"{child}\""
         ),
-        format!(
-            "Key {} is still referenced from table \"{child}\".",
-            key.parent.format(ctx, value)
-        ),
+        match ctx.info.env.rights.may_read(key.parent.scan.table.id) {
+            true => {
+                let values = key.parent.format(ctx, value);
+                format!("Key {values} is still referenced from table \"{child}\".")
+            }
+            false => format!("Key is still referenced from table \"{child}\"."),
+        },
     )
 }
 

@@ -1,0 +1,370 @@
+//! Access control lists: the owner of an object and the privileges granted on it, by PostgreSQL's
+//! rules.
+//!
+//! Invariant: the grantor of every entry is the owner, or holds the grant option through a chain of
+//! entries that starts at the owner.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use crdb_sqlfront::ast::{GrantAction, Privilege};
+use crdb_value::{Result, SqlError, SqlState};
+use prost::Message;
+
+use super::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
+
+/// A set of object privileges or of system privileges, one bit each. The bits are stored.
+pub(crate) type Mask = u32;
+
+pub(crate) const INSERT: Mask = 1;
+pub(crate) const SELECT: Mask = 1 << 1;
+pub(crate) const UPDATE: Mask = 1 << 2;
+pub(crate) const DELETE: Mask = 1 << 3;
+pub(crate) const TRUNCATE: Mask = 1 << 4;
+pub(crate) const REFERENCES: Mask = 1 << 5;
+const TRIGGER: Mask = 1 << 6;
+pub(crate) const USAGE: Mask = 1 << 7;
+pub(crate) const CREATE: Mask = 1 << 8;
+const TEMPORARY: Mask = 1 << 9;
+pub(crate) const CONNECT: Mask = 1 << 10;
+
+/// Returns the bit of a privilege, and its letter in the text form of an ACL.
+fn encoding(privilege: Privilege) -> (Mask, char) {
+    match privilege {
+        Privilege::Insert => (INSERT, 'a'),
+        Privilege::Select => (SELECT, 'r'),
+        Privilege::Update => (UPDATE, 'w'),
+        Privilege::Delete => (DELETE, 'd'),
+        Privilege::Truncate => (TRUNCATE, 'D'),
+        Privilege::References => (REFERENCES, 'x'),
+        Privilege::Trigger => (TRIGGER, 't'),
+        Privilege::Usage => (USAGE, 'U'),
+        Privilege::Create => (CREATE, 'C'),
+        Privilege::Temporary => (TEMPORARY, 'T'),
+        Privilege::Connect => (CONNECT, 'c'),
+    }
+}
+
+pub(crate) fn mask_of(privilege: Privilege) -> Mask {
+    encoding(privilege).0
+}
+
+/// The kind of an object that has privileges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ObjectKind {
+    Database,
+    Schema,
+    Table,
+    Sequence,
+}
+
+impl ObjectKind {
+    pub(crate) fn noun(self) -> &'static str {
+        match self {
+            Self::Database => "database",
+            Self::Schema => "schema",
+            Self::Table => "table",
+            Self::Sequence => "sequence",
+        }
+    }
+
+    /// Returns the privileges that exist for this kind.
+    pub(crate) fn all(self) -> Mask {
+        match self {
+            Self::Database => CREATE | TEMPORARY | CONNECT,
+            Self::Schema => USAGE | CREATE,
+            Self::Table => INSERT | SELECT | UPDATE | DELETE | TRUNCATE | REFERENCES | TRIGGER,
+            Self::Sequence => SELECT | UPDATE | USAGE,
+        }
+    }
+
+    /// Returns the privileges that every user has on a new object.
+    fn public(self) -> Mask {
+        match self {
+            Self::Database => TEMPORARY | CONNECT,
+            Self::Schema => USAGE,
+            Self::Table | Self::Sequence => 0,
+        }
+    }
+
+    /// Converts the privileges of a GRANT, where none means all.
+    pub(crate) fn mask(self, privileges: &[Privilege]) -> Result<Mask> {
+        if let Some(invalid) = privileges.iter().find(|it| mask_of(**it) & self.all() == 0) {
+            let message = format!("invalid privilege type {invalid} for {}", self.noun());
+            return Err(SqlError::new(SqlState::INVALID_GRANT_OPERATION, message));
+        }
+        Ok(privileges.iter().map(|it| mask_of(*it)).reduce(|a, b| a | b).unwrap_or(self.all()))
+    }
+}
+
+/// Privileges, each with or without the option to grant it.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Held {
+    #[prost(uint32, tag = "1")]
+    pub(crate) privileges: Mask,
+    /// A subset of `privileges`.
+    #[prost(uint32, tag = "2")]
+    pub(crate) grantable: Mask,
+}
+
+impl Held {
+    pub(crate) fn with_option(mask: Mask) -> Self {
+        Self { privileges: mask, grantable: mask }
+    }
+
+    pub(crate) fn union(self, other: Self) -> Self {
+        let privileges = self.privileges | other.privileges;
+        Self { privileges, grantable: self.grantable | other.grantable }
+    }
+
+    /// Returns the privileges after a GRANT or REVOKE of `mask`.
+    pub(crate) fn after(self, action: GrantAction, mask: Mask) -> Self {
+        match action {
+            GrantAction::Grant { with_option } => {
+                self.union(Self { privileges: mask, grantable: if with_option { mask } else { 0 } })
+            }
+            GrantAction::Revoke { only_option, .. } => Self {
+                privileges: if only_option { self.privileges } else { self.privileges & !mask },
+                grantable: self.grantable & !mask,
+            },
+        }
+    }
+
+    /// Lists the object privileges, each with whether it is grantable.
+    pub(crate) fn listed(self) -> impl Iterator<Item = (Privilege, bool)> {
+        let held = Privilege::ALL.iter().filter(move |it| self.privileges & mask_of(**it) != 0);
+        held.map(move |it| (*it, self.grantable & mask_of(*it) != 0))
+    }
+
+    /// Formats the object privileges as in PostgreSQL's `aclitem`, such as `ar*w`.
+    pub(crate) fn letters(self) -> String {
+        let letters = |(privilege, grantable): (Privilege, bool)| {
+            [encoding(privilege).1].into_iter().chain(grantable.then_some('*'))
+        };
+        self.listed().flat_map(letters).collect()
+    }
+}
+
+/// The privileges that one role has granted to another.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct AclEntry {
+    #[prost(uint64, tag = "1")]
+    pub(crate) grantee: RoleId,
+    #[prost(uint64, tag = "2")]
+    pub(crate) grantor: RoleId,
+    #[prost(message, required, tag = "3")]
+    pub(crate) held: Held,
+}
+
+/// The owner and privileges of an object. The default is that of an object which root has created.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Acl {
+    /// Absent for root.
+    #[prost(uint64, optional, tag = "1")]
+    stored_owner: Option<RoleId>,
+    /// Whether `entries` replace the initial privileges of the object's kind.
+    #[prost(bool, tag = "2")]
+    is_explicit: bool,
+    #[prost(message, repeated, tag = "3")]
+    entries: Vec<AclEntry>,
+}
+
+impl Acl {
+    pub(super) const OF_ROOT: &Self =
+        &Self { stored_owner: None, is_explicit: false, entries: Vec::new() };
+
+    pub(crate) fn owned_by(owner: RoleId) -> Self {
+        Self { stored_owner: (owner != ROOT_ROLE).then_some(owner), ..Self::default() }
+    }
+
+    pub(crate) fn owner(&self) -> RoleId {
+        self.stored_owner.unwrap_or(ROOT_ROLE)
+    }
+
+    /// Returns the list for storage, where the default is left out.
+    pub(super) fn stored(&self) -> Option<Self> {
+        (*self != Self::default()).then(|| self.clone())
+    }
+
+    /// Returns the entries, unless nothing was ever granted or revoked.
+    pub(crate) fn explicit_entries(&self) -> Option<&[AclEntry]> {
+        self.is_explicit.then_some(&self.entries)
+    }
+
+    fn initial_entries(&self, kind: ObjectKind) -> impl Iterator<Item = AclEntry> + use<> {
+        let grantor = self.owner();
+        let entries = [(PUBLIC_ROLE, kind.public()), (grantor, kind.all())].into_iter();
+        entries.filter(|(_, mask)| *mask != 0).map(move |(grantee, privileges)| AclEntry {
+            grantee,
+            grantor,
+            held: Held { privileges, grantable: 0 },
+        })
+    }
+
+    pub(crate) fn entries(&self, kind: ObjectKind) -> Cow<'_, [AclEntry]> {
+        self.explicit_entries().map_or_else(|| self.initial_entries(kind).collect(), Cow::from)
+    }
+
+    /// Returns the privileges of the roles for which `is_own` holds. The owner can always grant.
+    pub(crate) fn held(&self, kind: ObjectKind, is_own: impl Fn(RoleId) -> bool) -> Held {
+        let initial = self.initial_entries(kind).filter(|_| !self.is_explicit);
+        let entries = initial.chain(self.entries.iter().copied()).filter(|it| is_own(it.grantee));
+        let held = entries.fold(Held::default(), |held, entry| held.union(entry.held));
+        Held { grantable: if is_own(self.owner()) { kind.all() } else { held.grantable }, ..held }
+    }
+
+    /// Applies a GRANT or REVOKE by `grantor`, who must have the grant option for `mask`. Fails if
+    /// a REVOKE without CASCADE would leave privileges whose grantor has lost that option.
+    pub(crate) fn apply(
+        &mut self,
+        kind: ObjectKind,
+        (grantor, grantee): (RoleId, RoleId),
+        action: GrantAction,
+        mask: Mask,
+    ) -> Result<()> {
+        let mut entries = self.entries(kind).into_owned();
+        match entries.iter_mut().find(|it| (it.grantor, it.grantee) == (grantor, grantee)) {
+            Some(entry) => entry.held = entry.held.after(action, mask),
+            None => entries.push(AclEntry {
+                grantee,
+                grantor,
+                held: Held::default().after(action, mask),
+            }),
+        }
+        let cascades = matches!(action, GrantAction::Revoke { cascade: true, .. });
+        if remove_unsupported(&mut entries, self.owner()) && !cascades {
+            return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, "dependent privileges exist")
+                .with_hint("Use CASCADE to revoke them too."));
+        }
+        self.replace_entries(kind, entries);
+        Ok(())
+    }
+
+    fn replace_entries(&mut self, kind: ObjectKind, mut entries: Vec<AclEntry>) {
+        entries.retain(|it| it.held.privileges != 0);
+        if *entries != *self.entries(kind) {
+            (self.is_explicit, self.entries) = (true, entries);
+        }
+    }
+
+    /// Whether a role other than the owner has privileges.
+    pub(crate) fn grants_to(&self, role: RoleId) -> bool {
+        role != self.owner() && self.entries.iter().any(|it| it.grantee == role)
+    }
+
+    /// Revokes everything from a role other than the owner, with all that it has passed on.
+    pub(crate) fn revoke_all(&mut self, kind: ObjectKind, role: RoleId) {
+        if self.grants_to(role) {
+            let mut entries = self.entries.clone();
+            entries.retain(|it| it.grantee != role);
+            remove_unsupported(&mut entries, self.owner());
+            self.replace_entries(kind, entries);
+        }
+    }
+
+    /// Makes `owner` the owner, with the privileges and the grants of the previous one.
+    pub(crate) fn set_owner(&mut self, owner: RoleId) {
+        let previous = self.owner();
+        let moved = |role| if role == previous { owner } else { role };
+        let mut merged: Vec<AclEntry> = Vec::new();
+        for entry in &self.entries {
+            let (grantee, grantor) = (moved(entry.grantee), moved(entry.grantor));
+            match merged.iter_mut().find(|it| (it.grantee, it.grantor) == (grantee, grantor)) {
+                Some(known) => known.held = known.held.union(entry.held),
+                None => merged.push(AclEntry { grantee, grantor, ..*entry }),
+            }
+        }
+        *self = Self { is_explicit: self.is_explicit, entries: merged, ..Self::owned_by(owner) };
+    }
+}
+
+/// Removes the privileges whose grantor has no grant option that derives from the owner. Returns
+/// whether there were any.
+fn remove_unsupported(entries: &mut [AclEntry], owner: RoleId) -> bool {
+    let mut options = BTreeMap::from([(owner, Mask::MAX)]);
+    let mut has_grown = true;
+    while std::mem::take(&mut has_grown) {
+        for entry in &*entries {
+            let passed = options.get(&entry.grantor).unwrap_or(&0) & entry.held.grantable;
+            let known = options.entry(entry.grantee).or_default();
+            has_grown |= passed & !*known != 0;
+            *known |= passed;
+        }
+    }
+    let mut has_removed = false;
+    for AclEntry { grantor, held, .. } in entries {
+        let supported = *options.get(&*grantor).unwrap_or(&0);
+        has_removed |= held.privileges & !supported != 0;
+        (held.privileges, held.grantable) =
+            (held.privileges & supported, held.grantable & supported);
+    }
+    has_removed
+}
+
+/// The privileges that a role gets on the tables or sequences that another role creates.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct DefaultGrant {
+    /// `PUBLIC_ROLE` stands for all roles.
+    #[prost(uint64, tag = "1")]
+    pub(crate) creator: RoleId,
+    #[prost(bool, tag = "2")]
+    pub(crate) on_sequences: bool,
+    #[prost(uint64, tag = "3")]
+    pub(crate) grantee: RoleId,
+    #[prost(message, required, tag = "4")]
+    pub(crate) held: Held,
+}
+
+/// The owners and privileges of a database and of its schema `public`.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct DatabaseAccess {
+    #[prost(message, required, tag = "1")]
+    pub(crate) database: Acl,
+    #[prost(message, required, tag = "2")]
+    pub(crate) schema: Acl,
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) default_grants: Vec<DefaultGrant>,
+}
+
+impl DatabaseAccess {
+    pub(crate) fn owned_by(owner: RoleId) -> Self {
+        let acl = Acl::owned_by(owner);
+        Self { database: acl.clone(), schema: acl, default_grants: Vec::new() }
+    }
+
+    /// Returns the list of a new table or sequence.
+    pub(crate) fn new_acl(&self, kind: ObjectKind, owner: RoleId) -> Acl {
+        let mut acl = Acl::owned_by(owner);
+        let mut entries = acl.entries(kind).into_owned();
+        for DefaultGrant { grantee, held, .. } in self.default_grants.iter().copied().filter(|it| {
+            [owner, PUBLIC_ROLE].contains(&it.creator)
+                && it.on_sequences == (kind == ObjectKind::Sequence)
+        }) {
+            match entries.iter_mut().find(|it| it.grantee == grantee) {
+                Some(known) => known.held = known.held.union(held),
+                None => entries.push(AclEntry { grantee, grantor: owner, held }),
+            }
+        }
+        acl.replace_entries(kind, entries);
+        acl
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_cycle_of_grant_options_does_not_outlive_its_source() {
+        let (kind, mut acl) = (ObjectKind::Table, Acl::default());
+        for pair in [(ROOT_ROLE, 200), (200, 201), (201, 200)] {
+            acl.apply(kind, pair, GrantAction::Grant { with_option: true }, SELECT).unwrap();
+        }
+        let revoke = |cascade| GrantAction::Revoke { only_option: false, cascade };
+        let error = acl.apply(kind, (ROOT_ROLE, 200), revoke(false), SELECT).unwrap_err();
+        assert_eq!(error.code, SqlState::DEPENDENT_OBJECTS);
+        assert_eq!(acl.held(kind, |role| role == 201), Held::with_option(SELECT));
+        acl.apply(kind, (ROOT_ROLE, 200), revoke(true), SELECT).unwrap();
+        assert_eq!(acl.held(kind, |role| role != ROOT_ROLE), Held::default());
+    }
+}

@@ -1,0 +1,395 @@
+//! The privilege check. A statement lists its [`Need`]s, and [`Rights::check`] decides.
+//!
+//! Invariants:
+//! 1. Rights come from the current catalog, also for a statement that reads the past.
+//! 2. A session is bound to the id of its user, so a new user of the same name gives it nothing.
+//! 3. A need on a table or sequence includes CONNECT on its database and USAGE on its schema.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crdb_keys::layout;
+use crdb_sqlfront::ast::SystemPrivilege;
+use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG, PUBLIC, SYSTEM};
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::CatalogData;
+use super::acl::{Acl, CONNECT, CREATE, Held, Mask, ObjectKind, SELECT, USAGE};
+use super::role::{ADMIN_ROLE, ROOT_ROLE, RoleDesc, RoleId, system_mask, system_privileges};
+
+/// The value of the session variable `role` when no role is set.
+pub(crate) const NO_ROLE: &str = "none";
+
+/// An object that has an owner and privileges.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Object {
+    Database(u64),
+    /// The schema `public` of a database.
+    Schema(u64),
+    /// A table or sequence.
+    Relation(u64),
+}
+
+/// An [`Object`] as a catalog version has it.
+#[derive(Clone, Copy)]
+pub(crate) struct ObjectInfo<'a> {
+    pub(crate) kind: ObjectKind,
+    pub(crate) name: &'a str,
+    pub(crate) database: u64,
+    pub(crate) acl: &'a Acl,
+}
+
+/// A condition for running a statement.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Need {
+    /// At least one of these privileges on an object.
+    Privilege(Object, Mask),
+    /// Ownership of an object, or any privilege on it.
+    Visible(Object),
+    Owner(Object),
+    /// Ownership of a table or sequence, or of its schema.
+    Drop(u64),
+    /// At least one of these system privileges.
+    System(Mask),
+    /// Membership in a role.
+    Member(RoleId),
+    /// The admin role, for the action that the text describes.
+    Admin(&'static str),
+}
+
+impl Need {
+    pub(crate) const VIEW_ZONES: Self = Self::System(
+        system_mask(SystemPrivilege::ViewClusterMetadata)
+            | system_mask(SystemPrivilege::ModifyZoneConfig),
+    );
+
+    /// Returns the need for reading a virtual table. One of `crdb_internal` is closed unless it is
+    /// listed here.
+    pub(crate) fn of_virtual_table(schema: &str, name: &str) -> Option<Self> {
+        Some(match (schema, name) {
+            (PG_CATALOG, "pg_authid") => Self::Admin("read pg_authid"),
+            (SYSTEM, _) => Self::system(SystemPrivilege::ViewSystemTable),
+            (CRDB_INTERNAL, "cluster_settings") => {
+                Self::system(SystemPrivilege::ViewClusterSetting)
+            }
+            (CRDB_INTERNAL, "zones") => Self::VIEW_ZONES,
+            // These list only the rows that the user may see.
+            (CRDB_INTERNAL, "cluster_queries" | "cluster_sessions" | "cluster_transactions")
+            | (CRDB_INTERNAL, "node_queries" | "node_sessions" | "node_transactions")
+            | (CRDB_INTERNAL, "cluster_locks" | "jobs" | "node_build_info") => return None,
+            (CRDB_INTERNAL, _) => Self::system(SystemPrivilege::ViewClusterMetadata),
+            _ => return None,
+        })
+    }
+
+    pub(crate) const fn system(privilege: SystemPrivilege) -> Self {
+        Self::System(system_mask(privilege))
+    }
+
+    pub(crate) fn relation(id: u64, privileges: Mask) -> Self {
+        Self::Privilege(Object::Relation(id), privileges)
+    }
+
+    pub(crate) fn connect(database: u64) -> Self {
+        Self::Privilege(Object::Database(database), CONNECT)
+    }
+}
+
+impl CatalogData {
+    pub(crate) fn object(&self, object: Object) -> Option<ObjectInfo<'_>> {
+        let (kind, name, database, acl) = match object {
+            Object::Database(id) => {
+                let found = self.database_by_id(id)?;
+                (ObjectKind::Database, found.name.as_str(), id, &found.access.database)
+            }
+            Object::Schema(id) => {
+                (ObjectKind::Schema, PUBLIC, id, &self.database_by_id(id)?.access.schema)
+            }
+            Object::Relation(id) => match self.table_by_id(id) {
+                Some(it) => (ObjectKind::Table, it.name.as_str(), it.database, &it.acl),
+                None => {
+                    let it = self.sequence_by_id(id)?;
+                    (ObjectKind::Sequence, it.name.as_str(), it.database, it.acl())
+                }
+            },
+        };
+        Some(ObjectInfo { kind, name, database, acl })
+    }
+
+    /// Lists a database, its schema, its tables and its sequences.
+    pub(crate) fn objects(&self, database: u64) -> impl Iterator<Item = Object> {
+        let tables = self.tables(database).map(|it| it.id);
+        let relations = tables.chain(self.sequences(database).map(|it| it.id));
+        let containers = [Object::Database(database), Object::Schema(database)];
+        containers.into_iter().chain(relations.map(Object::Relation))
+    }
+
+    /// Returns the name of an object's owner.
+    pub(crate) fn owner_name(&self, object: Object) -> String {
+        self.roles.name(self.object(object).map_or(ROOT_ROLE, |it| it.acl.owner()))
+    }
+}
+
+/// The user of a session.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Identity {
+    Role(RoleId),
+    /// A name that was not authenticated and is no role's. It acts as root until a role has it.
+    Unchecked,
+    /// An authenticated name that is no role's. It has no rights.
+    Unknown,
+}
+
+impl Identity {
+    pub(crate) fn new(catalog: Option<&CatalogData>, user: &str, authenticated: bool) -> Self {
+        match catalog.and_then(|catalog| catalog.roles.find(user)) {
+            Some(role) => Self::Role(role.id),
+            None if user == "root" => Self::Role(ROOT_ROLE),
+            None if authenticated => Self::Unknown,
+            None => Self::Unchecked,
+        }
+    }
+
+    /// Returns the identity of `user` at a later catalog version.
+    pub(crate) fn at(self, catalog: &CatalogData, user: &str) -> Self {
+        if self == Self::Unchecked { Self::new(Some(catalog), user, false) } else { self }
+    }
+
+    pub(crate) fn role(self) -> Option<RoleId> {
+        match self {
+            Self::Role(role) => Some(role),
+            Self::Unchecked => Some(ROOT_ROLE),
+            Self::Unknown => None,
+        }
+    }
+
+    /// Returns the rights after `SET ROLE role`. There are none unless the user is still a member.
+    pub(crate) fn rights(self, catalog: &Arc<CatalogData>, role: &str) -> Rights {
+        let own = self.role().map(|id| Rights::of(catalog, id)).unwrap_or_default();
+        if role == NO_ROLE {
+            return own;
+        }
+        let role = catalog.roles.find(role).filter(|it| own.is_member(it.id));
+        role.map(|it| Rights::of(catalog, it.id)).unwrap_or_default()
+    }
+}
+
+/// The privileges of a role at one catalog version. The default has none.
+#[derive(Clone, Default)]
+pub(crate) struct Rights {
+    is_admin: bool,
+    /// `None` for a role that does not exist, and for the node itself.
+    role: Option<Arc<RoleRights>>,
+}
+
+struct RoleRights {
+    catalog: Arc<CatalogData>,
+    desc: Arc<RoleDesc>,
+    /// The roles whose privileges it has, including itself and `public`.
+    inherited: BTreeSet<RoleId>,
+    system: Held,
+}
+
+pub(crate) fn denied(message: impl Into<String>) -> SqlError {
+    SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message)
+}
+
+impl Rights {
+    /// Returns the rights of the node's own work, such as jobs.
+    pub(crate) fn of_node() -> Self {
+        Self { is_admin: true, role: None }
+    }
+
+    pub(crate) fn of(catalog: &Arc<CatalogData>, role: RoleId) -> Self {
+        use SystemPrivilege as P;
+        let Some(desc) = catalog.roles.by_id(role) else { return Self::default() };
+        let (inherited, mut system) = (catalog.roles.inherited(role), Held::default());
+        for role in inherited.iter().filter_map(|id| catalog.roles.by_id(*id)) {
+            system =
+                system.union(Held { privileges: role.system, grantable: role.system_grantable });
+        }
+        let has = |privilege| system.privileges & system_mask(privilege) != 0;
+        for (holds, implied) in [
+            (desc.create_db, P::CreateDb),
+            (desc.create_role, P::CreateRole),
+            (has(P::ModifyClusterSetting), P::ViewClusterSetting),
+            (has(P::ControlJob), P::ViewJob),
+        ] {
+            system.privileges |= if holds { system_mask(implied) } else { 0 };
+        }
+        let (is_admin, catalog, desc) =
+            (inherited.contains(&ADMIN_ROLE), Arc::clone(catalog), Arc::clone(desc));
+        Self { is_admin, role: Some(Arc::new(RoleRights { catalog, desc, inherited, system })) }
+    }
+
+    pub(crate) fn is_admin(&self) -> bool {
+        self.is_admin
+    }
+
+    /// Returns the catalog version that the rights come from.
+    pub(crate) fn catalog(&self) -> Option<&Arc<CatalogData>> {
+        self.role.as_ref().map(|role| &role.catalog)
+    }
+
+    /// Returns the id of the role, and fails if it does not exist.
+    pub(crate) fn role(&self) -> Result<RoleId> {
+        if self.is_admin && self.role.is_none() {
+            return Ok(ROOT_ROLE);
+        }
+        self.existing().map(|role| role.desc.id)
+    }
+
+    fn existing(&self) -> Result<&RoleRights> {
+        self.role.as_deref().ok_or_else(|| {
+            denied("permission denied: the current user does not exist or is no longer granted")
+                .with_hint("After SET ROLE, use RESET ROLE. Otherwise connect as another user.")
+        })
+    }
+
+    /// Lists the roles whose privileges it has, including itself and `public`.
+    pub(crate) fn inherited(&self) -> impl Iterator<Item = RoleId> {
+        self.role.iter().flat_map(|role| role.inherited.iter().copied())
+    }
+
+    /// Whether it has the privileges of `role`. An admin has those of all.
+    pub(crate) fn is_member(&self, role: RoleId) -> bool {
+        self.is_admin || self.role.as_ref().is_some_and(|it| it.inherited.contains(&role))
+    }
+
+    /// Whether it has the privileges of the role with this name.
+    pub(crate) fn acts_as(&self, user: &str) -> bool {
+        let found = self.role.as_ref().and_then(|it| it.catalog.roles.find(user));
+        self.is_admin || found.is_some_and(|it| self.is_member(it.id))
+    }
+
+    /// Whether it holds `role` with the admin option.
+    pub(crate) fn administers(&self, role: RoleId) -> bool {
+        let has_option = |own: &RoleRights| {
+            let mut roles = own.inherited.iter().filter_map(|id| own.catalog.roles.by_id(*id));
+            roles.any(|it| it.member_of.get(&role) == Some(&true))
+        };
+        self.is_admin || self.role.as_deref().is_some_and(has_option)
+    }
+
+    pub(crate) fn system(&self) -> Held {
+        match &self.role {
+            _ if self.is_admin => Held::with_option(Mask::MAX),
+            Some(role) => role.system,
+            None => Held::default(),
+        }
+    }
+
+    pub(crate) fn has_system(&self, privilege: SystemPrivilege) -> bool {
+        self.system().privileges & system_mask(privilege) != 0
+    }
+
+    /// Returns the privileges on an object, whatever those on its database and schema.
+    pub(crate) fn held(&self, object: Object) -> Held {
+        let Some(role) = self.role.as_deref().filter(|_| !self.is_admin) else {
+            return Held::with_option(if self.is_admin { Mask::MAX } else { 0 });
+        };
+        let Some(found) = role.catalog.object(object) else { return Held::default() };
+        let mut held = found.acl.held(found.kind, |id| role.inherited.contains(&id));
+        // In PostgreSQL, CREATE on a database allows a new schema for tables. Here there is one.
+        if let Object::Schema(database) = object {
+            held.privileges |= self.held(Object::Database(database)).privileges & CREATE;
+        }
+        held
+    }
+
+    /// Fails with 42501 unless the role exists and all needs are met.
+    pub(crate) fn check(&self, needs: &[Need]) -> Result<()> {
+        if self.is_admin {
+            return Ok(());
+        }
+        let role = self.existing()?;
+        match needs.iter().find_map(|need| self.unmet(role, *need)) {
+            Some(need) => Err(role.denial(need)),
+            None => Ok(()),
+        }
+    }
+
+    pub(crate) fn allows(&self, need: Need) -> bool {
+        self.is_admin || self.role.as_deref().is_some_and(|it| self.unmet(it, need).is_none())
+    }
+
+    /// Whether it may see the values in a table.
+    pub(crate) fn may_read(&self, table: u64) -> bool {
+        self.allows(Need::relation(table, SELECT))
+    }
+
+    /// Whether it owns a table or sequence, or has any privilege on it.
+    pub(crate) fn sees(&self, relation: u64) -> bool {
+        self.allows(Need::Visible(Object::Relation(relation)))
+    }
+
+    /// Cuts the column values off a key, unless it may read their table.
+    pub(crate) fn visible_key<'k>(&self, key: &'k [u8]) -> &'k [u8] {
+        match layout::parse_table_key(key) {
+            Some((table, _, values)) if !self.may_read(table) => {
+                key.get(..key.len() - values.len()).unwrap_or_default()
+            }
+            _ => key,
+        }
+    }
+
+    /// Returns the first unmet one of a need and those that it includes.
+    fn unmet(&self, role: &RoleRights, need: Need) -> Option<Need> {
+        let object = match need {
+            Need::Privilege(object, _) | Need::Visible(object) | Need::Owner(object) => object,
+            Need::Drop(relation) => Object::Relation(relation),
+            Need::System(mask) => return (role.system.privileges & mask == 0).then_some(need),
+            Need::Member(of) => return (!self.is_member(of)).then_some(need),
+            Need::Admin(_) => return Some(need),
+        };
+        let Some(found) = role.catalog.object(object) else { return Some(need) };
+        let schema = Object::Schema(found.database);
+        let outer = match object {
+            Object::Database(_) => None,
+            Object::Schema(database) => Some(Need::connect(database)),
+            Object::Relation(_) => Some(Need::Privilege(schema, USAGE)),
+        };
+        let owns = self.is_member(found.acl.owner());
+        let is_met = match need {
+            Need::Privilege(_, mask) => self.held(object).privileges & mask != 0,
+            Need::Visible(_) => owns || self.held(object).privileges != 0,
+            Need::Drop(_) => owns || self.unmet(role, Need::Owner(schema)).is_none(),
+            _ => owns,
+        };
+        outer.and_then(|outer| self.unmet(role, outer)).or((!is_met).then_some(need))
+    }
+}
+
+impl RoleRights {
+    fn denial(&self, need: Need) -> SqlError {
+        let about = |words: &str, object| match self.catalog.object(object) {
+            Some(it) => denied(format!("{words} {} {}", it.kind.noun(), it.name)),
+            None => denied("permission denied for an object that was dropped"),
+        };
+        match need {
+            Need::Privilege(object, _) | Need::Visible(object) => {
+                about("permission denied for", object)
+            }
+            Need::Owner(object) => about("must be owner of", object),
+            Need::Drop(relation) => about("must be owner of", Object::Relation(relation)),
+            _ if need == Need::system(SystemPrivilege::CreateDb) => {
+                denied("permission denied to create database")
+            }
+            _ if need == Need::system(SystemPrivilege::CreateRole) => {
+                denied("permission denied to manage roles")
+                    .with_detail("Only roles with CREATEROLE may create, alter or drop roles.")
+            }
+            Need::System(mask) => {
+                let names: Vec<_> = system_privileges(mask).map(SystemPrivilege::name).collect();
+                let (user, names) = (&self.desc.name, names.join(" or "));
+                denied(format!("user {user} does not have {names} system privilege"))
+            }
+            Need::Member(role) => {
+                denied(format!("must be member of role \"{}\"", self.catalog.roles.name(role)))
+            }
+            Need::Admin(action) => {
+                denied(format!("only users with the admin role are allowed to {action}"))
+            }
+        }
+    }
+}

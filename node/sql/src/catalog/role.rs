@@ -1,0 +1,172 @@
+//! Roles, which include users, and their memberships.
+//!
+//! A role is a descriptor. The three built-in ones are stored only once they have been changed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::sync::Arc;
+
+use crdb_sqlfront::ast::SystemPrivilege;
+use crdb_value::system_names::{PUBLIC, ROOT_OID};
+use crdb_value::{Result, SqlError, SqlState};
+use prost::Message;
+
+/// The descriptor id of a role. Ids are never reused.
+pub(crate) type RoleId = u64;
+
+/// The role whose members may do everything.
+pub(crate) const ADMIN_ROLE: RoleId = 2;
+/// The pseudo-role that every role is a member of.
+pub(crate) const PUBLIC_ROLE: RoleId = 3;
+/// The user that always exists and is always an admin.
+pub(crate) const ROOT_ROLE: RoleId = ROOT_OID as RoleId;
+
+/// A role. Written from `Version::ACCESS_CONTROL` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[prost(skip_debug)]
+pub struct RoleDesc {
+    #[prost(uint64, tag = "1")]
+    pub(crate) id: RoleId,
+    /// The name.
+    #[prost(string, tag = "2")]
+    pub name: String,
+    #[prost(bool, tag = "3")]
+    pub(crate) can_login: bool,
+    /// The SCRAM verifier of the password, in PostgreSQL's text form.
+    #[prost(string, optional, tag = "4")]
+    pub(crate) verifier: Option<String>,
+    /// The expiration of the password, in microseconds since 1970.
+    #[prost(sint64, optional, tag = "5")]
+    pub(crate) valid_until: Option<i64>,
+    /// The attribute CREATEDB. Unlike the system privilege, members do not inherit it.
+    #[prost(bool, tag = "6")]
+    pub(crate) create_db: bool,
+    /// The attribute CREATEROLE, which is not inherited either.
+    #[prost(bool, tag = "7")]
+    pub(crate) create_role: bool,
+    /// The roles that it is a direct member of, each with whether it has the admin option.
+    #[prost(btree_map = "uint64, bool", tag = "8")]
+    pub(crate) member_of: BTreeMap<RoleId, bool>,
+    /// The mask of its system privileges.
+    #[prost(uint32, tag = "9")]
+    pub(crate) system: u32,
+    /// The mask of the system privileges that it may grant.
+    #[prost(uint32, tag = "10")]
+    pub(crate) system_grantable: u32,
+    /// The identity of the controller that manages the role through the admin API, if any.
+    #[prost(string, tag = "11")]
+    pub(crate) managed_by: String,
+}
+
+/// Leaves out the verifier.
+impl fmt::Debug for RoleDesc {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "role {} {:?}", self.id, self.name)
+    }
+}
+
+/// Returns the stored bit of a system privilege.
+pub(crate) const fn system_mask(privilege: SystemPrivilege) -> u32 {
+    1 << match privilege {
+        SystemPrivilege::ViewClusterMetadata => 0,
+        SystemPrivilege::ViewClusterSetting => 1,
+        SystemPrivilege::ModifyClusterSetting => 2,
+        SystemPrivilege::ModifyZoneConfig => 3,
+        SystemPrivilege::ViewJob => 4,
+        SystemPrivilege::ControlJob => 5,
+        SystemPrivilege::ViewActivity => 6,
+        SystemPrivilege::CancelQuery => 7,
+        SystemPrivilege::RepairCluster => 8,
+        SystemPrivilege::CreateRole => 9,
+        SystemPrivilege::CreateDb => 10,
+        SystemPrivilege::ViewSystemTable => 11,
+    }
+}
+
+/// Lists the system privileges in a mask.
+pub(crate) fn system_privileges(mask: u32) -> impl Iterator<Item = SystemPrivilege> {
+    SystemPrivilege::ALL.iter().copied().filter(move |it| system_mask(*it) & mask != 0)
+}
+
+/// Returns a role's OID in `pg_catalog`.
+pub(crate) fn role_oid(role: RoleId) -> u32 {
+    if role == PUBLIC_ROLE { 0 } else { u32::try_from(role).unwrap_or(u32::MAX) }
+}
+
+pub(crate) fn undefined_role(name: &str) -> SqlError {
+    SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
+}
+
+/// All roles of a catalog version.
+#[derive(Clone, Debug)]
+pub(crate) struct Roles {
+    by_id: BTreeMap<RoleId, Arc<RoleDesc>>,
+    /// The ids by name, without `public`.
+    ids: BTreeMap<Arc<str>, RoleId>,
+}
+
+impl Default for Roles {
+    fn default() -> Self {
+        let mut roles = Self { by_id: BTreeMap::new(), ids: BTreeMap::new() };
+        let role = |id, name: &str| RoleDesc { id, name: name.to_owned(), ..RoleDesc::default() };
+        let member_of = BTreeMap::from([(ADMIN_ROLE, true)]);
+        let root = RoleDesc { can_login: true, member_of, ..role(ROOT_ROLE, "root") };
+        for role in [root, role(ADMIN_ROLE, "admin"), role(PUBLIC_ROLE, PUBLIC)] {
+            roles.insert(Arc::new(role));
+        }
+        roles
+    }
+}
+
+impl Roles {
+    pub(crate) fn insert(&mut self, role: Arc<RoleDesc>) {
+        if role.id != PUBLIC_ROLE {
+            self.ids.insert(role.name.as_str().into(), role.id);
+        }
+        self.by_id.insert(role.id, role);
+    }
+
+    /// Removes a role, and returns whether it existed.
+    pub(crate) fn remove(&mut self, id: RoleId) -> bool {
+        self.by_id.remove(&id).and_then(|role| self.ids.remove(role.name.as_str())).is_some()
+    }
+
+    pub(crate) fn by_id(&self, id: RoleId) -> Option<&Arc<RoleDesc>> {
+        self.by_id.get(&id)
+    }
+
+    /// Finds a role by name. `public` is not a role.
+    pub(crate) fn find(&self, name: &str) -> Option<&Arc<RoleDesc>> {
+        self.by_id.get(self.ids.get(name)?)
+    }
+
+    /// Finds the id of a role, or of `public`.
+    pub(crate) fn grantee(&self, name: &str) -> Result<RoleId> {
+        let found = self.ids.get(name).copied().or((name == PUBLIC).then_some(PUBLIC_ROLE));
+        found.ok_or_else(|| undefined_role(name))
+    }
+
+    /// Returns the name of a role or of `public`, in PostgreSQL's form for an unknown id.
+    pub(crate) fn name(&self, id: RoleId) -> String {
+        self.by_id(id).map_or_else(|| format!("unknown (OID={id})"), |role| role.name.clone())
+    }
+
+    /// Lists the roles in name order, without `public`.
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<RoleDesc>> {
+        self.ids.values().filter_map(|id| self.by_id.get(id))
+    }
+
+    /// Returns a role, `public`, and all roles that it is a member of, directly or not.
+    pub(crate) fn inherited(&self, role: RoleId) -> BTreeSet<RoleId> {
+        let (mut found, mut open) = (BTreeSet::from([PUBLIC_ROLE, role]), vec![role]);
+        while let Some(next) = open.pop() {
+            let parents = self.by_id(next).into_iter().flat_map(|it| it.member_of.keys());
+            open.extend(parents.filter(|parent| found.insert(**parent)));
+        }
+        found
+    }
+
+    pub(crate) fn is_admin(&self, role: RoleId) -> bool {
+        self.inherited(role).contains(&ADMIN_ROLE)
+    }
+}

@@ -1,0 +1,174 @@
+//! A change of roles and access control lists under construction, and its publication.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crdb_keys::layout;
+use crdb_settings::Version;
+use crdb_value::{Result, SqlError, SqlState};
+
+use crate::audit::AuditEvent;
+use crate::catalog::acl::{Acl, ObjectKind};
+use crate::catalog::role::{RoleDesc, RoleId, Roles};
+use crate::catalog::{DatabaseDesc, Object, ObjectInfo, Rights, SequenceDesc, Snapshot, TableDesc};
+use crate::node::SqlNode;
+use crate::schema::change::{Change, Decision};
+use crate::schema::wait::CatalogWait;
+
+/// A message for the client.
+pub(crate) struct AccessNotice {
+    pub(crate) message: String,
+    /// The code of a warning, or `None` for a notice.
+    pub(crate) warning: Option<SqlState>,
+}
+
+/// The edited copies of roles, databases and the lists of relations.
+pub(super) struct AccessEdits<'a> {
+    pub(super) snapshot: &'a Snapshot,
+    /// The rights of the author before the change.
+    pub(super) rights: Rights,
+    pub(super) notices: Vec<AccessNotice>,
+    change: Change,
+    roles: Roles,
+    edited_roles: BTreeSet<RoleId>,
+    databases: BTreeMap<u64, DatabaseDesc>,
+    relations: BTreeMap<u64, Acl>,
+}
+
+/// The result of a change.
+pub(super) struct AccessOutcome<T> {
+    pub(super) value: T,
+    pub(super) changed: bool,
+    pub(super) notices: Vec<AccessNotice>,
+}
+
+fn vanished() -> SqlError {
+    SqlError::internal("a resolved role or object does not exist")
+}
+
+impl<'a> AccessEdits<'a> {
+    fn new(snapshot: &'a Snapshot, rights: Rights) -> Self {
+        Self {
+            snapshot,
+            rights,
+            notices: Vec::new(),
+            change: Change::new(snapshot),
+            roles: snapshot.roles.clone(),
+            edited_roles: BTreeSet::new(),
+            databases: BTreeMap::new(),
+            relations: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn notice(&mut self, message: String) {
+        self.notices.push(AccessNotice { message, warning: None });
+    }
+
+    pub(super) fn warn(&mut self, code: &'static str, message: String) {
+        self.notices.push(AccessNotice { message, warning: Some(SqlState(code)) });
+    }
+
+    /// Returns the roles with the edits so far.
+    pub(super) fn roles(&self) -> &Roles {
+        &self.roles
+    }
+
+    pub(super) fn add_role(&mut self, name: &str) -> RoleId {
+        let id = self.change.take_id();
+        self.roles.insert(Arc::new(RoleDesc { id, name: name.to_owned(), ..RoleDesc::default() }));
+        self.edited_roles.insert(id);
+        id
+    }
+
+    pub(super) fn edit_role(&mut self, id: RoleId, edit: impl FnOnce(&mut RoleDesc)) -> Result<()> {
+        let mut role = RoleDesc::clone(self.roles.by_id(id).ok_or_else(vanished)?);
+        edit(&mut role);
+        self.roles.insert(Arc::new(role));
+        self.edited_roles.insert(id);
+        Ok(())
+    }
+
+    pub(super) fn remove_role(&mut self, id: RoleId) {
+        self.roles.remove(id);
+        self.edited_roles.insert(id);
+    }
+
+    /// Returns an object as it was before the change.
+    pub(super) fn object(&self, object: Object) -> Result<ObjectInfo<'a>> {
+        self.snapshot.object(object).ok_or_else(vanished)
+    }
+
+    pub(super) fn database(&mut self, id: u64) -> Result<&mut DatabaseDesc> {
+        let before = self.snapshot.database_by_id(id).ok_or_else(vanished)?;
+        Ok(self.databases.entry(id).or_insert_with(|| DatabaseDesc::clone(before)))
+    }
+
+    pub(super) fn acl(&mut self, object: Object) -> Result<(&mut Acl, ObjectKind)> {
+        let before = self.object(object)?;
+        let acl = match object {
+            Object::Database(id) => &mut self.database(id)?.access.database,
+            Object::Schema(id) => &mut self.database(id)?.access.schema,
+            Object::Relation(id) => self.relations.entry(id).or_insert_with(|| before.acl.clone()),
+        };
+        Ok((acl, before.kind))
+    }
+
+    /// Returns the writes of the descriptors that differ. Those of relations keep their `modified`,
+    /// because no schema change, transaction or cached sequence value is affected.
+    fn into_change(self, now: u64) -> (Change, Vec<AccessNotice>) {
+        let (snapshot, mut change) = (self.snapshot, self.change);
+        for id in self.edited_roles {
+            let role = self.roles.by_id(id);
+            if role != snapshot.roles.by_id(id) {
+                let bytes = role.map(|role| role.encode_descriptor());
+                change.writes.push((layout::descriptor_key(id), bytes));
+            }
+        }
+        for database in self.databases.into_values() {
+            if snapshot.database_by_id(database.id).is_some_and(|before| **before != database) {
+                let modified = snapshot.version() + 1;
+                change.put_database(&DatabaseDesc { modified, modified_nanos: now, ..database });
+            }
+        }
+        for (id, acl) in self.relations {
+            if let Some(table) = snapshot.table_by_id(id).filter(|it| it.acl != acl) {
+                change.put_table(&TableDesc { acl, ..TableDesc::clone(table) });
+            } else if let Some(sequence) = snapshot.sequence_by_id(id).filter(|it| *it.acl() != acl)
+            {
+                let bytes = SequenceDesc::clone(sequence).with_acl(&acl).encode_descriptor();
+                change.writes.push((layout::descriptor_key(id), Some(bytes)));
+            }
+        }
+        (change, self.notices)
+    }
+}
+
+impl SqlNode {
+    /// Publishes `edit`, unless it changes nothing, and waits until all nodes know the result.
+    pub(super) async fn change_access<T>(
+        &self,
+        event: &AuditEvent,
+        rights: &(dyn Fn(&Snapshot) -> Result<Rights> + Sync),
+        edit: &(dyn Fn(&mut AccessEdits<'_>) -> Result<T> + Sync),
+    ) -> Result<AccessOutcome<T>> {
+        self.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
+        let (outcome, version) = self
+            .change_catalog(|snapshot, now| {
+                let mut edits = AccessEdits::new(snapshot, rights(snapshot)?);
+                let value = edit(&mut edits)?;
+                let (mut change, notices) = edits.into_change(now);
+                let outcome = AccessOutcome { value, changed: !change.writes.is_empty(), notices };
+                if !outcome.changed {
+                    return Ok(Decision::Done(outcome));
+                }
+                change.record(self, event);
+                Ok(Decision::Publish(change, outcome))
+            })
+            .await?;
+        if outcome.changed {
+            event.log();
+        }
+        // Also without a change, because an earlier attempt may have ended before this wait.
+        CatalogWait::new(version).run(self).await.map(|()| outcome)
+    }
+}

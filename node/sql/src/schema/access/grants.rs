@@ -1,0 +1,125 @@
+//! The rules for granting and revoking privileges.
+
+use crdb_sqlfront::ast::{GrantAction, Privilege, SystemPrivilege};
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::edits::AccessEdits;
+use crate::catalog::acl::{DefaultGrant, Held, Mask, ObjectKind};
+use crate::catalog::role::{PUBLIC_ROLE, RoleId, system_mask, system_privileges};
+use crate::catalog::{Need, Object, ObjectInfo, denied};
+
+fn check_grantee(action: GrantAction, grantee: RoleId) -> Result<()> {
+    if grantee == PUBLIC_ROLE && action == (GrantAction::Grant { with_option: true }) {
+        let message = "grant options can only be granted to roles";
+        return Err(SqlError::new(SqlState::INVALID_GRANT_OPERATION, message));
+    }
+    Ok(())
+}
+
+impl AccessEdits<'_> {
+    /// Chooses the role in whose name the author grants `mask`, and returns it with the part that
+    /// it may grant. Admins and the members of the owner act as the owner.
+    fn grantor(&self, object: ObjectInfo<'_>, mask: Mask) -> Result<(RoleId, Mask)> {
+        if self.rights.is_member(object.acl.owner()) {
+            return Ok((object.acl.owner(), mask));
+        }
+        let own = self.rights.role()?;
+        let options = |role| (role, object.acl.held(object.kind, |it| it == role).grantable & mask);
+        let best = self.rights.inherited().map(options);
+        Ok(best.max_by_key(|(role, mask)| (mask.count_ones(), *role == own)).unwrap_or((own, 0)))
+    }
+
+    /// Applies a GRANT or REVOKE on one object. As in PostgreSQL, privileges for which the author
+    /// has no grant option cause only a warning.
+    pub(super) fn change_privileges(
+        &mut self,
+        action: GrantAction,
+        privileges: &[Privilege],
+        object: Object,
+        grantees: &[RoleId],
+    ) -> Result<()> {
+        self.rights.check(&[Need::Visible(object)])?;
+        let info = self.object(object)?;
+        let requested = info.kind.mask(privileges)?;
+        let (grantor, mask) = self.grantor(info, requested)?;
+        if mask == 0 || mask != requested && !privileges.is_empty() {
+            let amount = if mask == 0 { "no" } else { "not all" };
+            let (code, verb) = if action.is_grant() {
+                ("01007", "were granted")
+            } else {
+                ("01006", "could be revoked")
+            };
+            self.warn(code, format!("{amount} privileges {verb} for \"{}\"", info.name));
+        }
+        let (acl, kind) = self.acl(object)?;
+        grantees.iter().try_for_each(|grantee| {
+            check_grantee(action, *grantee)?;
+            acl.apply(kind, (grantor, *grantee), action, mask)
+        })
+    }
+
+    /// Applies a GRANT SYSTEM or REVOKE SYSTEM, where no privileges means all.
+    pub(super) fn change_system_privileges(
+        &mut self,
+        action: GrantAction,
+        privileges: &[SystemPrivilege],
+        grantee: RoleId,
+    ) -> Result<()> {
+        let privileges = if privileges.is_empty() { SystemPrivilege::ALL } else { privileges };
+        let mask = privileges.iter().fold(0, |mask, it| mask | system_mask(*it));
+        if let Some(missing) = system_privileges(mask & !self.rights.system().grantable).next() {
+            return Err(denied(format!("must have grant option on system privilege {missing}")));
+        }
+        check_grantee(action, grantee)?;
+        self.edit_role(grantee, |role| {
+            let held = Held { privileges: role.system, grantable: role.system_grantable };
+            Held { privileges: role.system, grantable: role.system_grantable } =
+                held.after(action, mask);
+        })
+    }
+
+    /// Applies ALTER DEFAULT PRIVILEGES for one creator, where `PUBLIC_ROLE` stands for all.
+    pub(super) fn change_default_privileges(
+        &mut self,
+        action: GrantAction,
+        privileges: &[Privilege],
+        (database, on_sequences): (u64, bool),
+        (creator, grantee): (RoleId, RoleId),
+    ) -> Result<()> {
+        let authority = match creator {
+            PUBLIC_ROLE => Need::Admin("alter default privileges for all roles"),
+            creator => Need::Member(creator),
+        };
+        self.rights.check(&[Need::connect(database), authority])?;
+        check_grantee(action, grantee)?;
+        if creator == grantee && creator != PUBLIC_ROLE && !action.is_grant() {
+            return Err(SqlError::unsupported("revoking default privileges from the owner"));
+        }
+        let kind = if on_sequences { ObjectKind::Sequence } else { ObjectKind::Table };
+        let mask = kind.mask(privileges)?;
+        let grants = &mut self.database(database)?.access.default_grants;
+        let key = |it: &DefaultGrant| (it.creator, it.on_sequences, it.grantee);
+        let new = DefaultGrant { creator, on_sequences, grantee, held: Held::default() };
+        grants.extend(grants.iter().all(|it| key(it) != key(&new)).then_some(new));
+        for grant in grants.iter_mut().filter(|it| key(it) == key(&new)) {
+            grant.held = grant.held.after(action, mask);
+        }
+        grants.retain(|it| it.held.privileges != 0);
+        grants.sort_by_key(key);
+        Ok(())
+    }
+
+    /// Revokes all privileges of a role in a database, and removes its default privileges there.
+    pub(super) fn revoke_all(&mut self, role: RoleId, database: u64) -> Result<()> {
+        let snapshot = self.snapshot;
+        for object in snapshot.objects(database) {
+            if self.object(object)?.acl.grants_to(role) {
+                let (acl, kind) = self.acl(object)?;
+                acl.revoke_all(kind, role);
+            }
+        }
+        let grants = &mut self.database(database)?.access.default_grants;
+        grants.retain(|it| it.creator != role && it.grantee != role);
+        Ok(())
+    }
+}

@@ -1,0 +1,228 @@
+//! The SQL statements on roles, privileges and owners: their names, and the edits that they make.
+
+use crdb_sqlfront::ast::{AccessStatement, Grant, GrantAction, RoleSpec, SystemPrivilege};
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::edits::{AccessEdits, AccessNotice};
+use super::roles::{RoleChange, duplicate_role};
+use crate::analyze::{Caller, grant_objects, schema_database, undefined_database};
+use crate::audit::AuditEvent;
+use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, undefined_role};
+use crate::catalog::{Need, Rights};
+use crate::expr::Env;
+use crate::node::SqlNode;
+
+const GRANT: GrantAction = GrantAction::Grant { with_option: false };
+
+/// Resolves a reference to a role, or to `public`.
+fn resolve_grantee(env: &Env, roles: &Roles, rights: &Rights, spec: &RoleSpec) -> Result<RoleId> {
+    match spec {
+        RoleSpec::Named(name) => roles.grantee(&name.value),
+        RoleSpec::CurrentUser => rights.role(),
+        RoleSpec::SessionUser => env.identity.role().ok_or_else(|| undefined_role(&env.user)),
+    }
+}
+
+/// Resolves a reference to a role other than `public`.
+pub(crate) fn resolve_role(
+    env: &Env,
+    roles: &Roles,
+    rights: &Rights,
+    spec: &RoleSpec,
+) -> Result<RoleId> {
+    match resolve_grantee(env, roles, rights, spec)? {
+        PUBLIC_ROLE => Err(undefined_role("public")),
+        role => Ok(role),
+    }
+}
+
+impl SqlNode {
+    /// Runs a statement, and returns its notices. `options` are the evaluated ones of a CREATE ROLE
+    /// or ALTER ROLE. For DROP OWNED it only revokes privileges.
+    pub(crate) async fn run_access_statement(
+        &self,
+        caller: Caller<'_>,
+        statement: &AccessStatement,
+        options: &RoleChange,
+        event: &AuditEvent,
+    ) -> Result<Vec<AccessNotice>> {
+        let env = &caller.info.env;
+        let outcome = self
+            .change_access(event, &|snapshot| caller.authorize(snapshot), &|edits| {
+                StatementEdits { env, edits }.run(statement, options)
+            })
+            .await?;
+        Ok(outcome.notices)
+    }
+}
+
+/// The edits of one statement, with the session that resolves its names.
+struct StatementEdits<'a, 's> {
+    env: &'a Env,
+    edits: &'a mut AccessEdits<'s>,
+}
+
+impl StatementEdits<'_, '_> {
+    fn role(&self, spec: &RoleSpec) -> Result<RoleId> {
+        resolve_role(self.env, self.edits.roles(), &self.edits.rights, spec)
+    }
+
+    fn roles(&self, specs: &[RoleSpec]) -> Result<Vec<RoleId>> {
+        specs.iter().map(|spec| self.role(spec)).collect()
+    }
+
+    fn grantees(&self, specs: &[RoleSpec]) -> Result<Vec<RoleId>> {
+        let (roles, rights) = (self.edits.roles(), &self.edits.rights);
+        specs.iter().map(|spec| resolve_grantee(self.env, roles, rights, spec)).collect()
+    }
+
+    fn database(&self) -> Result<u64> {
+        let name = &self.env.database;
+        self.edits.snapshot.database(name).map(|it| it.id).ok_or_else(|| undefined_database(name))
+    }
+
+    /// Turns an error with `code` into a notice if the statement has IF [NOT] EXISTS.
+    fn skip<T>(&mut self, allowed: bool, code: SqlState, result: Result<T>) -> Result<Option<T>> {
+        match result {
+            Err(error) if allowed && error.code == code => {
+                self.edits.notice(format!("{}, skipping", error.message));
+                Ok(None)
+            }
+            result => result.map(Some),
+        }
+    }
+
+    fn run(&mut self, statement: &AccessStatement, options: &RoleChange) -> Result<()> {
+        let (snapshot, env) = (self.edits.snapshot, self.env);
+        match statement {
+            AccessStatement::CreateRole { name, if_not_exists, member_of, .. } => {
+                let created = self.edits.create_role(&name.value)?;
+                let created = created.ok_or_else(|| duplicate_role(&name.value));
+                if let Some(id) = self.skip(*if_not_exists, SqlState::DUPLICATE_OBJECT, created)? {
+                    self.edits.alter_role(id, options)?;
+                    for role in self.roles(member_of)? {
+                        self.edits.change_membership(GRANT, role, id)?;
+                    }
+                }
+            }
+            AccessStatement::AlterRole { role, if_exists, .. } => {
+                let found = self.role(role);
+                if let Some(id) = self.skip(*if_exists, SqlState::UNDEFINED_OBJECT, found)? {
+                    self.edits.alter_role(id, options)?;
+                }
+            }
+            AccessStatement::DropRole { names, if_exists } => {
+                self.edits.rights.check(&[Need::system(SystemPrivilege::CreateRole)])?;
+                for name in names {
+                    self.drop_role(&RoleSpec::Named(name.clone()), *if_exists)?;
+                }
+            }
+            AccessStatement::Membership(grant) => self.membership(grant)?,
+            AccessStatement::SystemPrivileges(Grant { action, items, grantees }) => {
+                for grantee in self.grantees(grantees)? {
+                    self.edits.change_system_privileges(*action, items, grantee)?;
+                }
+            }
+            AccessStatement::Privileges(Grant { action, items, grantees }, target) => {
+                let grantees = self.grantees(grantees)?;
+                for object in grant_objects(snapshot, &env.database, target)? {
+                    self.edits.change_privileges(*action, items, object, &grantees)?;
+                }
+            }
+            AccessStatement::DefaultPrivileges { creators, schemas, grant, sequences } => {
+                let databases =
+                    schemas.iter().map(|it| schema_database(snapshot, &env.database, it));
+                let mut databases = databases.collect::<Result<Vec<_>>>()?;
+                if databases.is_empty() {
+                    databases.push(self.database()?);
+                }
+                for database in databases {
+                    self.default_privileges(creators.as_deref(), (database, *sequences), grant)?;
+                }
+            }
+            AccessStatement::SetOwner { target, if_exists, owner } => {
+                let found = grant_objects(snapshot, &env.database, target);
+                let found = self.skip(*if_exists, SqlState::UNDEFINED_TABLE, found)?;
+                for object in found.unwrap_or_default() {
+                    let owner = self.role(owner)?;
+                    self.edits.set_owner(object, owner)?;
+                }
+            }
+            AccessStatement::ReassignOwned { from, to } => {
+                let (to, database) = (self.role(to)?, self.database()?);
+                for from in self.roles(from)? {
+                    self.edits.reassign_owned(from, to, database)?;
+                }
+            }
+            AccessStatement::DropOwned { roles, .. } => {
+                let database = self.database()?;
+                for role in self.roles(roles)? {
+                    self.edits.rights.check(&[Need::Member(role)])?;
+                    self.edits.revoke_all(role, database)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn drop_role(&mut self, role: &RoleSpec, if_exists: bool) -> Result<()> {
+        let found = self.role(role);
+        match self.skip(if_exists, SqlState::UNDEFINED_OBJECT, found)? {
+            Some(id) if self.env.identity.role() == Some(id) && self.edits.rights.role()? != id => {
+                Err(SqlError::new(SqlState::OBJECT_IN_USE, "session user cannot be dropped"))
+            }
+            Some(id) => self.edits.drop_role(id, false),
+            None => Ok(()),
+        }
+    }
+
+    fn membership(&mut self, grant: &Grant<RoleSpec>) -> Result<()> {
+        let members = self.grantees(&grant.grantees)?;
+        for role in self.grantees(&grant.items)? {
+            for member in &members {
+                if self.edits.change_membership(grant.action, role, *member)? {
+                    continue;
+                }
+                let roles = self.edits.roles();
+                let exists =
+                    roles.by_id(*member).is_some_and(|it| it.member_of.contains_key(&role));
+                let (role, member) = (roles.name(role), roles.name(*member));
+                if grant.action.is_grant() {
+                    self.edits.notice(format!(
+                        "role \"{member}\" is already a member of role \"{role}\""
+                    ));
+                } else if !exists {
+                    self.edits.warn(
+                        "01000",
+                        format!("role \"{member}\" is not a member of role \"{role}\""),
+                    );
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn default_privileges(
+        &mut self,
+        creators: Option<&[RoleSpec]>,
+        objects: (u64, bool),
+        Grant { action, items, grantees }: &Grant<crdb_sqlfront::ast::Privilege>,
+    ) -> Result<()> {
+        let creators = match creators {
+            None => vec![PUBLIC_ROLE],
+            Some([]) => vec![self.edits.rights.role()?],
+            Some(creators) => self.roles(creators)?,
+        };
+        for grantee in self.grantees(grantees)? {
+            for creator in &creators {
+                self.edits.change_default_privileges(
+                    *action,
+                    items,
+                    objects,
+                    (*creator, grantee),
+                )?;
+            }
+        }
+        Ok(())
+    }
+}

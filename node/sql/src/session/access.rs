@@ -1,0 +1,254 @@
+//! The session's user and role, and its statements on roles, privileges and owners.
+
+use std::sync::Arc;
+
+use crdb_auth::Verifier;
+use crdb_sqlfront::ast::{AccessStatement, GrantTarget, OptionValue, RoleSpec, Statement};
+use crdb_sqlfront::{Parsed, ast};
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
+
+use super::utility::tagged;
+use super::{CancelFlag, ExecResult, Notice, Session, Severity};
+use crate::analyze::Caller;
+use crate::audit::{Actor, AuditEvent};
+use crate::catalog::acl::ObjectKind;
+use crate::catalog::role::{ROOT_ROLE, undefined_role};
+use crate::catalog::{CatalogData, NO_ROLE, Need, denied};
+use crate::context::Params;
+use crate::schema::{AccessNotice, RoleChange, resolve_role};
+
+impl Session {
+    /// Takes the session's rights from `catalog`, which must be the current one.
+    pub(super) fn use_rights(&mut self, catalog: Arc<CatalogData>) {
+        let env = &mut self.info.env;
+        env.identity = env.identity.at(&catalog, &env.user);
+        env.rights = env.rights_at(&catalog);
+        self.rights_catalog = Some(catalog);
+        self.report_superuser();
+    }
+
+    /// Keeps the variable `is_superuser` in line with the rights, also after a rollback.
+    pub(super) fn report_superuser(&mut self) {
+        let (env, name) = (&mut self.info.env, "is_superuser");
+        let value = if env.rights.is_admin() { "on" } else { "off" };
+        if self.rights_catalog.is_some() && env.vars.get(name).ok() != Some(value) {
+            env.vars.set_fixed(name, value.to_owned());
+            self.pending_parameters.push((name.to_owned(), value.to_owned()));
+        }
+    }
+
+    /// Brings the rights up to date for a historical statement. Root has all in any version, so its
+    /// follower reads work on a node without a valid liveness record.
+    pub(super) async fn refresh_rights(&mut self) -> Result<()> {
+        let (catalog, env) = (self.info.node.catalog(), &self.info.env);
+        let is_root =
+            |data: &Arc<CatalogData>| env.identity.at(data, &env.user).role() == Some(ROOT_ROLE);
+        let data = match catalog.latest().filter(is_root) {
+            Some(data) => data,
+            None => catalog.pin().await?.data(),
+        };
+        if !self.rights_catalog.as_ref().is_some_and(|known| Arc::ptr_eq(known, &data)) {
+            self.use_rights(data);
+        }
+        Ok(())
+    }
+
+    /// Checks the needs of a utility statement.
+    pub(super) async fn authorize(&mut self, statement: &Statement) -> Result<()> {
+        self.refresh_rights().await?;
+        if self.info.env.rights.is_admin() {
+            return Ok(());
+        }
+        let snapshot = self.info.node.catalog().pin().await?;
+        Caller { info: &self.info, statement }.authorize(&snapshot).map(drop)
+    }
+
+    /// Fails unless the session's user may take on a role.
+    pub(super) fn check_role(&self, catalog: &Arc<CatalogData>, role: &str) -> Result<()> {
+        let env = &self.info.env;
+        if role == NO_ROLE
+            || env.identity.at(catalog, &env.user).rights(catalog, role).role().is_ok()
+        {
+            return Ok(());
+        }
+        if catalog.roles.find(role).is_none() {
+            let message = undefined_role(role).message.clone();
+            return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+        }
+        Err(denied(format!("permission denied to set role \"{role}\"")))
+    }
+
+    /// Starts the audit event of a statement, whose text has no password.
+    pub(super) fn audit_event(&self, kind: &'static str, text: &str) -> AuditEvent {
+        let env = &self.info.env;
+        let actor = Actor { user: env.user.clone(), address: self.client_address.clone() };
+        let text: String = text.chars().take(self.info.node.limits.audit_text_chars).collect();
+        AuditEvent::new(kind, actor)
+            .with("Statement", text)
+            .with("Role", env.current_user())
+            .with("DatabaseName", &env.database)
+    }
+
+    /// Runs a statement on roles, privileges or owners, outside a transaction.
+    pub(super) async fn change_access(
+        &mut self,
+        parsed: &Parsed,
+        statement: &AccessStatement,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let mut result = tagged(statement.tag());
+        let options = match statement {
+            AccessStatement::CreateRole { options, .. }
+            | AccessStatement::AlterRole { options, .. } => {
+                self.role_change(options, params, &mut result.notices)?
+            }
+            AccessStatement::DropOwned { roles, behavior } => {
+                result.notices = self.drop_owned_relations(roles, *behavior, cancel).await?;
+                RoleChange::default()
+            }
+            _ => RoleChange::default(),
+        };
+        // The formatted statement has no comments that could push its end past the limit.
+        let event = self.audit_event(event_type(statement), &statement.to_string());
+        let caller = Caller { info: &self.info, statement: &parsed.statement };
+        let notices =
+            self.info.node.run_access_statement(caller, statement, &options, &event).await?;
+        result.notices.extend(notices.into_iter().map(|AccessNotice { message, warning }| {
+            match warning {
+                Some(code) => Notice { severity: Severity::Warning, code, message, hint: None },
+                None => Notice::new(message),
+            }
+        }));
+        Ok(result)
+    }
+
+    /// Evaluates the options of a role, which turns its password into a verifier.
+    fn role_change(
+        &self,
+        options: &ast::RoleOptions,
+        params: Params<'_>,
+        notices: &mut Vec<Notice>,
+    ) -> Result<RoleChange> {
+        let format = self.format_settings();
+        let text = |value: &OptionValue| match value {
+            OptionValue::Null => None,
+            OptionValue::Text(text) => Some(text.clone()),
+            OptionValue::Placeholder(number, _) => {
+                let at = usize::from(*number).wrapping_sub(1);
+                let (value, ty) = params.values.iter().zip(params.types).nth(at)?;
+                (!value.is_null()).then(|| value.to_text(*ty, format))
+            }
+        };
+        let verifier = match options.password.as_ref().map(text) {
+            Some(Some(password)) if password.is_empty() => {
+                notices
+                    .push(Notice::new("empty string is not a valid password, clearing password"));
+                Some(None)
+            }
+            Some(Some(password)) => Some(Some(self.verifier(&password)?.to_text())),
+            other => other,
+        };
+        let valid_until = match options.valid_until.as_ref().map(text) {
+            Some(Some(time)) => {
+                Some(match Datum::decode_text(SqlType::TimestampTz, &time, format)? {
+                    Datum::TimestampTz(micros) => Some(micros),
+                    _ => None,
+                })
+            }
+            other => other.map(|_| None),
+        };
+        let ast::RoleOptions { login, create_db, create_role, no_superuser, .. } = *options;
+        Ok(RoleChange { login, create_db, create_role, no_superuser, verifier, valid_until })
+    }
+
+    /// Hashes a password, unless the client has done so already.
+    fn verifier(&self, password: &str) -> Result<Verifier> {
+        if password.starts_with("SCRAM-SHA-256$") {
+            return Verifier::parse(password).map_err(|error| {
+                SqlError::new(SqlState::INVALID_PARAMETER_VALUE, error.to_string())
+            });
+        }
+        let digest = password.strip_prefix("md5").unwrap_or_default();
+        if digest.len() == 32 && digest.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Err(SqlError::unsupported("passwords that are hashed with MD5")
+                .with_hint("Send the password itself, or a SCRAM-SHA-256 verifier."));
+        }
+        let node = &self.info.node.env;
+        let salt = u128::from(node.random_u64()) << 64 | u128::from(node.random_u64());
+        Ok(Verifier::new(password, salt.to_be_bytes()))
+    }
+
+    /// Drops the tables and sequences that `roles` own in the current database.
+    async fn drop_owned_relations(
+        &mut self,
+        roles: &[RoleSpec],
+        behavior: ast::DropBehavior,
+        cancel: &CancelFlag,
+    ) -> Result<Vec<Notice>> {
+        let mut notices = Vec::new();
+        for kind in [ObjectKind::Table, ObjectKind::Sequence] {
+            let catalog = self.begin_statement().await?.data();
+            let (names, if_exists) = (self.owned_relations(&catalog, roles, kind)?, true);
+            let statement = match kind {
+                _ if names.is_empty() => continue,
+                ObjectKind::Table => {
+                    Statement::DropTable(ast::DropTable { names, if_exists, behavior })
+                }
+                _ => Statement::DropSequence(ast::DropSequence { names, if_exists, behavior }),
+            };
+            let parsed = Parsed { text: statement.to_string(), statement, placeholders: 0 };
+            notices.extend(Box::pin(self.change_schema(&parsed, cancel)).await?.notices);
+        }
+        Ok(notices)
+    }
+
+    fn owned_relations(
+        &self,
+        catalog: &CatalogData,
+        roles: &[RoleSpec],
+        kind: ObjectKind,
+    ) -> Result<Vec<ast::ObjectName>> {
+        let env = &self.info.env;
+        let owners = roles.iter().map(|it| resolve_role(env, &catalog.roles, &env.rights, it));
+        let owners = owners.collect::<Result<Vec<_>>>()?;
+        env.rights.check(&owners.iter().copied().map(Need::Member).collect::<Vec<_>>())?;
+        if owners.contains(&ROOT_ROLE) {
+            return Err(SqlError::new(
+                SqlState::DEPENDENT_OBJECTS,
+                "cannot drop objects owned by role root because they are required by the database \
+                 system",
+            ));
+        }
+        let objects =
+            catalog.database(&env.database).into_iter().flat_map(|it| catalog.objects(it.id));
+        let found = objects.filter_map(|it| catalog.object(it));
+        let owned = found.filter(|it| it.kind == kind && owners.contains(&it.acl.owner()));
+        let name =
+            |name| ast::ObjectName { parts: [PUBLIC, name].map(ast::Ident::synthetic).into() };
+        Ok(owned.map(|it| name(it.name)).collect())
+    }
+}
+
+/// Returns the `eventType` of a statement. It is CockroachDB's where that has one.
+fn event_type(statement: &AccessStatement) -> &'static str {
+    use AccessStatement as A;
+    match statement {
+        A::CreateRole { .. } => "create_role",
+        A::AlterRole { .. } => "alter_role",
+        A::DropRole { .. } => "drop_role",
+        A::Membership(grant) if grant.action.is_grant() => "grant_role",
+        A::Membership(_) => "revoke_role",
+        A::SystemPrivileges(_) => "change_system_privilege",
+        A::Privileges(_, GrantTarget::Databases(_)) => "change_database_privilege",
+        A::Privileges(_, GrantTarget::Schemas(_)) => "change_schema_privilege",
+        A::Privileges(..) => "change_table_privilege",
+        A::DefaultPrivileges { .. } => "alter_default_privileges",
+        A::SetOwner { target: GrantTarget::Databases(_), .. } => "alter_database_owner",
+        A::SetOwner { target: GrantTarget::Schemas(_), .. } => "alter_schema_owner",
+        A::SetOwner { .. } => "alter_table_owner",
+        A::ReassignOwned { .. } => "reassign_owned",
+        A::DropOwned { .. } => "drop_owned",
+    }
+}

@@ -1,0 +1,266 @@
+//! SHOW GRANTS, and the catalog tables and columns about privileges.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdb_sqlfront::ast::{GrantTarget, Ident, ShowGrants, ShownGrants};
+use crdb_value::system_names::{INFORMATION_SCHEMA, PUBLIC};
+use crdb_value::{Datum, Result, Row, SqlType as S};
+
+use super::pg_catalog::table;
+use super::virtual_table::{Key, Listing, Rows, VirtualTable, oid, text, yes_or_no};
+use crate::analyze::{grant_objects, undefined_database};
+use crate::catalog::acl::{Acl, AclEntry, Held, ObjectKind, SELECT, USAGE, mask_of};
+use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, role_oid, system_mask, system_privileges};
+use crate::catalog::{CatalogData, Need, Object, ObjectInfo};
+use crate::context::SessionInfo;
+use crate::plan::Column;
+
+const TABLE_PRIVILEGES: &[(&str, S)] = &[
+    ("grantor", S::Name),
+    ("grantee", S::Name),
+    ("table_catalog", S::Name),
+    ("table_schema", S::Name),
+    ("table_name", S::Name),
+    ("privilege_type", S::Text),
+    ("is_grantable", S::Text),
+    ("with_hierarchy", S::Text),
+];
+
+pub(super) const TABLES: &[VirtualTable] = &[
+    table(
+        826,
+        "pg_default_acl",
+        &[
+            ("oid", S::Oid),
+            ("defaclrole", S::Oid),
+            ("defaclnamespace", S::Oid),
+            ("defaclobjtype", S::QChar),
+            ("defaclacl", S::Array(&S::Text)),
+        ],
+        |info| Ok(default_acls(info)),
+    ),
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "table_privileges",
+        oid: 13_012,
+        columns: TABLE_PRIVILEGES,
+        rows: Rows::Listed(&[("table_name", Key::Name)], |it| table_privileges(it, true)),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "role_table_grants",
+        oid: 13_013,
+        columns: TABLE_PRIVILEGES,
+        rows: Rows::Listed(&[("table_name", Key::Name)], |it| table_privileges(it, false)),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "usage_privileges",
+        oid: 13_014,
+        columns: &[
+            ("grantor", S::Name),
+            ("grantee", S::Name),
+            ("object_catalog", S::Name),
+            ("object_schema", S::Name),
+            ("object_name", S::Name),
+            ("object_type", S::Text),
+            ("privilege_type", S::Text),
+            ("is_grantable", S::Text),
+        ],
+        rows: Rows::Listed(&[("object_name", Key::Name)], usage_privileges),
+    },
+];
+
+/// Formats an entry as PostgreSQL's `aclitem`.
+fn acl_item(roles: &Roles, entry: &AclEntry) -> Datum {
+    let name = |role| match roles.name(role) {
+        _ if role == PUBLIC_ROLE => String::new(),
+        name if name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => name,
+        name => format!("\"{}\"", name.replace('"', "\"\"")),
+    };
+    text(format!("{}={}/{}", name(entry.grantee), entry.held.letters(), name(entry.grantor)))
+}
+
+/// Returns a column such as `relacl`, which is NULL until the first GRANT or REVOKE.
+pub(super) fn acl_column(roles: &Roles, acl: &Acl) -> Datum {
+    let items = |all: &[AclEntry]| all.iter().map(|entry| acl_item(roles, entry)).collect();
+    acl.explicit_entries().map_or(Datum::Null, |all| Datum::array(S::Text, items(all)))
+}
+
+/// Returns the rows of `pg_default_acl`. The role 0 stands for all roles.
+fn default_acls(info: &SessionInfo) -> Vec<Row> {
+    let Some(catalog) = &info.env.catalog else { return Vec::new() };
+    let mut lists: BTreeMap<(RoleId, bool), Vec<Datum>> = BTreeMap::new();
+    let database = catalog.database(&info.env.database);
+    for grant in database.iter().flat_map(|it| &it.access.default_grants) {
+        let entry = AclEntry { grantee: grant.grantee, grantor: grant.creator, held: grant.held };
+        let list = lists.entry((grant.creator, grant.on_sequences)).or_default();
+        list.push(acl_item(&catalog.roles, &entry));
+    }
+    let rows = (1..).zip(lists).map(|(number, ((creator, on_sequences), items))| {
+        let kind = text(if on_sequences { "S" } else { "r" });
+        vec![oid(number), oid(role_oid(creator)), oid(0), kind, Datum::array(S::Text, items)]
+    });
+    rows.collect()
+}
+
+/// Lists the entries of a relation that the user has granted or holds, each with the leading
+/// columns of its rows in `information_schema`.
+fn own_entries(listing: &Listing<'_>, relation: u64, with_public: bool) -> Vec<(Row, Held)> {
+    let Some(object) = listing.catalog.object(Object::Relation(relation)) else {
+        return Vec::new();
+    };
+    let (roles, rights) = (&listing.catalog.roles, &listing.info.env.rights);
+    let is_own = |it: &&AclEntry| match it.grantee {
+        PUBLIC_ROLE if with_public => true,
+        PUBLIC_ROLE => rights.is_member(it.grantor),
+        grantee => rights.is_member(grantee) || rights.is_member(it.grantor),
+    };
+    let row = |it: &AclEntry| {
+        let grantee =
+            if it.grantee == PUBLIC_ROLE { "PUBLIC".to_owned() } else { roles.name(it.grantee) };
+        let names = [text(roles.name(it.grantor)), text(grantee)];
+        let row = names.into_iter().chain([listing.database(), text(PUBLIC), text(object.name)]);
+        (row.collect(), with_owner_options(object, it))
+    };
+    object.acl.entries(object.kind).iter().filter(is_own).map(row).collect()
+}
+
+fn with_owner_options(object: ObjectInfo<'_>, entry: &AclEntry) -> Held {
+    let is_owner = entry.grantee == object.acl.owner();
+    if is_owner { Held::with_option(entry.held.privileges) } else { entry.held }
+}
+
+fn table_privileges(listing: &Listing<'_>, with_public: bool) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for (names, held) in
+        listing.tables.iter().flat_map(|it| own_entries(listing, it.id, with_public))
+    {
+        rows.extend(held.listed().map(|(privilege, grantable)| {
+            let is_select = mask_of(privilege) == SELECT;
+            [&names[..], &[text(privilege.name()), yes_or_no(grantable), yes_or_no(is_select)]]
+                .concat()
+        }));
+    }
+    rows
+}
+
+fn usage_privileges(listing: &Listing<'_>) -> Vec<Row> {
+    let entries = listing.sequences.iter().flat_map(|it| own_entries(listing, it.id, true));
+    let rows = entries.filter(|(_, held)| held.privileges & USAGE != 0).map(|(mut row, held)| {
+        row.extend([text("SEQUENCE"), text("USAGE"), yes_or_no(held.grantable & USAGE != 0)]);
+        row
+    });
+    rows.collect()
+}
+
+/// Returns the columns of SHOW GRANTS that name the object.
+fn object_columns(on: &ShownGrants) -> &'static [&'static str] {
+    match on {
+        ShownGrants::Everything => &["database_name", "schema_name", "object_name", "object_type"],
+        ShownGrants::Objects(GrantTarget::Databases(_)) => &["database_name"],
+        ShownGrants::Objects(GrantTarget::Schemas(_)) => &["database_name", "schema_name"],
+        ShownGrants::Objects(_) => &["database_name", "schema_name", "table_name"],
+        ShownGrants::Roles(_) | ShownGrants::System => &[],
+    }
+}
+
+pub(super) fn columns(show: &ShowGrants) -> Vec<Column> {
+    let (names, flag) = match show.on {
+        ShownGrants::Roles(_) => (["role_name", "member"], "is_admin"),
+        _ => (["grantee", "privilege_type"], "is_grantable"),
+    };
+    let texts = object_columns(&show.on).iter().chain(&names).map(|it| Column::new(*it, S::Text));
+    texts.chain([Column::new(flag, S::Bool)]).collect()
+}
+
+/// Returns the rows of SHOW GRANTS. `FOR` includes what the named roles inherit.
+pub(super) fn rows(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    show: &ShowGrants,
+) -> Result<Vec<Row>> {
+    let roles = &catalog.roles;
+    let ids = |names: &[Ident]| -> Result<Vec<RoleId>> {
+        names.iter().map(|name| roles.grantee(&name.value)).collect()
+    };
+    let wanted: BTreeSet<RoleId> =
+        ids(&show.grantees)?.into_iter().flat_map(|role| roles.inherited(role)).collect();
+    let is_wanted = |role: RoleId| wanted.is_empty() || wanted.contains(&role);
+    let grantees = roles.all().chain(roles.by_id(PUBLIC_ROLE)).filter(|it| is_wanted(it.id));
+    let (database, mut rows) = (&info.env.database, Vec::new());
+    let objects = match &show.on {
+        ShownGrants::Roles(names) => {
+            let of = ids(names)?;
+            for member in grantees {
+                for (role, option) in
+                    member.member_of.iter().filter(|it| of.is_empty() || of.contains(it.0))
+                {
+                    let names = [text(roles.name(*role)), text(member.name.as_str())];
+                    rows.push(names.into_iter().chain([Datum::Bool(*option)]).collect());
+                }
+            }
+            return Ok(rows);
+        }
+        ShownGrants::System => {
+            for role in grantees {
+                rows.extend(system_privileges(role.system).map(|it| {
+                    let grantable = role.system_grantable & system_mask(it) != 0;
+                    vec![text(role.name.as_str()), text(it.name()), Datum::Bool(grantable)]
+                }));
+            }
+            return Ok(rows);
+        }
+        ShownGrants::Objects(target) => grant_objects(catalog, database, target)?,
+        ShownGrants::Everything => {
+            let found = catalog.database(database).ok_or_else(|| undefined_database(database))?;
+            catalog.objects(found.id).collect()
+        }
+    };
+    let visible = objects.into_iter().filter(|it| info.env.rights.allows(Need::Visible(*it)));
+    for object in visible.filter_map(|it| catalog.object(it)) {
+        let mut names = object_names(catalog, object);
+        names.truncate(object_columns(&show.on).len());
+        let grants = object_grants(roles, object, &is_wanted);
+        rows.extend(grants.into_iter().map(|grant| [names.clone(), grant].concat()));
+    }
+    Ok(rows)
+}
+
+fn object_names(catalog: &CatalogData, object: ObjectInfo<'_>) -> Row {
+    let is_relation = matches!(object.kind, ObjectKind::Table | ObjectKind::Sequence);
+    let names = [
+        catalog.database_by_id(object.database).map(|it| it.name.as_str()),
+        (object.kind != ObjectKind::Database).then_some(PUBLIC),
+        is_relation.then_some(object.name),
+        Some(object.kind.noun()),
+    ];
+    names.map(|name| name.map_or(Datum::Null, text)).into()
+}
+
+/// Returns the last three columns of SHOW GRANTS for an object, in the order of the grantees.
+fn object_grants(
+    roles: &Roles,
+    object: ObjectInfo<'_>,
+    is_wanted: &dyn Fn(RoleId) -> bool,
+) -> Vec<Row> {
+    let mut grantees: BTreeMap<String, Held> = BTreeMap::new();
+    for entry in object.acl.entries(object.kind).iter().filter(|it| is_wanted(it.grantee)) {
+        let held = grantees.entry(roles.name(entry.grantee)).or_default();
+        *held = held.union(with_owner_options(object, entry));
+    }
+    let (all, mut rows) = (object.kind.all(), Vec::new());
+    for (grantee, held) in grantees {
+        let row = |name: &str, grantable| {
+            vec![text(grantee.as_str()), text(name), Datum::Bool(grantable)]
+        };
+        if held.privileges == all && [0, all].contains(&held.grantable) {
+            rows.push(row("ALL", held.grantable == all));
+        } else {
+            rows.extend(
+                held.listed().map(|(privilege, grantable)| row(privilege.name(), grantable)),
+            );
+        }
+    }
+    rows
+}

@@ -1,0 +1,155 @@
+//! SHOW USERS, and the catalog tables about roles and their members.
+
+use crdb_value::system_names::{INFORMATION_SCHEMA, ROOT_OID};
+use crdb_value::{Datum, Result, Row, SqlType as S};
+
+use super::pg_catalog::table;
+use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
+use crate::catalog::role::{RoleDesc, Roles, role_oid};
+use crate::context::SessionInfo;
+
+/// The stand-in for a password, whether or not there is one.
+const HIDDEN_PASSWORD: &str = "********";
+
+/// The columns of `pg_roles`. `pg_authid` has all but the last.
+const ROLES: &[(&str, S)] = &[
+    ("oid", S::Oid),
+    ("rolname", S::Name),
+    ("rolsuper", S::Bool),
+    ("rolcreaterole", S::Bool),
+    ("rolcreatedb", S::Bool),
+    ("rolcanlogin", S::Bool),
+    ("rolinherit", S::Bool),
+    ("rolreplication", S::Bool),
+    ("rolbypassrls", S::Bool),
+    ("rolconnlimit", S::Int4),
+    ("rolvaliduntil", S::TimestampTz),
+    ("rolpassword", S::Text),
+    ("rolconfig", S::Array(&S::Text)),
+];
+
+pub(super) const TABLES: &[VirtualTable] = &[
+    table(12_001, "pg_roles", ROLES, |info| {
+        per_role(info, |roles, role| {
+            vec![[attributes(roles, role), vec![text(HIDDEN_PASSWORD), Datum::Null]].concat()]
+        })
+    }),
+    table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |info| {
+        per_role(info, |roles, role| {
+            let verifier = role.verifier.as_deref().map_or(Datum::Null, text);
+            vec![[attributes(roles, role), vec![verifier]].concat()]
+        })
+    }),
+    table(
+        12_011,
+        "pg_user",
+        &[
+            ("usename", S::Name),
+            ("usesysid", S::Oid),
+            ("usecreatedb", S::Bool),
+            ("usesuper", S::Bool),
+            ("userepl", S::Bool),
+            ("usebypassrls", S::Bool),
+            ("passwd", S::Text),
+            ("valuntil", S::TimestampTz),
+            ("useconfig", S::Array(&S::Text)),
+        ],
+        |info| {
+            per_role(info, |roles, role| Vec::from_iter(role.can_login.then(|| user(roles, role))))
+        },
+    ),
+    table(
+        1261,
+        "pg_auth_members",
+        &[("roleid", S::Oid), ("member", S::Oid), ("grantor", S::Oid), ("admin_option", S::Bool)],
+        |info| {
+            per_role(info, |_, role| {
+                let row = |(of, option): (&u64, &bool)| {
+                    let ids = [role_oid(*of), role_oid(role.id), ROOT_OID].map(oid);
+                    ids.into_iter().chain([Datum::Bool(*option)]).collect()
+                };
+                role.member_of.iter().map(row).collect()
+            })
+        },
+    ),
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "enabled_roles",
+        oid: 13_010,
+        columns: &[("role_name", S::Name)],
+        rows: Rows::Computed(|info| {
+            per_role(info, |_, role| {
+                let is_enabled = info.env.rights.is_member(role.id);
+                Vec::from_iter(is_enabled.then(|| vec![text(role.name.as_str())]))
+            })
+        }),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "applicable_roles",
+        oid: 13_011,
+        columns: &[("grantee", S::Name), ("role_name", S::Name), ("is_grantable", S::Text)],
+        rows: Rows::Computed(|info| {
+            per_role(info, |roles, role| {
+                let own = role.member_of.iter().filter(|_| info.env.rights.is_member(role.id));
+                let row = |(of, option): (&u64, &bool)| {
+                    vec![text(role.name.as_str()), text(roles.name(*of)), yes_or_no(*option)]
+                };
+                own.map(row).collect()
+            })
+        }),
+    },
+];
+
+fn per_role(info: &SessionInfo, rows: impl Fn(&Roles, &RoleDesc) -> Vec<Row>) -> Result<Vec<Row>> {
+    let Some(catalog) = &info.env.catalog else { return Ok(Vec::new()) };
+    Ok(catalog.roles.all().flat_map(|role| rows(&catalog.roles, role)).collect())
+}
+
+fn valid_until(role: &RoleDesc) -> Datum {
+    role.valid_until.map_or(Datum::Null, Datum::TimestampTz)
+}
+
+/// Returns the columns of `pg_roles` up to `rolvaliduntil`.
+fn attributes(roles: &Roles, role: &RoleDesc) -> Row {
+    let is_admin = roles.is_admin(role.id);
+    let (create_role, create_db) = (is_admin || role.create_role, is_admin || role.create_db);
+    let mut row = vec![oid(role_oid(role.id)), text(role.name.as_str())];
+    row.extend(
+        [is_admin, create_role, create_db, role.can_login, true, false, false].map(Datum::Bool),
+    );
+    row.extend([int(-1), valid_until(role)]);
+    row
+}
+
+fn user(roles: &Roles, role: &RoleDesc) -> Row {
+    let is_admin = roles.is_admin(role.id);
+    let mut row = vec![text(role.name.as_str()), oid(role_oid(role.id))];
+    row.extend([is_admin || role.create_db, is_admin, false, false].map(Datum::Bool));
+    row.extend([text(HIDDEN_PASSWORD), valid_until(role), Datum::Null]);
+    row
+}
+
+/// Returns the rows of SHOW USERS and SHOW ROLES.
+pub(super) fn show_rows(info: &SessionInfo) -> Result<Vec<Row>> {
+    per_role(info, |roles, role| {
+        let flags = [
+            (role.create_db, "CREATEDB"),
+            (role.create_role, "CREATEROLE"),
+            (!role.can_login, "NOLOGIN"),
+        ];
+        let flags = flags.into_iter().filter(|(is_set, _)| *is_set).map(|(_, word)| text(word));
+        let until = role.valid_until.map(|micros| {
+            let time = Datum::TimestampTz(micros).to_text(S::TimestampTz, &info.env.format);
+            text(format!("VALID UNTIL={time}"))
+        });
+        let parents = role.member_of.keys();
+        let mut parents: Vec<String> = parents.map(|of| roles.name(*of)).collect();
+        parents.sort();
+        vec![vec![
+            text(role.name.as_str()),
+            Datum::array(S::Text, flags.chain(until).collect()),
+            Datum::array(S::Text, parents.into_iter().map(text).collect()),
+        ]]
+    })
+}

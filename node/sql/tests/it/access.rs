@@ -1,0 +1,282 @@
+//! Users and privileges across nodes and sessions, and the calls for the rest of the node.
+
+#![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use crdb_auth::Verifier;
+use crdb_proto::admin::{
+    ApplyDatabaseRequest, ApplyUserRequest, DropUserRequest, Grant, GrantTarget,
+};
+use crdb_sql::{Actor, CancelFlag, Session, SessionArgs, SystemPrivilege};
+use futures::FutureExt as _;
+
+use crate::harness::{Cluster, block_on, poll_for, rows, run, run_params};
+
+fn must(session: &mut Session, script: &str) -> Vec<String> {
+    block_on(rows(session, script))
+}
+
+fn code(session: &mut Session, sql: &str) -> &'static str {
+    block_on(run(session, sql)).map_or_else(|error| error.code.0, |_| "ok")
+}
+
+/// Returns two nodes, and a session of root on the first. Alice may read `t` through a role.
+fn cluster() -> (Arc<Cluster>, Session) {
+    let cluster = Cluster::new(2).upgraded();
+    let mut root = cluster.session(0);
+    must(
+        &mut root,
+        "CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1); CREATE ROLE readers;
+         CREATE USER alice IN ROLE readers; CREATE USER bob; GRANT SELECT ON t TO readers",
+    );
+    (cluster, root)
+}
+
+#[test]
+fn a_revocation_holds_at_once_in_an_open_transaction_on_another_node() {
+    for revocation in [
+        "REVOKE SELECT ON t FROM readers",
+        "REVOKE readers FROM alice",
+        "REVOKE CONNECT ON DATABASE defaultdb FROM public",
+        "DROP USER alice",
+        "DROP USER alice; CREATE USER alice IN ROLE readers",
+    ] {
+        for begin in ["BEGIN", "SET ROLE readers; BEGIN", "BEGIN AS OF SYSTEM TIME '-1ms'"] {
+            let (cluster, mut root) = cluster();
+            cluster.advance(Duration::from_millis(10));
+            let (mut alice, flag) = (cluster.login(1, "alice", ""), CancelFlag::new());
+            must(&mut alice, begin);
+            let parsed = Arc::new(crdb_sqlfront::parse("SELECT k FROM t").unwrap().remove(0));
+            let prepared = Arc::new(block_on(alice.prepare(&parsed, &[])).unwrap());
+            block_on(alice.execute(&prepared, &[], &flag, true)).unwrap();
+            must(&mut root, revocation);
+            let error = block_on(alice.execute(&prepared, &[], &flag, true)).unwrap_err();
+            assert_eq!(error.code.0, "42501", "{begin}, then {revocation}");
+        }
+    }
+}
+
+#[test]
+fn a_revocation_waits_until_a_node_that_it_cannot_reach_has_expired() {
+    let (cluster, mut root) = cluster();
+    let mut alice = cluster.login(1, "alice", "");
+    cluster.down[1].store(true, Ordering::Relaxed);
+    must(&mut root, "REVOKE SELECT ON t FROM readers");
+    assert_eq!(code(&mut alice, "SELECT k FROM t"), "57P03");
+    assert_eq!(code(&mut alice, "SELECT k FROM t AS OF SYSTEM TIME '-1s'"), "57P03");
+}
+
+#[test]
+fn a_plan_that_another_user_cached_is_checked_for_each_user() {
+    let (cluster, mut root) = cluster();
+    let (text, flag) =
+        ("SELECT current_user, has_table_privilege('t', 'insert') FROM t", CancelFlag::new());
+    let parsed = Arc::new(crdb_sqlfront::parse(text).unwrap().remove(0));
+    let prepared = Arc::new(block_on(root.prepare(&parsed, &[])).unwrap());
+    root.cache(text, &[], &prepared);
+    let outcome = |user| {
+        let mut session = cluster.login(0, user, "");
+        let cached = session.cached(text, &[]).unwrap();
+        let result = block_on(session.execute(&cached, &[], &flag, true));
+        result.map_or_else(
+            |error| error.code.to_string(),
+            |it| crate::harness::row_texts(&session, &it).concat(),
+        )
+    };
+    assert_eq!(["alice", "bob", "root"].map(outcome), ["alice f", "42501", "root t"]);
+}
+
+#[test]
+fn only_an_admin_reads_the_past_of_a_dropped_table() {
+    let (cluster, mut root) = cluster();
+    cluster.advance(Duration::from_millis(10));
+    let time = must(&mut root, "SELECT cluster_logical_timestamp()").concat();
+    let (query, mut alice) =
+        (format!("SELECT k FROM t AS OF SYSTEM TIME {time}"), cluster.login(1, "alice", ""));
+    assert_eq!(code(&mut alice, &query), "ok");
+    must(&mut root, "DROP TABLE t");
+    assert_eq!([code(&mut alice, &query), code(&mut root, &query)], ["42501", "ok"]);
+}
+
+#[test]
+fn a_schema_change_is_authorized_at_the_version_that_it_changes() {
+    let mut outcomes = std::collections::BTreeSet::new();
+    for polls in 0..40 {
+        let (cluster, mut root) = cluster();
+        let mut bob = cluster.login(1, "bob", "");
+        let mut dropping = run(&mut bob, "DROP TABLE IF EXISTS new").boxed();
+        let early = poll_for(&mut dropping, polls);
+        must(&mut root, "CREATE TABLE new (k INT)");
+        outcomes.insert(early.unwrap_or_else(|| block_on(dropping)).is_ok());
+        assert_eq!(code(&mut root, "SELECT k FROM new"), "ok", "after {polls} polls");
+    }
+    assert_eq!(outcomes.len(), 2, "the DROP ended both before and after the CREATE");
+}
+
+#[test]
+fn a_name_without_a_role_has_all_rights_only_without_authentication() {
+    let (cluster, mut root) = cluster();
+    let insecure = |user: &str| {
+        let args = SessionArgs { user: user.to_owned(), ..SessionArgs::default() };
+        Session::new(Arc::clone(&cluster.nodes[1]), args).unwrap()
+    };
+    let (mut guest, mut secure) = (insecure("guest"), cluster.login(1, "guest", ""));
+    let owner = "CREATE TABLE u (k INT); SELECT tableowner FROM pg_tables WHERE tablename = 'u'";
+    assert_eq!(must(&mut guest, owner), ["root"]);
+    assert_eq!(code(&mut guest, "CREATE DATABASE d OWNER postgres"), "ok");
+    assert_eq!(code(&mut insecure("bob"), "SELECT k FROM t"), "42501");
+    assert_eq!(code(&mut secure, "SELECT 1"), "42501");
+    must(&mut root, "CREATE USER guest");
+    assert_eq!(code(&mut guest, "SELECT k FROM t"), "42501");
+    must(&mut root, "GRANT readers TO guest");
+    assert_eq!(code(&mut secure, "SELECT k FROM t"), "42501");
+}
+
+#[test]
+fn a_password_is_stored_as_a_verifier_and_shown_nowhere() {
+    let (cluster, mut root) = cluster();
+    let login = |user| cluster.nodes[1].login(user);
+    let matches =
+        |user, password| login(user).unwrap().verifier.is_some_and(|it| it.matches(password));
+    must(&mut root, "ALTER USER alice PASSWORD 'hunter2' VALID UNTIL '1970-01-02 00:00:00+00'");
+    let texts =
+        "SELECT last_active_query FROM [SHOW SESSIONS] UNION ALL SELECT info FROM system.eventlog";
+    let shown = must(&mut cluster.session(1), texts).concat();
+    assert_eq!(shown.matches("PASSWORD '*****'").count(), 2, "{shown}");
+    assert!(!shown.contains("hunter2") && !shown.contains("SCRAM"), "{shown}");
+    assert!(matches("alice", "hunter2") && !matches("alice", "hunter3"));
+    let day = SystemTime::UNIX_EPOCH + Duration::from_secs(86_400);
+    assert_eq!(login("alice").unwrap().valid_until, Some(day));
+    let hashed = Verifier::new("hashed", [7; 16]).to_text();
+    for (given, password) in [("plain", "plain"), (&hashed, "hashed")] {
+        block_on(run_params(&mut root, "ALTER USER root PASSWORD $1 LOGIN", &[Some(given)]))
+            .unwrap();
+        assert!(matches("root", password) && login("root").unwrap().is_admin);
+    }
+    must(&mut root, "ALTER USER alice PASSWORD NULL; DROP USER bob");
+    assert!(login("alice").unwrap().verifier.is_none() && !login("readers").unwrap().can_login);
+    assert!(["bob", "Alice", "public", "node"].into_iter().all(|user| login(user).is_none()));
+}
+
+#[test]
+fn sessions_jobs_locks_and_keys_are_shown_only_to_those_who_may_see_them() {
+    let (cluster, mut root) = cluster();
+    let mut bob = cluster.login(1, "bob", "");
+    must(&mut root, "CREATE INDEX ON t (k); ALTER TABLE t SPLIT AT VALUES (4711)");
+    must(&mut root, "BEGIN; INSERT INTO t VALUES (4712); SELECT k FROM t FOR UPDATE");
+    let mut admin = cluster.session(0);
+    let lists = [
+        "SELECT usename FROM pg_stat_activity WHERE usename = 'root'",
+        "SELECT job_id FROM [SHOW JOBS]",
+    ];
+    assert!(lists.iter().all(|list| must(&mut bob, list).is_empty()));
+    assert!(must(&mut bob, "SELECT * FROM crdb_internal.cluster_locks").is_empty());
+    must(&mut admin, "GRANT SYSTEM VIEWACTIVITY, VIEWJOB, VIEWCLUSTERMETADATA, CANCELQUERY TO bob");
+    assert!(cluster.nodes[1].has_system_privilege("bob", SystemPrivilege::ViewJob));
+    assert!(!cluster.nodes[1].has_system_privilege("bob", SystemPrivilege::ControlJob));
+    assert!(lists.iter().all(|list| !must(&mut bob, list).is_empty()));
+    for keys in [
+        "SELECT start_pretty FROM crdb_internal.ranges_no_leases",
+        "SELECT start_key FROM [SHOW RANGES FROM TABLE t]",
+        "SELECT lock_key_pretty FROM crdb_internal.cluster_locks",
+    ] {
+        let (hidden, shown) = (must(&mut bob, keys), must(&mut admin, keys));
+        assert!(
+            shown.concat().contains("471") && !hidden.concat().contains("471"),
+            "{shown:?} {hidden:?}"
+        );
+        assert_eq!(hidden.len(), shown.len());
+    }
+    let id = must(&mut admin, "SHOW session_id").concat();
+    assert_eq!(code(&mut bob, &format!("CANCEL SESSION '{id}'")), "42501");
+}
+
+#[test]
+fn changes_of_zones_and_settings_are_audited() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t CONFIGURE ZONE USING gc.ttlseconds = 600");
+    let set = "SET CLUSTER SETTING sql.defaults.dialect = $1";
+    block_on(run_params(&mut root, set, &[Some("postgresql")])).unwrap();
+    let events = "SELECT \"eventType\", info::JSONB->>'User', info::JSONB->>'Value' \
+                  FROM system.eventlog WHERE \"eventType\" LIKE 'set%' ORDER BY 1";
+    assert_eq!(
+        must(&mut root, events),
+        ["set_cluster_setting root postgresql", "set_zone_config root NULL"]
+    );
+}
+
+#[test]
+fn users_need_the_cluster_version() {
+    let cluster = Cluster::new(1);
+    assert_eq!(code(&mut cluster.session(0), "CREATE USER alice"), "55000");
+    let owner = "CREATE TABLE t (k INT); SELECT tableowner FROM pg_tables";
+    assert_eq!(must(&mut cluster.login(0, "admin", ""), owner), ["root"]);
+}
+
+#[test]
+fn the_admin_calls_are_idempotent_and_take_names_as_data() {
+    let (cluster, mut root) = cluster();
+    let (node, name) = (&cluster.nodes[0], "o'; DROP \"x");
+    let actor = |user: &str| Actor { user: user.to_owned(), address: "10.0.0.1:5".to_owned() };
+    let grant = |target: GrantTarget, privilege: &str, database: &str| Grant {
+        privileges: vec![privilege.to_owned()],
+        target: target.into(),
+        database: database.to_owned(),
+        ..Grant::default()
+    };
+    let mut request = ApplyUserRequest {
+        name: name.to_owned(),
+        verifier: Some(Verifier::new("secret", [1; 16]).to_text()),
+        managed_by: "me".to_owned(),
+        grant_roles: vec!["readers".to_owned(), "absent".to_owned()],
+        grants: vec![
+            grant(GrantTarget::AllTables, "insert", "defaultdb"),
+            grant(GrantTarget::Database, "ALL", "gone"),
+            grant(GrantTarget::System, "VIEWJOB", ""),
+        ],
+        ..ApplyUserRequest::default()
+    };
+    let apply = |request: &ApplyUserRequest, by| {
+        let applied = block_on(node.apply_user(request, &actor(by)));
+        applied.map(|it| (it.changed, it.missing.len())).map_err(|error| error.code.0)
+    };
+    assert_eq!(apply(&request, "bob"), Err("42501"));
+    assert_eq!([apply(&request, "node"), apply(&request, "root")], [Ok((true, 2)), Ok((false, 2))]);
+    must(&mut root, "CREATE TABLE later (k INT)");
+    let mut user = cluster.login(1, name, "");
+    must(&mut user, "SELECT k FROM t; INSERT INTO t VALUES (2); INSERT INTO later VALUES (1)");
+    request.revokes = request.grants.drain(..2).collect();
+    assert_eq!(apply(&request, "root"), Ok((true, 1)));
+    assert_eq!(code(&mut user, "INSERT INTO later VALUES (1)"), "42501");
+    let other =
+        |name: &str, adopt| ApplyUserRequest { name: name.to_owned(), adopt, ..request.clone() };
+    assert_eq!(apply(&other("bob", false), "root"), Err("42710"));
+    assert_eq!(apply(&other("bob", true), "root"), Ok((true, 1)));
+    assert_eq!(apply(&other("root", true), "root"), Err("42939"));
+
+    let database = |owner: &str| {
+        let (name, dialect) = ("my db".to_owned(), "postgresql".to_owned());
+        let request = ApplyDatabaseRequest { name, owner: owner.to_owned(), dialect };
+        let applied = block_on(node.apply_database(&request, &actor("root"))).unwrap();
+        (applied.changed, applied.owner_missing)
+    };
+    assert_eq!(["absent", name, name].map(database), [(true, true), (true, false), (false, false)]);
+    let mut user = cluster.login(1, name, "my db");
+    block_on(user.check_database()).unwrap();
+    assert_eq!(must(&mut user, "CREATE TABLE own (k INT); SHOW dialect"), ["postgresql"]);
+
+    let drop_user = |by: &str| {
+        let request = DropUserRequest { name: name.to_owned(), managed_by: by.to_owned() };
+        let dropped = block_on(node.drop_user(&request, &actor("root")));
+        dropped.map(|it| it.changed).map_err(|error| error.code.0)
+    };
+    assert_eq!(["you", "me"].map(drop_user), [Ok(false), Err("2BP01")]);
+    must(&mut root, "DROP DATABASE \"my db\"");
+    request.grants = std::mem::take(&mut request.revokes);
+    assert_eq!(apply(&request, "root"), Ok((true, 2)));
+    assert_eq!(["me", "me"].map(drop_user), [Ok(true), Ok(false)]);
+    assert!(cluster.nodes[1].login(name).is_none());
+}

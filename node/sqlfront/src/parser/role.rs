@@ -1,0 +1,224 @@
+//! Parsing of CREATE, ALTER and DROP ROLE, and of the statements about owners.
+
+use sqlparser::tokenizer::Token;
+
+use super::cursor::Cursor;
+use crate::ast::{
+    AccessStatement, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec, Statement,
+};
+use crate::convert::Result;
+use crate::error::{ParseError, ParseErrorKind};
+
+/// The attributes that every role has. Tools spell them out.
+const DEFAULT_OPTIONS: [&str; 3] = ["INHERIT", "NOREPLICATION", "NOBYPASSRLS"];
+/// The first words of the unimplemented attributes and actions.
+const UNSUPPORTED_OPTIONS: [&str; 11] = [
+    "NOINHERIT",
+    "REPLICATION",
+    "BYPASSRLS",
+    "CONNECTION",
+    "ROLE",
+    "ADMIN",
+    "USER",
+    "RENAME",
+    "SET",
+    "RESET",
+    "IN",
+];
+
+pub(super) fn statement(statement: AccessStatement) -> Statement {
+    Statement::Access(Box::new(statement))
+}
+
+/// Whether the word `offset` tokens ahead names roles as the kind of object.
+pub(super) fn is_role_at(cursor: &Cursor<'_>, offset: usize) -> bool {
+    let word = |at: usize| cursor.peek_nth_word(offset + at).unwrap_or_default();
+    let is_mapping = word(1) == "MAPPING" && matches!(word(2).as_str(), "FOR" | "IF");
+    matches!(word(0).as_str(), "USER" | "ROLE") && !is_mapping
+}
+
+/// Parses the name of a role. As in CockroachDB, it may be written as a string.
+pub(super) fn role_name(cursor: &mut Cursor<'_>) -> Result<Ident> {
+    let Token::SingleQuotedString(name) = cursor.peek_nth(0) else { return cursor.ident() };
+    let name = Ident { value: name.clone(), quoted: true, pos: cursor.pos() };
+    cursor.next();
+    Ok(name)
+}
+
+pub(super) fn role_spec(cursor: &mut Cursor<'_>) -> Result<RoleSpec> {
+    if cursor.eat_word("CURRENT_USER") || cursor.eat_word("CURRENT_ROLE") {
+        return Ok(RoleSpec::CurrentUser);
+    }
+    if cursor.eat_word("SESSION_USER") {
+        return Ok(RoleSpec::SessionUser);
+    }
+    role_name(cursor).map(RoleSpec::Named)
+}
+
+/// Parses the rest of a statement after `CREATE`.
+pub(super) fn create_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    let is_user = cursor.eat_word("USER");
+    if !is_user {
+        cursor.expect_word("ROLE")?;
+    }
+    let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
+    let name = role_name(cursor)?;
+    let (mut options, mut member_of) = (RoleOptions::default(), Vec::new());
+    cursor.eat_word("WITH");
+    while !cursor.at_end() {
+        if cursor.eat_words(&["IN", "ROLE"]) {
+            member_of.extend(cursor.comma_separated(role_spec)?);
+        } else {
+            option(cursor, &mut options)?;
+        }
+    }
+    options.login = options.login.or(is_user.then_some(true));
+    Ok(statement(AccessStatement::CreateRole { name, if_not_exists, options, member_of }))
+}
+
+/// Parses ALTER ROLE and ALTER USER.
+pub(super) fn alter_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.next();
+    cursor.next();
+    if cursor.peek_word().as_deref() == Some("ALL") {
+        return Err(ParseError::unsupported("ALTER ROLE ALL", cursor.pos()));
+    }
+    let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
+    let (role, mut options) = (role_spec(cursor)?, RoleOptions::default());
+    cursor.eat_word("WITH");
+    while !cursor.at_end() {
+        option(cursor, &mut options)?;
+    }
+    Ok(statement(AccessStatement::AlterRole { role, if_exists, options }))
+}
+
+/// Parses the rest of a statement after `DROP`.
+pub(super) fn drop_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.next();
+    let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
+    let names = cursor.comma_separated(role_name)?;
+    Ok(statement(AccessStatement::DropRole { names, if_exists }))
+}
+
+fn option(cursor: &mut Cursor<'_>, options: &mut RoleOptions) -> Result<()> {
+    let pos = cursor.pos();
+    let is_repeated = if cursor.eat_word("PASSWORD") || cursor.eat_words(&["ENCRYPTED", "PASSWORD"])
+    {
+        options.password.replace(option_value(cursor)?).is_some()
+    } else if cursor.eat_words(&["VALID", "UNTIL"]) {
+        options.valid_until.replace(option_value(cursor)?).is_some()
+    } else if is_unlimited(cursor) {
+        cursor.eat_words(&["CONNECTION", "LIMIT"]);
+        cursor.integer().map(|_| false)?
+    } else {
+        let word = cursor.peek_word().unwrap_or_default();
+        let value = !word.starts_with("NO");
+        let is_repeated = match word.as_str() {
+            "LOGIN" | "NOLOGIN" => options.login.replace(value).is_some(),
+            "CREATEDB" | "NOCREATEDB" => options.create_db.replace(value).is_some(),
+            "CREATEROLE" | "NOCREATEROLE" => options.create_role.replace(value).is_some(),
+            "NOSUPERUSER" => std::mem::replace(&mut options.no_superuser, true),
+            "SUPERUSER" => {
+                let hint = Some("Use GRANT admin TO the role.".to_owned());
+                return Err(ParseError { hint, ..ParseError::unsupported("SUPERUSER", pos) });
+            }
+            word if DEFAULT_OPTIONS.contains(&word) => false,
+            word if UNSUPPORTED_OPTIONS.contains(&word) => {
+                return Err(ParseError::unsupported(format!("the role option {word}"), pos));
+            }
+            _ => return cursor.syntax_here(),
+        };
+        cursor.next();
+        is_repeated
+    };
+    if is_repeated {
+        let message = "conflicting or redundant options";
+        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+    }
+    Ok(())
+}
+
+/// Whether `CONNECTION LIMIT -1` is next.
+fn is_unlimited(cursor: &Cursor<'_>) -> bool {
+    cursor.peek_word().as_deref() == Some("CONNECTION")
+        && cursor.peek_nth_word(1).as_deref() == Some("LIMIT")
+        && *cursor.peek_nth(2) == Token::Minus
+        && matches!(cursor.peek_nth(3), Token::Number(number, _) if number == "1")
+}
+
+fn option_value(cursor: &mut Cursor<'_>) -> Result<OptionValue> {
+    if cursor.eat_word("NULL") {
+        return Ok(OptionValue::Null);
+    }
+    let text = match cursor.peek_nth(0) {
+        Token::SingleQuotedString(text) => text.clone(),
+        Token::DollarQuotedString(text) => text.value.clone(),
+        Token::Placeholder(_) => {
+            // The token alone, because an expression could take in the next option.
+            let (token, rest) = (cursor.next(), cursor.take_rest());
+            cursor.replace(vec![token]);
+            let value = cursor.expr()?;
+            cursor.replace(rest);
+            return match value {
+                Expr::Placeholder(number, pos) => Ok(OptionValue::Placeholder(number, pos)),
+                _ => cursor.syntax_here(),
+            };
+        }
+        _ => return cursor.syntax_here(),
+    };
+    cursor.next();
+    Ok(OptionValue::Text(text))
+}
+
+/// Whether the statement has the form `ALTER kind ... OWNER TO role`, with nothing but a name
+/// before `OWNER`.
+pub(super) fn sets_owner(cursor: &Cursor<'_>) -> bool {
+    let word = |at: usize| cursor.peek_nth_word(at).unwrap_or_default();
+    let mut at = if word(2) == "IF" && word(3) == "EXISTS" { 4 } else { 2 };
+    at += usize::from(word(at) == "ONLY");
+    // A name has at most three parts.
+    while at < 9 && *cursor.peek_nth(at + 1) == Token::Period {
+        at += 2;
+    }
+    matches!(word(1).as_str(), "DATABASE" | "SCHEMA" | "TABLE" | "SEQUENCE")
+        && word(at + 1) == "OWNER"
+        && word(at + 2) == "TO"
+}
+
+/// Parses a statement for which [`sets_owner`] holds.
+pub(super) fn set_owner(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.expect_word("ALTER")?;
+    let kind = cursor.peek_word().unwrap_or_default();
+    cursor.next();
+    let is_relation = matches!(kind.as_str(), "TABLE" | "SEQUENCE");
+    let if_exists = is_relation && cursor.eat_words(&["IF", "EXISTS"]);
+    cursor.eat_word("ONLY");
+    let target = match kind.as_str() {
+        "DATABASE" => GrantTarget::Databases(vec![database_name(cursor)?]),
+        "SCHEMA" => GrantTarget::Schemas(vec![cursor.object_name()?]),
+        "SEQUENCE" => GrantTarget::Sequences(vec![cursor.object_name()?]),
+        _ => GrantTarget::Tables(vec![cursor.object_name()?]),
+    };
+    cursor.expect_word("OWNER")?;
+    cursor.expect_word("TO")?;
+    Ok(statement(AccessStatement::SetOwner { target, if_exists, owner: role_spec(cursor)? }))
+}
+
+pub(super) fn database_name(cursor: &mut Cursor<'_>) -> Result<crate::ast::ObjectName> {
+    cursor.ident().map(crate::ast::ObjectName::unqualified)
+}
+
+/// Parses REASSIGN OWNED.
+pub(super) fn reassign_owned(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    ["REASSIGN", "OWNED", "BY"].iter().try_for_each(|word| cursor.expect_word(word))?;
+    let from = cursor.comma_separated(role_spec)?;
+    cursor.expect_word("TO")?;
+    Ok(statement(AccessStatement::ReassignOwned { from, to: role_spec(cursor)? }))
+}
+
+/// Parses the rest of a statement after `DROP OWNED`.
+pub(super) fn drop_owned(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.expect_word("BY")?;
+    let roles = cursor.comma_separated(role_spec)?;
+    Ok(statement(AccessStatement::DropOwned { roles, behavior: cursor.drop_behavior() }))
+}
