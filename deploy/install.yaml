@@ -499,7 +499,9 @@ spec:
                         default: []
                         description: 'Addresses that may connect through the cloud''s
                           load balancer. They do not guard the node port behind it:
-                          see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.'
+                          see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.
+                          Required for type LoadBalancer while any node accepts clients
+                          without authentication.'
                         items:
                           maxLength: 64
                           type: string
@@ -535,10 +537,6 @@ spec:
                         type: string
                     type: object
                     x-kubernetes-validations:
-                    - message: 'a Service of type LoadBalancer needs loadBalancerSourceRanges:
-                        without TLS anybody who reaches it has all rights'
-                      rule: self.type != 'LoadBalancer' || size(self.loadBalancerSourceRanges)
-                        > 0
                     - message: loadBalancerSourceRanges belongs to a Service of type
                         LoadBalancer
                       rule: self.type == 'LoadBalancer' || size(self.loadBalancerSourceRanges)
@@ -1263,23 +1261,152 @@ spec:
               tls:
                 description: TLS settings. Required, with no default.
                 properties:
+                  caLifetimeSeconds:
+                    description: The lifetime of a CA that the operator generates,
+                      which is rotated after two thirds of it. If omitted, 10 years.
+                    format: uint32
+                    maximum: 2000000000
+                    minimum: 120
+                    nullable: true
+                    type: integer
+                  caOverlapSeconds:
+                    description: The time that clients get in a CA rotation to load
+                      the new CA, and then again to load their new certificates. If
+                      omitted, one day. It is shortened if a certificate would expire.
+                    format: uint32
+                    maximum: 2000000000
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  caRotationRequest:
+                    description: Changing this value rotates a CA that the operator
+                      generated. `kubectl crdb cert rotate-ca` sets this field.
+                    maxLength: 63
+                    type: string
+                  caSecretName:
+                    description: A Secret with the tls.crt and tls.key of a CA, which
+                      mode OperatorCA uses instead of generating one. It must have
+                      the label crdb.dev/cluster with the name of this cluster.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  certificateLifetimeSeconds:
+                    description: The lifetime of node and client certificates, which
+                      are renewed after two thirds of it. If omitted, 90 days.
+                    format: uint32
+                    maximum: 2000000000
+                    minimum: 60
+                    nullable: true
+                    type: integer
+                  extraDNSNames:
+                    description: More DNS names for the node certificate, such as
+                      that of an external load balancer.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                      type: string
+                    maxItems: 32
+                    type: array
+                  extraIPAddresses:
+                    description: More IP addresses for the node certificate.
+                    items:
+                      maxLength: 45
+                      minLength: 2
+                      type: string
+                    maxItems: 32
+                    type: array
+                  issuerRef:
+                    description: The issuer of mode CertManager. It must put its CA
+                      into ca.crt.
+                    nullable: true
+                    properties:
+                      group:
+                        description: API group of the issuer. If omitted, cert-manager.io.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      kind:
+                        description: Kind of the issuer, such as ClusterIssuer. If
+                          omitted, Issuer.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      name:
+                        description: Name of the issuer.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
                   mode:
-                    description: 'The source of the certificates. Only Disabled is
-                      accepted until secure mode exists: traffic is not encrypted
-                      and clients are not authenticated.'
+                    description: 'The source of the certificates: OperatorCA, CertManager
+                      or UserProvided. With Disabled, traffic is not encrypted and
+                      clients are not authenticated. A running cluster can leave Disabled,
+                      by two rolling restarts, and cannot return to it.'
                     enum:
                     - OperatorCA
                     - CertManager
                     - UserProvided
                     - Disabled
                     type: string
-                    x-kubernetes-validations:
-                    - message: 'only tls.mode Disabled is accepted: secure mode comes
-                        with a later version'
-                      rule: self == 'Disabled'
+                  nodeSecretName:
+                    description: The Secret with the nodes' ca.crt, tls.crt and tls.key
+                      in mode UserProvided. It must have the label crdb.dev/cluster
+                      with the name of this cluster.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  plaintextClients:
+                    description: The handling of SQL clients that use no TLS or have
+                      no credentials.
+                    enum:
+                    - Accept
+                    - Refuse
+                    nullable: true
+                    type: string
+                  renewalRequest:
+                    description: Changing this value renews the certificates of the
+                      nodes and of root in mode OperatorCA. `kubectl crdb cert renew`
+                      sets this field.
+                    maxLength: 63
+                    type: string
+                  rootSecretName:
+                    description: The Secret with the client certificate of root in
+                      mode UserProvided, with the same keys and label. The operator
+                      uses it for the admin API.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
                 required:
                 - mode
                 type: object
+                x-kubernetes-validations:
+                - message: tls.caSecretName belongs to mode OperatorCA
+                  rule: self.mode == 'OperatorCA' || !has(self.caSecretName)
+                - message: tls.issuerRef belongs to mode CertManager, which requires
+                    it
+                  rule: (self.mode == 'CertManager') == has(self.issuerRef)
+                - message: tls.nodeSecretName and tls.rootSecretName belong to mode
+                    UserProvided, which requires both
+                  rule: (self.mode == 'UserProvided') == has(self.nodeSecretName)
+                    && (self.mode == 'UserProvided') == has(self.rootSecretName)
+                - message: tls.certificateLifetimeSeconds must be at least 3600 with
+                    cert-manager
+                  rule: self.mode != 'CertManager' || !has(self.certificateLifetimeSeconds)
+                    || self.certificateLifetimeSeconds >= 3600
+                - message: tls.plaintextClients cannot be Refuse in mode Disabled
+                  rule: self.mode != 'Disabled' || !has(self.plaintextClients) ||
+                    self.plaintextClients == 'Accept'
               topology:
                 description: The regions and zones that pools may refer to.
                 nullable: true
@@ -1359,6 +1486,12 @@ spec:
                 in topology.regions
               rule: '!has(self.topology) || self.pools.all(p, !has(p.region) || !has(p.zone)
                 || self.topology.regions.all(r, r.name != p.region || p.zone in r.zones))'
+            - fieldPath: .loadBalancer.service
+              message: 'a Service of type LoadBalancer needs loadBalancerSourceRanges:
+                without TLS anybody who reaches it has all rights'
+              rule: self.loadBalancer.service.type != 'LoadBalancer' || size(self.loadBalancer.service.loadBalancerSourceRanges)
+                > 0 || (self.tls.mode != 'Disabled' && (!has(self.tls.plaintextClients)
+                || self.tls.plaintextClients == 'Refuse'))
             - message: 'a cluster needs at least one node: pools[].nodes of one pool
                 must be above 0'
               rule: self.pools.exists(p, p.nodes > 0)
@@ -1874,6 +2007,113 @@ spec:
                 - unavailable
                 - underReplicated
                 type: object
+              tls:
+                description: The state of TLS and of the certificates. Absent in mode
+                  Disabled.
+                nullable: true
+                properties:
+                  caRotationRequest:
+                    description: The last spec.tls.caRotationRequest for which a CA
+                      was generated.
+                    type: string
+                  certificates:
+                    description: The certificates in the cluster's Secrets.
+                    items:
+                      description: A certificate in one of the cluster's Secrets.
+                      properties:
+                        fingerprint:
+                          description: The SHA-256 hash of the certificate.
+                          type: string
+                        notAfter:
+                          description: The time at which the certificate expires.
+                          format: date-time
+                          type: string
+                        renewalTime:
+                          description: The time at which two thirds of its life have
+                            passed.
+                          format: date-time
+                          type: string
+                        role:
+                          description: Node, Root, CA, NextCA or PreviousCA.
+                          enum:
+                          - Node
+                          - Root
+                          - CA
+                          - NextCA
+                          - PreviousCA
+                          type: string
+                      required:
+                      - fingerprint
+                      - notAfter
+                      - renewalTime
+                      - role
+                      type: object
+                    maxItems: 32
+                    type: array
+                  mode:
+                    description: The mode that the operator follows.
+                    enum:
+                    - OperatorCA
+                    - CertManager
+                    - UserProvided
+                    - Disabled
+                    type: string
+                  peers:
+                    description: 'Plaintext, Mixed or TLS: the connections that nodes
+                      accept from each other.'
+                    enum:
+                    - Plaintext
+                    - Mixed
+                    - TLS
+                    type: string
+                  pendingSlots:
+                    description: The slots that have not reported loading the current
+                      certificate and CAs.
+                    items:
+                      type: string
+                    maxItems: 100
+                    type: array
+                  plaintextClients:
+                    description: Accept while any node accepts SQL clients without
+                      authentication, otherwise Refuse.
+                    enum:
+                    - Accept
+                    - Refuse
+                    type: string
+                  plaintextSessions:
+                    description: The number of such sessions on the nodes that run
+                      with certificates. Absent unless all nodes report it.
+                    format: uint64
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  renewalRequest:
+                    description: The last spec.tls.renewalRequest for which certificates
+                      were issued.
+                    type: string
+                  rotation:
+                    description: The CA rotation in progress.
+                    nullable: true
+                    properties:
+                      message:
+                        description: The event that ends the phase.
+                        type: string
+                      phase:
+                        description: TrustBoth, Reissue or DropOld.
+                        enum:
+                        - TrustBoth
+                        - Reissue
+                        - DropOld
+                        type: string
+                    required:
+                    - message
+                    - phase
+                    type: object
+                required:
+                - mode
+                - peers
+                - plaintextClients
+                type: object
               version:
                 description: The running and target versions.
                 nullable: true
@@ -1980,6 +2220,11 @@ spec:
             (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest))
             || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
             c.type == 'Initialized' && c.status == 'True')
+        - message: 'tls.mode cannot return to Disabled once nodes run with certificates:
+            to let clients in without TLS, set tls.plaintextClients to Accept'
+          rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled'
+            || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls)
+            || oldSelf.status.tls.peers == 'Plaintext'
         - message: 'a pool can be removed once its nodes is 0: set that first'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o,
             o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
@@ -2086,7 +2331,7 @@ rules:
     resources: [networkpolicies]
     verbs: [get, list, create, patch, delete]
   # A pod that is down is deleted so that it is made anew from a mended template.
-  # A proxy's pod is annotated so that its kubelet fetches a changed list of nodes at once.
+  # A pod is annotated so that its kubelet fetches changed certificates or a list of nodes at once.
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, watch, patch, delete]
@@ -2103,6 +2348,14 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch, delete]
+  # Certificates. Secrets are read by name, never listed or watched, and only for clusters with TLS.
+  # They are deleted only with the volumes of their cluster.
+  - apiGroups: [""]
+    resources: [secrets]
+    verbs: [get, create, update, delete]
+  - apiGroups: [cert-manager.io]
+    resources: [certificates]
+    verbs: [get, create, patch, delete]
   # Only events say why a pod is refused, or why its volume is not attached.
   - apiGroups: [""]
     resources: [events]

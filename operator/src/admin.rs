@@ -5,7 +5,9 @@
 //! longer than a pod takes to restart. Pod IPs are reused, so each connection first verifies that
 //! the intended node responds.
 
+mod certificates;
 mod settings;
+mod transport;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -26,6 +28,8 @@ use crdb_proto::admin::{
 };
 use tonic::transport::{Channel, Endpoint};
 
+use self::transport::Transport;
+
 /// The maximum number of messages kept per node.
 const MESSAGES_MAX: usize = 5;
 
@@ -35,10 +39,11 @@ pub(crate) fn default_address_template() -> String {
 }
 
 /// The address to dial for a slot's node, and the address that the node must advertise.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct NodeAddress {
     address: String,
     advertised: String,
+    transport: Transport,
 }
 
 /// The admin API client for all nodes.
@@ -64,8 +69,23 @@ impl NodeAdmin {
         NodeAdmin { template, limits }
     }
 
-    /// Returns the address of the node in `slot`, whose pod has the IP address `ip`.
-    pub(crate) fn target(&self, namespace: &str, slot: &SlotName, ip: &str) -> NodeAddress {
+    /// Returns the address of the node in `slot`, if its pod has one.
+    pub(crate) fn target(
+        &self,
+        namespace: &str,
+        slot: &SlotName,
+        observed: &Observed,
+    ) -> Option<NodeAddress> {
+        let pod = observed.slots.get(slot)?.pod.as_ref()?;
+        let mut target = self.plaintext_target(namespace, slot, pod.ip.as_deref()?);
+        if pod.security.has_certificates() {
+            let root = observed.secrets.as_ref().and_then(|secrets| secrets.root.as_ref());
+            target.transport = Transport::tls(root, slot.host(namespace));
+        }
+        Some(target)
+    }
+
+    fn plaintext_target(&self, namespace: &str, slot: &SlotName, ip: &str) -> NodeAddress {
         let ip = if ip.contains(':') { format!("[{ip}]") } else { ip.to_owned() };
         let address = self
             .template
@@ -73,22 +93,22 @@ impl NodeAdmin {
             .replace("{pod}", &slot.pod())
             .replace("{cluster}", &slot.cluster)
             .replace("{namespace}", namespace);
-        NodeAddress { address, advertised: format!("{}:{RPC_PORT}", slot.host(namespace)) }
+        let advertised = format!("{}:{RPC_PORT}", slot.host(namespace));
+        NodeAddress { address, advertised, transport: Transport::Plaintext }
     }
 
     /// Returns the address of the gateway node, which receives a reconcile's admin calls.
     pub(crate) fn gateway(&self, namespace: &str, observed: &Observed) -> Option<NodeAddress> {
-        let (slot, _) = observed.gateway()?;
-        let pod = observed.slots.get(slot)?.pod.as_ref()?;
-        Some(self.target(namespace, slot, pod.ip.as_deref()?))
+        self.target(namespace, observed.gateway()?.0, observed)
     }
 
     async fn connect(
         &self,
         call: &'static str,
-        address: &str,
+        target: &NodeAddress,
         limit: Duration,
     ) -> Result<AdminClient<Channel>, CallError> {
+        let address = &target.address;
         let failed = |error: &dyn std::error::Error| CallError {
             call,
             address: address.to_owned(),
@@ -98,7 +118,8 @@ impl NodeAdmin {
             .map_err(|error| failed(&error))?
             .connect_timeout(self.limits.connect_timeout)
             .timeout(limit);
-        let connected = tokio::time::timeout(limit, endpoint.connect()).await;
+        let connected =
+            tokio::time::timeout(limit, target.transport.connect(endpoint, address)).await;
         match connected {
             Ok(channel) => Ok(AdminClient::new(channel.map_err(|error| failed(&error))?)),
             Err(elapsed) => Err(failed(&elapsed)),
@@ -108,8 +129,7 @@ impl NodeAdmin {
     /// Requests a node's identity and its view of the cluster.
     pub(crate) async fn status(&self, target: &NodeAddress) -> NodeResponse {
         let response = async {
-            let mut client =
-                self.connect(STATUS_CALL, &target.address, self.limits.status_timeout).await?;
+            let mut client = self.connect(STATUS_CALL, target, self.limits.status_timeout).await?;
             self.verified_status(&mut client, target).await
         };
         match response.await {
@@ -131,7 +151,7 @@ impl NodeAdmin {
     ) -> Result<(), CallError> {
         let call = "Init";
         let address = &target.address;
-        let mut client = self.connect(call, address, self.limits.init_timeout).await?;
+        let mut client = self.connect(call, target, self.limits.init_timeout).await?;
         let found = self.verified_status(&mut client, target).await?.answered_by_store_uuid;
         if found != store_uuid {
             let message = format!(
@@ -226,9 +246,18 @@ impl NodeAdmin {
 
     /// Returns all nodes that the target node currently knows.
     pub(crate) async fn members(&self, target: &NodeAddress) -> Result<Vec<MemberView>, CallError> {
-        let mut client =
-            self.connect(STATUS_CALL, &target.address, self.limits.status_timeout).await?;
+        let mut client = self.connect(STATUS_CALL, target, self.limits.status_timeout).await?;
         Ok(members(self.verified_status(&mut client, target).await?.nodes))
+    }
+
+    /// Returns a client for any calls, after verifying the node's identity.
+    pub(crate) async fn verified_client(
+        &self,
+        target: &NodeAddress,
+    ) -> Result<AdminClient<Channel>, CallError> {
+        let mut client = self.connect(STATUS_CALL, target, self.limits.call_timeout).await?;
+        self.verified_status(&mut client, target).await?;
+        Ok(client)
     }
 
     /// Connects, verifies the node's identity, and makes one call with a timeout.
@@ -242,7 +271,7 @@ impl NodeAdmin {
         F: FnOnce(AdminClient<Channel>) -> A,
         A: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
     {
-        let mut client = self.connect(call, &target.address, self.limits.call_timeout).await?;
+        let mut client = self.connect(call, target, self.limits.call_timeout).await?;
         self.verified_status(&mut client, target).await?;
         match tokio::time::timeout(self.limits.call_timeout, send(client)).await {
             Ok(Ok(response)) => Ok(response.into_inner()),
@@ -446,7 +475,9 @@ mod tests {
     fn addresses_follow_the_template() {
         let slot = SlotName::new("prod", "a", 3);
         let called = |template: &str, ip: &str| {
-            NodeAdmin::new(template.to_owned(), Limits::default()).target("db", &slot, ip).address
+            NodeAdmin::new(template.to_owned(), Limits::default())
+                .plaintext_target("db", &slot, ip)
+                .address
         };
         let default = default_address_template();
         assert_eq!(called(&default, "10.0.0.1"), "10.0.0.1:26258");
@@ -514,7 +545,7 @@ mod tests {
     #[test]
     fn a_response_from_the_wrong_node_is_rejected() {
         let admin = NodeAdmin::new(default_address_template(), Limits::default());
-        let target = admin.target("db", &SlotName::new("prod", "a", 3), "10.0.0.1");
+        let target = admin.plaintext_target("db", &SlotName::new("prod", "a", 3), "10.0.0.1");
         let from = |address: &str| ClusterStatusResponse {
             answered_by_address: address.to_owned(),
             ..ClusterStatusResponse::default()

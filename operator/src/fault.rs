@@ -11,6 +11,8 @@ const EXIT_STATUS: i32 = 86;
 /// A point in a reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FaultPoint {
+    /// After writing one TLS Secret.
+    SecretWritten,
     /// After observing the cluster.
     Observed,
     /// After applying the objects.

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::time::Duration;
 
 use crdb_api::conditions;
+use crdb_api::v1alpha1::{CertificateRole, TlsStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::counter::Counter;
@@ -16,12 +17,13 @@ use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
 /// The conditions that are exported as metrics, with one series per cluster.
-const EXPORTED: [&str; 5] = [
+const EXPORTED: [&str; 6] = [
     conditions::READY,
     conditions::AVAILABLE,
     conditions::DEGRADED,
     conditions::INITIALIZED,
     conditions::FULLY_REPLICATED,
+    conditions::CERTIFICATES_VALID,
 ];
 
 /// Starts logging to standard error, as text or as one JSON object per line.
@@ -47,6 +49,13 @@ struct ConditionLabels {
     r#type: &'static str,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct CertificateLabels {
+    namespace: String,
+    name: String,
+    role: &'static str,
+}
+
 /// The operator's metrics.
 #[derive(Clone)]
 pub(crate) struct Metrics {
@@ -56,6 +65,7 @@ pub(crate) struct Metrics {
     failures: Family<ReasonLabels, Counter<u64, AtomicU64>>,
     leader: Gauge<i64, AtomicI64>,
     conditions: Family<ConditionLabels, Gauge<i64, AtomicI64>>,
+    expiries: Family<CertificateLabels, Gauge<i64, AtomicI64>>,
 }
 
 impl Metrics {
@@ -73,7 +83,11 @@ impl Metrics {
         registry.register("leader", "Whether this process is the leader", leader.clone());
         let help = "Conditions of clusters: 1 True, 0 False, -1 Unknown";
         registry.register("cluster_condition", help, conditions.clone());
-        Metrics { registry: Arc::new(registry), reconciles, duration, failures, leader, conditions }
+        let expiries = Family::default();
+        let help = "Unix time at which the first certificate of a role expires";
+        registry.register("certificate_expiry_timestamp_seconds", help, expiries.clone());
+        let registry = Arc::new(registry);
+        Metrics { registry, reconciles, duration, failures, leader, conditions, expiries }
     }
 
     /// Records a reconcile and, if it failed, the reason.
@@ -103,8 +117,28 @@ impl Metrics {
         }
     }
 
+    /// Records the expiry of a cluster's certificates.
+    pub(crate) fn observe_certificates(
+        &self,
+        namespace: &str,
+        name: &str,
+        tls: Option<&TlsStatus>,
+    ) {
+        for role in CertificateRole::ALL {
+            let (namespace, name) = (namespace.to_owned(), name.to_owned());
+            let labels = CertificateLabels { namespace, name, role: role.as_str() };
+            let all = tls.iter().flat_map(|tls| &tls.certificates).filter(|it| it.role == role);
+            if let Some(second) = all.map(|it| it.not_after.0.as_second()).min() {
+                self.expiries.get_or_create(&labels).set(second);
+            } else {
+                self.expiries.remove(&labels);
+            }
+        }
+    }
+
     /// Removes the series of a deleted cluster.
     pub(crate) fn forget(&self, namespace: &str, name: &str) {
+        self.observe_certificates(namespace, name, None);
         for type_ in EXPORTED {
             self.conditions.remove(&condition_labels(namespace, name, type_));
         }

@@ -107,7 +107,7 @@ seccompProfile:
   resources: [networkpolicies]
   verbs: [get, list, create, patch, delete]
 # A pod that is down is deleted so that it is made anew from a mended template.
-# A proxy's pod is annotated so that its kubelet fetches a changed list of nodes at once.
+# A pod is annotated so that its kubelet fetches changed certificates or a list of nodes at once.
 - apiGroups: [""]
   resources: [pods]
   verbs: [get, list, watch, patch, delete]
@@ -124,6 +124,14 @@ seccompProfile:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
+# Certificates. Secrets are read by name, never listed or watched, and only for clusters with TLS.
+# They are deleted only with the volumes of their cluster.
+- apiGroups: [""]
+  resources: [secrets]
+  verbs: [get, create, update, delete]
+- apiGroups: [cert-manager.io]
+  resources: [certificates]
+  verbs: [get, create, patch, delete]
 # Only events say why a pod is refused, or why its volume is not attached.
 - apiGroups: [""]
   resources: [events]

@@ -47,8 +47,8 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     let cases = [
         (unlisted, "every pool's region must be listed"),
         (spec_with("profile", json!("Production")), "only profile Dev is accepted"),
-        (spec_with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
-        (spec_with("tls", json!({"mode": "OperatorCA"})), "only tls.mode Disabled is accepted"),
+        (spec_with("tls", json!({"mode": "CertManager"})), "tls.issuerRef belongs to mode"),
+        (spec_with("tls", json!({"mode": "UserProvided"})), "which requires both"),
         (spec_with("tls", json!({})), "spec.tls.mode: Required value"),
         (
             spec_with("deletionPolicy", json!({"whenDeleted": "Archive"})),

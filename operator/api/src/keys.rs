@@ -55,6 +55,15 @@ pub const ANNOTATION_RESTART: &str = "crdb.dev/restart-request";
 /// Hash of the endpoints that a proxy's pod should have. A change makes the kubelet refresh the
 /// pod's volumes at once, instead of within a minute or two.
 pub const ANNOTATION_ENDPOINTS: &str = "crdb.dev/endpoints";
+/// Hash of the certificates that a node's pod should have. Like [`ANNOTATION_ENDPOINTS`], it makes
+/// the kubelet refresh the pod's volumes.
+pub const ANNOTATION_CERTIFICATES: &str = "crdb.dev/certificates";
+/// The phase of a CA rotation, on the Secret of the CA.
+pub const ANNOTATION_ROTATION_PHASE: &str = "crdb.dev/rotation-phase";
+/// The Unix time at which all nodes had loaded the certificates of that phase.
+pub const ANNOTATION_ROTATION_LOADED: &str = "crdb.dev/rotation-loaded";
+/// The rotation or renewal request that a Secret's certificate was made for.
+pub const ANNOTATION_REQUEST: &str = "crdb.dev/request";
 /// Cluster id of the store on a volume.
 pub const ANNOTATION_CLUSTER_ID: &str = "crdb.dev/cluster-id";
 /// Node id of the store on a volume.
@@ -68,6 +77,13 @@ pub const ANNOTATION_MEMBERSHIP: &str = "crdb.dev/membership";
 pub const ANNOTATION_DISPOSAL: &str = "crdb.dev/disposal";
 /// Value of [`ANNOTATION_DISPOSAL`].
 pub const DISPOSAL_DELETE: &str = "Delete";
+
+/// The entry of a Secret with the trusted CAs.
+pub const SECRET_CA: &str = "ca.crt";
+/// The entry of a Secret with its certificate. In the Secret of the CA, the CA that signs.
+pub const SECRET_CERTIFICATE: &str = "tls.crt";
+/// The entry of a Secret with the key of [`SECRET_CERTIFICATE`].
+pub const SECRET_KEY: &str = "tls.key";
 
 /// Finalizer of a cluster whose volumes are deleted with it.
 pub const FINALIZER_VOLUMES: &str = "crdb.dev/delete-volumes";

@@ -44,6 +44,32 @@ pub fn proxy_policy(cluster: &str) -> String {
     format!("{cluster}-proxies")
 }
 
+/// The name of the Secret with the cluster's CAs, their keys and the phase of a rotation. No pod
+/// mounts it.
+pub fn ca_secret(cluster: &str) -> String {
+    format!("{cluster}-tls-ca")
+}
+
+/// The name of the Secret that the nodes mount.
+pub fn node_secret(cluster: &str) -> String {
+    format!("{cluster}-tls-node")
+}
+
+/// The name of the Secret with the client certificate of root.
+pub fn root_secret(cluster: &str) -> String {
+    format!("{cluster}-tls-root")
+}
+
+/// The name of the Secret for clients that holds only the trusted CAs.
+pub fn bundle_secret(cluster: &str) -> String {
+    format!("{cluster}-tls-bundle")
+}
+
+/// The name of cert-manager's Certificate for `node` or `root`, and of the Secret that it fills.
+pub fn issued_certificate(cluster: &str, common_name: &str) -> String {
+    format!("{cluster}-tls-{common_name}-issued")
+}
+
 /// The name of a slot, which is a single-replica StatefulSet that runs one node. Slot numbers
 /// increase within a pool and are never reused.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

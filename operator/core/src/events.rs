@@ -5,8 +5,8 @@
 
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
-    CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType, ZoneState,
-    ZoneStatus,
+    CertificateRole, CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType,
+    TlsStatus, ZoneState, ZoneStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -75,6 +75,7 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
     }
     events.extend(new.node_rows.iter().filter_map(|row| node_down_event(old, new, row)));
     events.extend(new.zone_configs.iter().filter_map(|row| zone_config_event(old, row)));
+    events.extend(old.tls.iter().zip(&new.tls).flat_map(|(old, new)| tls_events(old, new)));
     let was_ready = conditions::is_true(&old.conditions, conditions::READY);
     for condition in &new.conditions {
         let before = conditions::find(&old.conditions, &condition.type_);
@@ -134,6 +135,31 @@ fn zone_config_event(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Cluste
     Some(ClusterEvent { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
 }
 
+/// Returns the events for replaced certificates, and for the phases of a CA rotation.
+fn tls_events(old: &TlsStatus, new: &TlsStatus) -> Vec<ClusterEvent> {
+    let mut notes = Vec::new();
+    let phase = |status: &TlsStatus| status.rotation.as_ref().map(|it| it.phase);
+    match phase(new) {
+        same if same == phase(old) => {}
+        Some(phase) => notes.push(("RotatingCA", format!("phase {} began", phase.as_str()))),
+        None => notes.push(("CARotationEnded", "the nodes trust only the current CA".to_owned())),
+    }
+    for (role, name) in [(CertificateRole::Node, "node"), (CertificateRole::Root, "root")] {
+        let [old, new] = [old, new].map(|it| it.certificates.iter().find(|it| it.role == role));
+        if let Some((_, new)) = old.zip(new).filter(|(old, new)| old != new) {
+            let note = format!("the new certificate of {name} expires at {}", new.not_after.0);
+            notes.push(("CertificateRenewed", note));
+        }
+    }
+    let event = |(reason, note): (&str, String)| ClusterEvent {
+        warning: false,
+        reason: reason.to_owned(),
+        action: "RenewCertificates",
+        note,
+    };
+    notes.into_iter().map(event).collect()
+}
+
 fn node_name(operation: &Operation) -> String {
     let id = operation.node_id.map(|id| format!("n{id} ")).unwrap_or_default();
     format!("{id}({})", operation.slot)
@@ -160,7 +186,12 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
         }
         conditions::CONSTRAINTS_SATISFIED => (true, condition.reason == "Unsatisfiable"),
         conditions::EVICTION_ALLOWED => (true, condition.reason == "EvictionBlocked"),
-        conditions::CERTIFICATES_VALID => (true, first),
+        conditions::CERTIFICATES_VALID => match condition.reason.as_str() {
+            "Disabled" => (true, first),
+            "Migrating" | "Pending" | "Valid" => (false, true),
+            // Degraded and the phases of a rotation have their own events.
+            reason => (true, ["CertificateExpiring", "PlaintextClients"].contains(&reason)),
+        },
         conditions::STORAGE_READY => {
             (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)
         }

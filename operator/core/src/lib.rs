@@ -24,6 +24,7 @@
 //! |---|---|
 //! | [`validate::validate`] | [`validate::Desired`], the checked spec |
 //! | observe `*` | [`observed::Observed`] |
+//! | [`certificates::next_write`], each written at once `*` | the TLS Secrets |
 //! | [`planner::plan`] | [`plan::Plan`], with at most one disruptive step |
 //! | [`build::build`] | [`build::Objects`], the Kubernetes objects of the plan |
 //! | act `*`, guarded by [`preconditions`] | [`outcome::Outcome`] |
@@ -33,6 +34,7 @@
 //! `testscripts/`.
 
 pub mod build;
+pub mod certificates;
 pub mod events;
 mod limits;
 pub mod node_pod;

@@ -75,6 +75,13 @@ crdb_settings::limits! {
         /// requests to its ranges would hang and delay the status.
         pub zone_config_pause: Duration = Duration::from_secs(15), min MIN;
 
+        // Certificates.
+        /// The time by which a new certificate is backdated, for clocks that are behind. At most a
+        /// tenth of its lifetime is used.
+        pub certificate_backdate: Duration = Duration::from_secs(300), min MIN;
+        /// The interval at which a pod is annotated again while its node has old certificates.
+        pub certificate_refresh: Duration = Duration::from_secs(10), min Duration::from_secs(1);
+
         // Calls to database nodes.
         /// The timeout for connecting to a node.
         pub connect_timeout: Duration = Duration::from_secs(2), min MIN;

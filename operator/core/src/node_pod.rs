@@ -9,3 +9,5 @@ pub(crate) const GRACE_PERIOD_SECONDS: i64 = 60;
 pub(crate) const READINESS_PERIOD_SECONDS: u16 = 2;
 /// The number of consecutive failed probes that removes a node from the Services.
 pub(crate) const READINESS_FAILURES: u16 = 2;
+/// The name of the volume with the certificates.
+pub(crate) const CERTS_VOLUME: &str = "crdb-tls";

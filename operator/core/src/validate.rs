@@ -3,16 +3,19 @@
 //! The API server checks most of these rules too. But admission can be disabled, an object can be
 //! older than a rule, and some rules need the whole pod template.
 
+use std::net::IpAddr;
+
 use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
     CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
-    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, Pool, Profile, ServiceType, SqlService, TlsMode,
-    is_reserved_flag,
+    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, PlaintextClients, Pool, Profile, ServiceType,
+    SqlService, Tls, TlsMode, is_reserved_flag,
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
-use crate::node_pod::GRACE_PERIOD_SECONDS;
+use crate::certificates::is_dns_name;
+use crate::node_pod::{CERTS_VOLUME, GRACE_PERIOD_SECONDS};
 use crate::pod_template;
 
 /// A validated cluster spec, with the identity of its object.
@@ -55,11 +58,9 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     if spec.profile != Profile::Dev {
         violations.push("spec.profile: only Dev is accepted until secure mode exists".to_owned());
     }
-    if spec.tls.mode != TlsMode::Disabled {
-        violations
-            .push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
-    }
+    check_tls(&spec.tls, &mut violations);
     check_balancer(&spec.load_balancer, &mut violations);
+    check_service(&spec.load_balancer.service, &spec.tls, &mut violations);
     if !spec.network_policy.enabled && spec.network_policy.allowed_sources.is_some() {
         let text = "spec.networkPolicy.allowedSources: has no effect unless enabled is true";
         violations.push(text.to_owned());
@@ -104,6 +105,31 @@ fn controller_reference(cluster: &CrdbCluster) -> Option<OwnerReference> {
     })
 }
 
+fn check_tls(tls: &Tls, violations: &mut Vec<String>) {
+    let fields = [
+        ("caSecretName", tls.ca_secret_name.is_some(), TlsMode::OperatorCA, false),
+        ("issuerRef", tls.issuer_ref.is_some(), TlsMode::CertManager, true),
+        ("nodeSecretName", tls.node_secret_name.is_some(), TlsMode::UserProvided, true),
+        ("rootSecretName", tls.root_secret_name.is_some(), TlsMode::UserProvided, true),
+    ];
+    for (field, is_set, mode, is_required) in fields {
+        if is_set && tls.mode != mode {
+            violations.push(format!("spec.tls.{field}: only for mode {mode:?}"));
+        } else if is_required && !is_set && tls.mode == mode {
+            violations.push(format!("spec.tls.{field}: required in mode {mode:?}"));
+        }
+    }
+    if !tls.is_enabled() && tls.plaintext_clients == Some(PlaintextClients::Refuse) {
+        violations.push("spec.tls.plaintextClients: cannot be Refuse in mode Disabled".to_owned());
+    }
+    for name in tls.extra_dns_names.iter().filter(|name| !is_dns_name(name)) {
+        violations.push(format!("spec.tls.extraDNSNames: `{name}` is not a DNS name"));
+    }
+    for text in tls.extra_ip_addresses.iter().filter(|it| it.parse::<IpAddr>().is_err()) {
+        violations.push(format!("spec.tls.extraIPAddresses: `{text}` is not an IP address"));
+    }
+}
+
 fn check_balancer(balancer: &LoadBalancer, violations: &mut Vec<String>) {
     use LoadBalancerType::{Envoy, HAProxy};
     for (type_, block) in [(Envoy, &balancer.envoy), (HAProxy, &balancer.haproxy)] {
@@ -111,13 +137,13 @@ fn check_balancer(balancer: &LoadBalancer, violations: &mut Vec<String>) {
             violations.push(format!("spec.loadBalancer.{}: only for type {type_}", type_.key()));
         }
     }
-    check_service(&balancer.service, violations);
 }
 
-fn check_service(service: &SqlService, violations: &mut Vec<String>) {
+fn check_service(service: &SqlService, tls: &Tls, violations: &mut Vec<String>) {
     let field = "spec.loadBalancer.service";
     let balancer = service.type_ == ServiceType::LoadBalancer;
-    if balancer && service.load_balancer_source_ranges.is_empty() {
+    let is_insecure = !tls.is_enabled() || tls.plaintext_clients == Some(PlaintextClients::Accept);
+    if balancer && is_insecure && service.load_balancer_source_ranges.is_empty() {
         violations.push(format!("{field}.loadBalancerSourceRanges: required without TLS"));
     }
     if !balancer && !service.load_balancer_source_ranges.is_empty() {
@@ -226,7 +252,18 @@ fn pod_overlay(spec: &CrdbClusterSpec, violations: &mut Vec<String>) -> PodTempl
             violations.push(format!("{field}.metadata: the key `{key}` belongs to the operator"));
         }
     }
+    if spec.tls.is_enabled() && names_volume(&overlay, CERTS_VOLUME) {
+        violations.push(format!("{field}: the volume `{CERTS_VOLUME}` belongs to the operator"));
+    }
     overlay
+}
+
+/// Whether a pod template declares or mounts a volume.
+fn names_volume(template: &PodTemplateSpec, name: &str) -> bool {
+    let Some(spec) = &template.spec else { return false };
+    let containers = spec.containers.iter().chain(spec.init_containers.iter().flatten());
+    let mounts = containers.flat_map(|it| it.volume_mounts.iter().flatten().map(|it| &it.name));
+    mounts.chain(spec.volumes.iter().flatten().map(|it| &it.name)).any(|it| it == name)
 }
 
 /// Returns the spec field to use instead of a disallowed pod template field.

@@ -21,8 +21,8 @@ impl NodeAdmin {
             let pod = observed.slots.get(slot)?.pod.as_ref()?;
             (pod.ready && !pod.terminating && !response.view()?.is_outage()).then_some((slot, pod))
         });
-        let (slot, pod) = candidates.max_by_key(|(_, pod)| pod.stable)?;
-        Some(self.target(namespace, slot, pod.ip.as_deref()?))
+        let (slot, _) = candidates.max_by_key(|(_, pod)| pod.stable)?;
+        self.target(namespace, slot, observed)
     }
 
     /// Returns the values of all cluster settings, by name.

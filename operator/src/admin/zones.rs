@@ -25,9 +25,7 @@ pub(crate) struct ZoneAdmin {
 impl NodeAdmin {
     /// Opens a connection for calls about zone configurations.
     pub(crate) async fn zones(&self, node: &NodeAddress) -> Result<ZoneAdmin, CallError> {
-        let mut client =
-            self.connect("ZoneConfigs", &node.address, self.limits.call_timeout).await?;
-        self.verified_status(&mut client, node).await?;
+        let client = self.verified_client(node).await?;
         Ok(ZoneAdmin { client, address: node.address.clone() })
     }
 }

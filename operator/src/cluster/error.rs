@@ -71,7 +71,7 @@ pub(super) enum StepError {
 }
 
 /// Returns the API server's message without the client library's wrapping.
-fn api_message(error: &kube::Error) -> String {
+pub(super) fn api_message(error: &kube::Error) -> String {
     match error {
         kube::Error::Api(status) => status.message.clone(),
         error => error.to_string(),

@@ -2,7 +2,9 @@
 //!
 //! The decisions are in `crdb-operator-core`. [`reconcile`] shows the flow of one reconcile.
 
+pub(crate) mod access;
 mod act;
+mod certificates;
 mod context;
 mod controller;
 mod error;

@@ -83,6 +83,7 @@ impl<'a> ClusterObject<'a> {
         let (ctx, key) = (self.ctx, self.key);
         let new = &CrdbClusterStatus { operator_lease: Some(ctx.lease.clone()), ..new.clone() };
         ctx.metrics.observe_conditions(&key.namespace, &key.name, &new.conditions);
+        ctx.metrics.observe_certificates(&key.namespace, &key.name, new.tls.as_ref());
         let written_at = ctx
             .clusters
             .with(key, |state| *state.status_written_at.get_or_insert_with(Instant::now));

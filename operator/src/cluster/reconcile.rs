@@ -4,8 +4,11 @@
 //! validate -> observe (I/O) -> plan -> act (I/O) -> status -> write it if it changed (I/O)
 //! ```
 //!
-//! Each stage runs once, and no stage changes the result of an earlier one. `act` reads only to
-//! guard a write or to learn its result, and never to choose a different action.
+//! Certificates are tended during the observation, whatever the later stages decide: first what
+//! needs no node, so that the operator can log in, and then what the nodes' reports allow.
+//!
+//! Each other stage runs once, and no stage changes the result of an earlier one. `act` reads only
+//! to guard a write or to learn its result, and never to choose a different action.
 //!
 //! Invariants:
 //! 1. A reconcile does not depend on what triggered it, and is correct without the caches and
@@ -16,17 +19,22 @@
 //! 4. A reconcile never sleeps. If it has to wait, it returns and is requeued.
 //! 5. Anything that blocks work on a cluster is reported in its status, not only in the log.
 
+use std::time::Duration;
+
 use crdb_api::v1alpha1::VolumePolicy;
+use crdb_operator_core::certificates::{self, Policy};
+use crdb_operator_core::observed::Observed;
 use crdb_operator_core::planner::plan;
 use crdb_operator_core::status::{self, StatusInputs};
-use crdb_operator_core::validate::validate;
+use crdb_operator_core::validate::{Desired, validate};
 use kube::runtime::controller::Action;
 
 use super::act::{act, follow_protection};
+use super::certificates::Certificates;
 use super::context::{Context, now};
 use super::error::Error;
 use super::object::ClusterObject;
-use super::observe::observe;
+use super::observe::{observe_database, observe_objects};
 use super::state::ClusterKey;
 use super::{health_poll, teardown};
 use crate::fault::FaultPoint;
@@ -68,7 +76,8 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
     let watch_events = ctx.clusters.with(object.key, |state| state.watch_events);
 
     let desired = validate(object.cluster());
-    let observed = observe(ctx, object, desired.as_ref().ok()).await?;
+    let (observed, policy, certificates_due) =
+        Box::pin(observe(ctx, object, desired.as_ref().ok())).await?;
     ctx.fault.hit(FaultPoint::Observed);
     let desired = match desired {
         Ok(desired) => desired,
@@ -76,7 +85,7 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
             follow_protection(ctx, object, &observed).await?;
             let new = status::invalid(object.cluster(), &observed, &violations, limits, &now());
             object.report(&new).await?;
-            return Ok(Action::requeue(limits.requeue_invalid));
+            return Ok(Action::requeue(limits.requeue_invalid.min(certificates_due)));
         }
     };
 
@@ -87,6 +96,7 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
 
     let inputs = StatusInputs {
         desired: &desired,
+        policy: policy.as_ref(),
         before: &object.status(),
         observed: &observed,
         plan: &plan,
@@ -100,6 +110,27 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
     if let Some(error) = step_error {
         return Err(Error::Step(error));
     }
-    let requeue_after = status::requeue_after(&plan, &outcome, &new, limits);
+    let requeue_after = status::requeue_after(&plan, &outcome, &new, limits).min(certificates_due);
     Ok(health_poll::schedule(ctx, object, &observed, watch_events, requeue_after))
+}
+
+/// Observes a cluster and brings its certificates up to date. Also returns their policy, and the
+/// delay after which they need another reconcile.
+async fn observe(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
+    desired: Option<&Desired>,
+) -> Result<(Observed, Option<Policy>, Duration), Error> {
+    let mut observed = observe_objects(ctx, object).await?;
+    let Some(mut secrets) = Certificates::read(ctx, object.cluster(), &observed).await? else {
+        return Ok((observe_database(ctx, object, desired, observed).await, None, Duration::MAX));
+    };
+    secrets.converge(&mut observed).await?;
+    let mut observed = observe_database(ctx, object, desired, observed).await;
+    // Read before the last writes are planned, so that no deadline falls between the two.
+    let now = now().0.as_second();
+    secrets.converge(&mut observed).await?;
+    secrets.refresh_pods(&observed).await?;
+    let due = certificates::requeue_after(&secrets.policy, &observed, now, &ctx.limits);
+    Ok((observed, Some(secrets.policy), due))
 }

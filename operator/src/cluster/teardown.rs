@@ -11,6 +11,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::events::{Event, EventType};
 
 use super::act::{delete, delete_if};
+use super::certificates::delete_secrets;
 use super::context::Context;
 use super::error::Error;
 use super::object::ClusterObject;
@@ -42,6 +43,9 @@ pub(super) async fn tear_down(
             }
         }
         TeardownStage::Release { kept } => {
+            if kept.is_none() {
+                delete_secrets(&ctx.client, object.cluster()).await?;
+            }
             object.publish(&final_event(kept, remaining.claims.len())).await;
             object.set_finalizer(false).await?;
         }

@@ -12,6 +12,7 @@ mod nodes;
 mod replication;
 mod service;
 mod status;
+mod tls;
 
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use departure::{
@@ -35,6 +36,10 @@ pub use status::{
     CrdbClusterStatus, DecommissionState, DecommissionStatus, EndpointsStatus, Liveness,
     Membership, NodeCounts, NodeRow, Operation, OperationType, PlacementState, PlacementStatus,
     PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, VersionStatus,
+};
+pub use tls::{
+    CertificateRole, CertificateStatus, IssuerRef, PeerSecurity, PlaintextClients, RotationPhase,
+    RotationStatus, Tls, TlsMode, TlsStatus,
 };
 
 /// The length limit of a cluster name, which keeps derived object names within 63 characters.
@@ -103,6 +108,12 @@ pub const POOL_NAME_MAX: usize = 20;
          !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')",
         "spec.image.digest of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
     ),
+    validation = (
+        "self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled' || \
+         !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls) || \
+         oldSelf.status.tls.peers == 'Plaintext'",
+        "tls.mode cannot return to Disabled once nodes run with certificates: to let clients in without TLS, set tls.plaintextClients to Accept"
+    ),
     // The id is recorded just before the bootstrap, and so earlier than the condition.
     validation = (
         "!has(oldSelf.status) || !has(oldSelf.status.clusterID) || \
@@ -141,6 +152,14 @@ pub const POOL_NAME_MAX: usize = 20;
         "!has(self.topology) || self.pools.all(p, !has(p.region) || !has(p.zone) || \
          self.topology.regions.all(r, r.name != p.region || p.zone in r.zones))",
         "every pool's zone must be listed in the zones of its region in topology.regions"
+    ),
+    validation = Rule::new(
+        "self.loadBalancer.service.type != 'LoadBalancer' || \
+         size(self.loadBalancer.service.loadBalancerSourceRanges) > 0 || \
+         (self.tls.mode != 'Disabled' && \
+         (!has(self.tls.plaintextClients) || self.tls.plaintextClients == 'Refuse'))"
+    ).field_path(".loadBalancer.service").message(
+        "a Service of type LoadBalancer needs loadBalancerSourceRanges: without TLS anybody who reaches it has all rights"
     ),
     validation = (
         "self.pools.exists(p, p.nodes > 0)",
@@ -320,32 +339,6 @@ impl PullPolicy {
             PullPolicy::Never => "Never",
         }
     }
-}
-
-/// TLS settings.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct Tls {
-    /// The source of the certificates. Only Disabled is accepted until secure mode exists: traffic
-    /// is not encrypted and clients are not authenticated.
-    #[x_kube(validation = (
-        "self == 'Disabled'",
-        "only tls.mode Disabled is accepted: secure mode comes with a later version"
-    ))]
-    pub mode: TlsMode,
-}
-
-/// Source of the certificates.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TlsMode {
-    /// The operator runs its own certificate authority.
-    OperatorCA,
-    /// cert-manager issues the certificates.
-    CertManager,
-    /// The user provides the certificates in Secrets.
-    UserProvided,
-    /// No certificates: plain text, no authentication.
-    Disabled,
 }
 
 /// The regions and zones that pools may refer to.

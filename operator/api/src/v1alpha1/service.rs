@@ -12,10 +12,6 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = (
-        "self.type != 'LoadBalancer' || size(self.loadBalancerSourceRanges) > 0",
-        "a Service of type LoadBalancer needs loadBalancerSourceRanges: without TLS anybody who reaches it has all rights"
-    ),
-    validation = (
         "self.type == 'LoadBalancer' || size(self.loadBalancerSourceRanges) == 0",
         "loadBalancerSourceRanges belongs to a Service of type LoadBalancer"
     ),
@@ -51,6 +47,7 @@ pub struct SqlService {
     pub annotations: BTreeMap<String, String>,
     /// Addresses that may connect through the cloud's load balancer. They do not guard the node
     /// port behind it: see allocateLoadBalancerNodePorts and networkPolicy.allowedSources.
+    /// Required for type LoadBalancer while any node accepts clients without authentication.
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(max = 64)))]
     pub load_balancer_source_ranges: Vec<String>,

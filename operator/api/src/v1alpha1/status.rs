@@ -44,6 +44,9 @@ pub struct CrdbClusterStatus {
     /// The status of the load balancer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub load_balancer: Option<super::LoadBalancerStatus>,
+    /// The state of TLS and of the certificates. Absent in mode Disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<super::TlsStatus>,
     /// The disruptive step in progress, recorded before it starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

@@ -94,11 +94,48 @@ fn only_profile_dev() {
 }
 
 #[test]
-fn only_tls_disabled() {
-    create("/spec/tls/mode", json!("Disabled")).unwrap();
-    for mode in ["OperatorCA", "CertManager", "UserProvided"] {
-        refused(create("/spec/tls/mode", json!(mode)), "only tls.mode Disabled");
-    }
+fn each_tls_mode_takes_its_own_fields() {
+    let tls = |value| create("/spec/tls", value);
+    tls(json!({"mode": "OperatorCA", "caSecretName": "ca"})).unwrap();
+    refused(tls(json!({"mode": "Disabled", "caSecretName": "ca"})), "belongs to mode OperatorCA");
+    refused(tls(json!({"mode": "Disabled", "plaintextClients": "Refuse"})), "cannot be Refuse");
+    let mut issued = json!({"mode": "CertManager", "issuerRef": {"name": "ca"}});
+    tls(issued.clone()).unwrap();
+    issued["certificateLifetimeSeconds"] = json!(120);
+    refused(tls(issued), "at least 3600");
+    refused(tls(json!({"mode": "CertManager"})), "issuerRef belongs");
+    tls(json!({"mode": "UserProvided", "nodeSecretName": "a", "rootSecretName": "b"})).unwrap();
+    refused(tls(json!({"mode": "UserProvided", "nodeSecretName": "a"})), "requires both");
+    refused(tls(json!({"mode": "OperatorCA", "rootSecretName": "b"})), "requires both");
+}
+
+#[test]
+fn tls_stays_on_once_nodes_have_certificates() {
+    update(initialized("True"), "/spec/tls/mode", json!("OperatorCA")).unwrap();
+    let disable = |status: &str, peers: &str| {
+        let mut stored = initialized(status);
+        put(&mut stored, "/spec/tls/mode", json!("OperatorCA"));
+        let tls = json!({"mode": "OperatorCA", "peers": peers, "plaintextClients": "Accept"});
+        put(&mut stored, "/status/tls", tls);
+        update(stored, "/spec/tls/mode", json!("Disabled"))
+    };
+    disable("True", "Plaintext").unwrap();
+    disable("False", "TLS").unwrap();
+    refused(disable("True", "Mixed"), "cannot return to Disabled");
+    refused(disable("True", "TLS"), "cannot return to Disabled");
+}
+
+#[test]
+fn a_load_balancer_may_be_open_if_clients_are_authenticated() {
+    let open = |tls: Value| {
+        let mut object = base();
+        put(&mut object, "/spec/tls", tls);
+        validate_cel(&with(object, "/spec/loadBalancer/service", json!({"type": "LoadBalancer"})))
+    };
+    open(json!({"mode": "OperatorCA"})).unwrap();
+    open(json!({"mode": "OperatorCA", "plaintextClients": "Refuse"})).unwrap();
+    let accepting = json!({"mode": "OperatorCA", "plaintextClients": "Accept"});
+    refused(open(accepting), "needs loadBalancerSourceRanges");
 }
 
 #[test]

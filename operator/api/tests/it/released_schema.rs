@@ -5,12 +5,14 @@ use serde_json::{Value, json};
 const RELEASED: &str = include_str!("../../../../compat/operator/crd-0.1-4.yaml");
 
 /// Parts of the messages of rules that are new, but that no object of the release can violate.
-const HARMLESS_RULES: [&str; 4] = [
+const HARMLESS_RULES: &[&str] = &[
     // Weaker forms of released rules.
     "spec.image.digest of an initialized",
     "a pool can be removed once",
     "region and zone of a pool",
-    // Rules about new fields.
+    "needs loadBalancerSourceRanges",
+    // Rules about new fields and modes.
+    "tls.",
     "loadBalancerClass belong to",
 ];
 

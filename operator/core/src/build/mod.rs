@@ -56,7 +56,8 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
     apply.extend(balancer::objects(desired, plan, operator));
     let mut keep: Vec<(Kind, String)> = apply.iter().map(Object::id).collect();
     keep.extend(plan.balancer.retained.iter().cloned());
-    let grace = grace_period_seconds(desired, plan);
+    let grace_seconds = grace_period_seconds(desired, plan);
+    let options = slot::PodOptions { grace_seconds, security: plan.security };
     let mut claims = Vec::new();
     for planned in &plan.slots {
         keep.push((Kind::StatefulSet, planned.slot.stateful_set()));
@@ -65,7 +66,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
             continue;
         }
         // The update strategy is OnDelete, so a changed template restarts nothing.
-        let set = slot::stateful_set(desired, pool, &planned.slot, grace, operator);
+        let set = slot::stateful_set(desired, pool, &planned.slot, options, operator);
         apply.push(Object::StatefulSet(Box::new(set)));
         if !desired.spec.storage_of(pool).ephemeral {
             claims.push(planned.slot.clone());

@@ -11,10 +11,10 @@ use k8s_openapi::api::apps::v1::{
     StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction,
+    Capabilities, Container, ContainerPort, EmptyDirVolumeSource, EnvVar, HTTPGetAction, KeyToPath,
     LocalObjectReference, PersistentVolumeClaim, PersistentVolumeClaimSpec, PodSecurityContext,
-    PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile, SecurityContext, Volume,
-    VolumeMount, VolumeResourceRequirements,
+    PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
+    SecurityContext, Volume, VolumeMount, VolumeResourceRequirements,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -23,12 +23,15 @@ use sha2::{Digest as _, Sha256};
 
 use super::affinity::add_placement;
 use super::object::OperatorIdentity;
-use crate::node_pod::{CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
+use crate::node_pod::{CERTS_VOLUME, CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
+use crate::observed::NodeSecurity;
 use crate::quantity;
 use crate::validate::Desired;
 
 /// The mount path of the data volume.
 const MOUNT_PATH: &str = "/var/lib/crdb";
+/// The mount path of the certificates.
+const CERTS_PATH: &str = "/etc/crdb/certs";
 /// The user and group id of the node's process. The image need not define them.
 const USER_ID: i64 = 65532;
 /// The failure threshold of the startup probe: high, because recovering a large store is slow.
@@ -36,12 +39,19 @@ const STARTUP_FAILURES_MAX: i32 = 86_400;
 /// The cache size of a node without a memory limit.
 const CACHE_DEFAULT: &str = "128MiB";
 
+/// The parts of a pod template that the plan decides.
+#[derive(Clone, Copy)]
+pub(super) struct PodOptions {
+    pub(super) grace_seconds: i64,
+    pub(super) security: NodeSecurity,
+}
+
 /// Returns the hash of all spec fields that affect a pod of the pool. It excludes the slot's name,
 /// so all slots of a pool have the same revision.
-pub(crate) fn revision(desired: &Desired, pool: &Pool) -> String {
+pub(crate) fn revision(desired: &Desired, pool: &Pool, security: NodeSecurity) -> String {
     let spec = &desired.spec;
     let defaults = &spec.node_defaults;
-    let inputs = serde_json::json!({
+    let mut inputs = serde_json::json!({
         "image": spec.image,
         "version": spec.version,
         "profile": spec.profile,
@@ -55,6 +65,11 @@ pub(crate) fn revision(desired: &Desired, pool: &Pool) -> String {
         "hostAntiAffinity": spec.host_anti_affinity(),
         "gracePeriod": defaults.termination_grace_period_seconds,
     });
+    // A cluster without TLS keeps the revision that earlier releases gave it.
+    if let Some(inputs) = inputs.as_object_mut().filter(|_| security.has_certificates()) {
+        let flags = serde_json::json!([security.peers, security.authenticates_clients]);
+        inputs.insert("security".to_owned(), flags);
+    }
     let digest = Sha256::digest(canonical(&inputs).as_bytes());
     hex::encode(digest.get(..8).unwrap_or_default())
 }
@@ -80,7 +95,7 @@ pub(super) fn stateful_set(
     desired: &Desired,
     pool: &Pool,
     slot: &SlotName,
-    grace_seconds: i64,
+    options: PodOptions,
     operator: &OperatorIdentity,
 ) -> StatefulSet {
     let labels = keys::slot_labels(&desired.name, &pool.name, slot.number);
@@ -113,7 +128,7 @@ pub(super) fn stateful_set(
                 },
             ),
             selector: LabelSelector { match_labels: Some(selector), ..LabelSelector::default() },
-            template: pod_template(desired, pool, slot, &labels, grace_seconds, operator),
+            template: pod_template(desired, pool, slot, &labels, options, operator),
             volume_claim_templates: volume_claims(desired, pool, &labels),
             ..StatefulSetSpec::default()
         },
@@ -152,15 +167,16 @@ fn pod_template(
     pool: &Pool,
     slot: &SlotName,
     labels: &BTreeMap<String, String>,
-    grace_seconds: i64,
+    options: PodOptions,
     operator: &OperatorIdentity,
 ) -> PodTemplateSpec {
     let spec = &desired.spec;
     let mut labels = labels.clone();
     labels.extend(pool.zone.clone().map(|zone| (keys::LABEL_ZONE.to_owned(), zone)));
     let ephemeral = spec.storage_of(pool).ephemeral;
-    let mut annotations =
-        BTreeMap::from([(keys::ANNOTATION_REVISION.to_owned(), revision(desired, pool))]);
+    let PodOptions { grace_seconds, security } = options;
+    let revision = revision(desired, pool, security);
+    let mut annotations = BTreeMap::from([(keys::ANNOTATION_REVISION.to_owned(), revision)]);
     let request = &spec.upgrade.restart_request;
     if !request.is_empty() {
         annotations.insert(keys::ANNOTATION_RESTART.to_owned(), request.clone());
@@ -175,7 +191,7 @@ fn pod_template(
         }),
         spec: Some(PodSpec {
             automount_service_account_token: Some(false),
-            containers: vec![container(desired, pool, slot, operator)],
+            containers: vec![container(desired, pool, slot, security, operator)],
             enable_service_links: Some(false),
             image_pull_secrets: (secrets.len() > 0).then(|| secrets.collect()),
             node_selector: (!pool.node_selector.is_empty()).then(|| pool.node_selector.clone()),
@@ -195,6 +211,9 @@ fn pod_template(
     template.merge_from(desired.pod_overlay.clone());
     if let Some(spec) = &mut template.spec {
         add_placement(spec.affinity.get_or_insert_default(), desired, pool);
+        if security.has_certificates() {
+            spec.volumes.get_or_insert_default().push(certificates_volume(&desired.name));
+        }
         // Users cannot set a security context: their containers are as restricted as the node's.
         let added = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
         for container in added.filter(|container| container.name != CONTAINER) {
@@ -202,6 +221,31 @@ fn pod_template(
         }
     }
     template
+}
+
+/// Returns the volume with the nodes' Secret. The kubelet makes root the owner of its files, so
+/// the node reads them through the pod's fsGroup, which OpenShift assigns by itself.
+fn certificates_volume(cluster: &str) -> Volume {
+    let files = [
+        (keys::SECRET_CA, "ca.crt"),
+        (keys::SECRET_CERTIFICATE, "node.crt"),
+        (keys::SECRET_KEY, "node.key"),
+    ];
+    let file = |(key, path): (&str, &str)| KeyToPath {
+        key: key.to_owned(),
+        path: path.to_owned(),
+        ..KeyToPath::default()
+    };
+    Volume {
+        name: CERTS_VOLUME.to_owned(),
+        secret: Some(SecretVolumeSource {
+            secret_name: Some(names::node_secret(cluster)),
+            default_mode: Some(0o440),
+            items: Some(files.map(file).into()),
+            ..SecretVolumeSource::default()
+        }),
+        ..Volume::default()
+    }
 }
 
 /// Returns the pod security context: an unprivileged user that owns the volumes.
@@ -238,6 +282,7 @@ fn container(
     desired: &Desired,
     pool: &Pool,
     slot: &SlotName,
+    security: NodeSecurity,
     operator: &OperatorIdentity,
 ) -> Container {
     let spec = &desired.spec;
@@ -248,12 +293,21 @@ fn container(
         protocol: Some("TCP".to_owned()),
         ..ContainerPort::default()
     };
+    let mount = |name: &str, path: &str| VolumeMount {
+        name: name.to_owned(),
+        mount_path: path.to_owned(),
+        ..VolumeMount::default()
+    };
+    let mut mounts = vec![mount("data", MOUNT_PATH)];
+    if security.has_certificates() {
+        mounts.push(VolumeMount { read_only: Some(true), ..mount(CERTS_VOLUME, CERTS_PATH) });
+    }
     Container {
         name: CONTAINER.to_owned(),
         image: Some(operator.in_registry(&spec.image_reference())),
         image_pull_policy: Some(spec.image.pull_policy.as_str().to_owned()),
         // The image's entry point is the node binary.
-        args: Some(arguments(desired, pool, slot, resources)),
+        args: Some(arguments(desired, pool, slot, security, resources)),
         // A panic should leave a backtrace in the pod's log.
         env: Some(vec![EnvVar {
             name: "RUST_BACKTRACE".to_owned(),
@@ -275,11 +329,7 @@ fn container(
             READINESS_PERIOD_SECONDS.into(),
             READINESS_FAILURES.into(),
         )),
-        volume_mounts: Some(vec![VolumeMount {
-            name: "data".to_owned(),
-            mount_path: MOUNT_PATH.to_owned(),
-            ..VolumeMount::default()
-        }]),
+        volume_mounts: Some(mounts),
         ..Container::default()
     }
 }
@@ -305,13 +355,14 @@ fn arguments(
     desired: &Desired,
     pool: &Pool,
     slot: &SlotName,
+    security: NodeSecurity,
     resources: Option<&ResourceRequirements>,
 ) -> Vec<String> {
     let host = slot.host(&desired.namespace);
     let peers = names::peers_service(&desired.name);
-    let mut args = vec![
-        "start".to_owned(),
-        "--insecure".to_owned(),
+    let mut args = vec!["start".to_owned()];
+    args.extend(security.flags(CERTS_PATH));
+    args.extend([
         format!("--listen-addr=:{RPC_PORT}"),
         format!("--sql-addr=:{SQL_PORT}"),
         format!("--http-addr=:{HTTP_PORT}"),
@@ -321,7 +372,7 @@ fn arguments(
         format!("--store={MOUNT_PATH}/data"),
         "--no-auto-init".to_owned(),
         format!("--cache={}", cache_size(resources)),
-    ];
+    ]);
     let locality = pool.locality();
     if !locality.is_empty() {
         args.push(format!("--locality={locality}"));

@@ -1,11 +1,12 @@
 //! The observed state of a cluster: its Kubernetes objects and the responses of its nodes.
 //!
-//! This is plain data. The operator fills it in at the start of a reconcile and never changes it
+//! This is plain data. The operator fills it in before it plans and never changes it
 //! afterwards; tests construct it without a cluster.
 
 mod balancer;
 mod failure;
 mod foreign;
+mod tls;
 mod zone_configs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,11 +20,22 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::failure::{PodFailure, PodFailureKind};
 pub use self::foreign::ForeignSlot;
+pub use self::tls::{
+    Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, NodeSecurity,
+    PrivateKey, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust, Validity, fingerprints,
+};
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
 
 /// Whether at least `duration` has passed between two Kubernetes timestamps.
 pub fn has_elapsed(since: &Time, now: &Time, duration: Duration) -> bool {
     Duration::try_from(now.0.duration_since(since.0)).is_ok_and(|elapsed| elapsed >= duration)
+}
+
+/// Converts Unix seconds to a Kubernetes timestamp. Certificates may name a later time than it
+/// can hold.
+pub fn time_of(second: i64) -> Time {
+    let (min, max) = (jiff::Timestamp::MIN.as_second(), jiff::Timestamp::MAX.as_second());
+    Time(jiff::Timestamp::from_second(second.clamp(min, max)).unwrap_or_default())
 }
 
 /// The kinds of object that the operator creates.
@@ -86,9 +98,19 @@ pub struct Observed {
     pub joint_preflight: Option<JointPreflight>,
     /// The progress of decommissioning nodes, by node id.
     pub progress: BTreeMap<u32, DecommissionProgress>,
+    /// The TLS Secrets after this reconcile's writes, or `None` without certificates.
+    pub secrets: Option<TlsSecrets>,
+    /// The certificates of each node that reported them.
+    pub certificates: BTreeMap<SlotName, LoadedCertificates>,
 }
 
 impl Observed {
+    /// Returns the security flags of all templates and pods.
+    pub(crate) fn securities(&self) -> impl Iterator<Item = NodeSecurity> {
+        let pods = self.slots.values().filter_map(|view| view.pod.as_ref());
+        self.slots.values().map(|view| view.security).chain(pods.map(|pod| pod.security))
+    }
+
     /// Moves the slots that hold another cluster's data to [`Observed::foreign`], so that the rest
     /// of the cluster is managed as if those volumes were lost.
     pub fn set_aside_foreign_slots(&mut self, cluster_id: Option<&str>) {
@@ -304,6 +326,8 @@ pub struct SlotView {
     pub revision: String,
     /// The restart request in the pod template, or empty.
     pub restart: String,
+    /// The security flags in the pod template.
+    pub security: NodeSecurity,
     /// The node's locality in the pod template, or empty.
     pub locality: String,
     /// The volume claim template, or `None` for ephemeral storage.
@@ -325,6 +349,10 @@ pub struct PodView {
     pub revision: String,
     /// The restart request with which the pod was created, or empty.
     pub restart: String,
+    /// The security flags with which the pod was created.
+    pub security: NodeSecurity,
+    /// The annotation that made the kubelet refresh the certificates, or empty.
+    pub certificates_mark: String,
     /// The Kubernetes node on which the pod is scheduled.
     pub machine: Option<String>,
     /// The pod's IP address.
@@ -523,69 +551,4 @@ pub struct RangeCounts {
 }
 
 #[cfg(test)]
-mod tests {
-    use crdb_api::names::RPC_PORT;
-
-    use super::*;
-
-    #[test]
-    fn a_stall_counts_only_once_it_is_old_enough() {
-        let stalled = |since| DecommissionProgress {
-            stalled_since: Some(since),
-            ..DecommissionProgress::default()
-        };
-        let progress = [(1, stalled(100)), (2, stalled(101))].into();
-        let mut observed = Observed { progress, ..Observed::default() };
-        observed.ignore_stalls_after(100);
-        assert_eq!(
-            observed.progress,
-            [(1, stalled(100)), (2, DecommissionProgress::default())].into()
-        );
-    }
-
-    #[test]
-    fn volume_marks_stand_in_for_unread_liveness_records() {
-        let slot = |number| SlotName::new("prod", "a", number);
-        let node = |node_id: u32| MemberView {
-            node_id,
-            address: format!("{}:{RPC_PORT}", slot(node_id).host("db")),
-            store_uuid: format!("store-{node_id}"),
-            version: String::new(),
-            liveness: Liveness::Suspect,
-            downtime: Duration::ZERO,
-            membership: Membership::Active,
-            draining: false,
-            replicas: 0,
-            leases: 0,
-            used_bytes: 0,
-        };
-        let volume = |node_id: u32, membership: &str| {
-            let store_uuid = Some(format!("store-{node_id}"));
-            let mark = VolumeMark {
-                store_uuid,
-                membership: Some(membership.to_owned()),
-                ..VolumeMark::default()
-            };
-            (slot(node_id), VolumeView { mark, ..VolumeView::default() })
-        };
-        let memberships = |unread: &[u32]| {
-            let unread = unread.iter().copied().collect();
-            let view =
-                ClusterView { nodes: vec![node(1), node(2)], unread, ..ClusterView::default() };
-            let (node_id, store_uuid) = (1, "store-1".to_owned());
-            let response = NodeResponse::Member { node_id, store_uuid, view: Box::new(view) };
-            let mut observed = Observed {
-                responses: [(slot(1), response)].into(),
-                volumes: [volume(1, "Active"), volume(2, "Decommissioned")].into(),
-                ..Observed::default()
-            };
-            observed.infer_decommissioned_from_marks();
-            let nodes = observed.view().unwrap().nodes.iter();
-            nodes.map(|node| node.membership).collect::<Vec<_>>()
-        };
-        use Membership::{Active, Decommissioned};
-        assert_eq!(memberships(&[1, 2]), [Active, Decommissioned]);
-        // A record that has been read wins: the node was recommissioned, and its mark is stale.
-        assert_eq!(memberships(&[1]), [Active, Active]);
-    }
-}
+mod tests;

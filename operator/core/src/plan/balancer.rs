@@ -59,7 +59,13 @@ impl Zone {
     /// Returns the name of the zone's own SQL Service, if it has one.
     pub(crate) fn service(&self, desired: &Desired) -> Option<String> {
         let wanted = desired.spec.load_balancer.service.per_zone && self.locality.zone.is_some();
-        wanted.then(|| format!("{}-{}", names::sql_service(&desired.name), self.suffix()))
+        wanted.then(|| Zone::service_name(&desired.name, &self.name))
+    }
+
+    /// Returns the name that the SQL Service of a zone has if it exists.
+    pub(crate) fn service_name(cluster: &str, zone: &str) -> String {
+        let zone = Zone { name: zone.to_owned(), ..Zone::default() };
+        format!("{}-{}", names::sql_service(cluster), zone.suffix())
     }
 
     /// Returns the zone's name as a DNS label suffix. A hash keeps altered names distinct.

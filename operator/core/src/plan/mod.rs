@@ -17,7 +17,7 @@ pub use self::balancer::{BalancerPlan, Zone};
 pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
 pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
-use crate::observed::{Observed, RestrictedEgress, VolumeMark};
+use crate::observed::{NodeSecurity, Observed, RestrictedEgress, VolumeMark};
 use crate::reason::Reason;
 
 /// The decisions of one reconcile.
@@ -63,6 +63,10 @@ pub struct Plan {
     pub drained: Vec<u32>,
     /// The node that stays undrained despite `spec.maintenance`, because no other node serves.
     pub refused_drain: Option<u32>,
+    /// The security flags of all pod templates.
+    pub security: NodeSecurity,
+    /// The reason why the change from mode Disabled cannot begin.
+    pub migration_blocker: Option<String>,
     /// The progress message of a rolling restart.
     pub restarting: Option<String>,
     /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.
@@ -137,6 +141,8 @@ pub enum HaltReason {
     StaleVolume,
     /// The store chosen for the bootstrap is gone.
     BootstrapVolumeLost,
+    /// A Secret of somebody else has the name of one of the cluster's.
+    NameConflict,
 }
 
 impl From<HaltReason> for Reason {
@@ -145,6 +151,7 @@ impl From<HaltReason> for Reason {
             HaltReason::SpecInvalid => Reason::SpecInvalid,
             HaltReason::StaleVolume => Reason::StaleVolume,
             HaltReason::BootstrapVolumeLost => Reason::BootstrapVolumeLost,
+            HaltReason::NameConflict => Reason::NameConflict,
         }
     }
 }

@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! identity      volumes, nodes and status must agree on one cluster id, or the plan halts
+//! security      the TLS flags of the pod templates
 //! loss          which nodes are lost, and which of those to decommission
 //! roster        which slots exist, and which nodes are to be decommissioned
 //! bootstrap     once all initial slots wait for Init, initialize the first slot of the first pool
@@ -28,7 +29,7 @@
 //!    StatefulSet is written, so after a rejected write the same number is planned again.
 //! 4. A running pod is stopped only if the database says that its node is decommissioned, if it
 //!    never joined and is unwanted, if it belongs to another cluster, or if a restart was
-//!    requested.
+//!    requested or is needed for TLS.
 
 mod balancer;
 mod claims;
@@ -40,6 +41,7 @@ mod maintenance;
 mod queries;
 mod restart;
 mod roster;
+mod security;
 mod settings;
 mod zone_configs;
 
@@ -97,7 +99,7 @@ pub fn plan(
     }
 }
 
-/// Runs the stages that can halt the plan: identity, loss, roster and bootstrap.
+/// Runs the stages that can halt the plan: identity, security, loss, roster and bootstrap.
 fn plan_membership(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -110,10 +112,13 @@ fn plan_membership(
     plan.cluster_id.clone_from(&status.cluster_id);
     plan.cluster_id =
         identity::cluster_id(status, observed).map_err(halt(HaltReason::StaleVolume))?;
+    security::check_secret_names(observed).map_err(halt(HaltReason::NameConflict))?;
+    security::plan_security(desired, status, observed, plan)
+        .map_err(halt(HaltReason::SpecInvalid))?;
     plan.losses = loss::losses(desired, status, observed);
-    let roster =
-        roster::roster(desired, status, observed, plan.cluster_id.as_deref(), &plan.losses)
-            .map_err(halt(HaltReason::SpecInvalid))?;
+    let (cluster_id, security) = (plan.cluster_id.as_deref(), plan.security);
+    let roster = roster::roster(desired, status, observed, cluster_id, &plan.losses, security)
+        .map_err(halt(HaltReason::SpecInvalid))?;
     plan.slots = roster.slots;
     plan.decommissioned = roster.decommissioned;
     plan.decommissions = roster.decommissions;

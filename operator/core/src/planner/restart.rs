@@ -1,7 +1,7 @@
-//! Plans the rolling restart that `spec.upgrade.restartRequest` asks for.
+//! Plans the rolling restart that `spec.upgrade.restartRequest` or a change of TLS asks for.
 //!
 //! Each pod is annotated with the request that was current when it was created. A pod whose
-//! annotation differs from the spec is due for a restart.
+//! annotation differs from the spec is due for a restart, and so is one with other security flags.
 //!
 //! Invariants:
 //! 1. A pod is evicted only while every other node responds, every range is fully replicated and
@@ -10,16 +10,19 @@
 //! 2. Repairs and decommissions take priority.
 //! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
-use crate::observed::Observed;
+use crate::observed::{NodeSecurity, Observed};
 use crate::plan::{Plan, PlannedDecommission, Step};
 use crate::validate::Desired;
 
 /// Chooses the next pod to restart, if the cluster can tolerate its absence.
 pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Plan) {
     let request = &desired.spec.upgrade.restart_request;
-    if request.is_empty() || !plan.initialized {
+    if !plan.initialized {
         return;
     }
+    let is_current = |restart: &String, security: NodeSecurity| {
+        (request.is_empty() || restart == request) && security == plan.security
+    };
     let (mut due, mut all) = (Vec::new(), 0);
     for planned in &plan.slots {
         let Some(pool) = desired.pool(&planned.slot.pool) else { continue };
@@ -28,8 +31,9 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
         }
         all += 1;
         let Some(view) = observed.slots.get(&planned.slot) else { continue };
-        if let Some(pod) = view.pod.as_ref().filter(|pod| pod.restart != *request) {
-            due.push((planned.slot.clone(), pod.uid.clone(), view.restart == *request));
+        if let Some(pod) = view.pod.as_ref().filter(|it| !is_current(&it.restart, it.security)) {
+            let written = is_current(&view.restart, view.security);
+            due.push((planned.slot.clone(), pod.uid.clone(), written));
         }
     }
     // Unresponsive nodes go first: a restart may fix them, and they block all other restarts.

@@ -28,13 +28,15 @@ use crdb_api::v1alpha1::{
 use super::claims::is_retired;
 use super::loss::may_return;
 use crate::build;
-use crate::observed::{MemberView, Observed};
+use crate::observed::{MemberView, NodeSecurity, Observed};
 use crate::plan::{DecommissionCause, Loss, PlannedDecommission, PlannedSlot};
 use crate::validate::Desired;
 
 /// A cluster's slots and decommissions. The fields become those of the same name in the plan.
 #[derive(Default)]
 pub(super) struct Roster {
+    /// The security flags, on which the revisions of the slots depend.
+    security: NodeSecurity,
     pub(super) slots: Vec<PlannedSlot>,
     pub(super) decommissioned: Vec<SlotName>,
     pub(super) decommissions: Vec<PlannedDecommission>,
@@ -60,8 +62,9 @@ pub(super) fn roster(
     observed: &Observed,
     cluster_id: Option<&str>,
     losses: &[Loss],
+    security: NodeSecurity,
 ) -> Result<Roster, String> {
-    let mut roster = Roster::default();
+    let mut roster = Roster { security, ..Roster::default() };
     let existing = existing_slots(observed);
     let undeclared = |slot: &&SlotName| desired.pool(&slot.pool).is_none();
     if let Some(stray) =
@@ -245,7 +248,7 @@ fn plan_pool(
         }
     }
     slots.sort();
-    let revision = pool.map(|pool| build::revision(desired, pool));
+    let revision = pool.map(|pool| build::revision(desired, pool, roster.security));
     for slot in slots {
         let revision = match &revision {
             Some(revision) => revision.clone(),

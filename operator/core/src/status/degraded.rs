@@ -11,7 +11,12 @@ use crate::plan::HaltReason;
 use crate::reason::Reason;
 
 impl StatusInputs<'_> {
-    pub(super) fn degraded(&self, rows: &[NodeRow]) -> ConditionUpdate {
+    /// Computes the condition. `tls` is the problem with the certificates, if there is one.
+    pub(super) fn degraded(
+        &self,
+        rows: &[NodeRow],
+        tls: Option<(Reason, String)>,
+    ) -> ConditionUpdate {
         let update = |reason, text: String| (conditions::DEGRADED, State::True, reason, text);
         if let Some(halt) = &self.plan.halt
             && halt.reason != HaltReason::SpecInvalid
@@ -28,6 +33,10 @@ impl StatusInputs<'_> {
         let lost = self.lost_nodes();
         if !lost.is_empty() {
             return update(Reason::NodeLost, lost.join("; "));
+        }
+        // Without certificates pods do not start, and nodes do not reach each other.
+        if let Some((reason, text)) = tls {
+            return update(reason, text);
         }
         if !applied.slot_conflicts.is_empty() {
             return update(Reason::NameConflict, applied.slot_conflicts.join("; "));

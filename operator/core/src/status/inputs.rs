@@ -5,6 +5,7 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::CrdbClusterStatus;
 
 use crate::Limits;
+use crate::certificates::Policy;
 use crate::observed::{MemberView, Observed, PodView};
 use crate::outcome::Outcome;
 use crate::plan::{Plan, Step};
@@ -18,6 +19,8 @@ pub(super) type ConditionUpdate = (&'static str, State, Reason, String);
 pub struct StatusInputs<'a> {
     /// The validated spec.
     pub desired: &'a Desired,
+    /// The certificates that the cluster should have, if any.
+    pub policy: Option<&'a Policy>,
     /// The stored status, which includes the record of this reconcile's step.
     pub before: &'a CrdbClusterStatus,
     /// The observation from the start of the reconcile.

@@ -13,6 +13,7 @@ mod placement;
 mod progress;
 mod replication;
 mod rows;
+mod tls;
 mod zone_configs;
 
 use std::time::Duration;
@@ -29,17 +30,19 @@ pub use self::inputs::StatusInputs;
 use self::inputs::{ConditionUpdate, count, ready_pods};
 pub use self::operation::record;
 use self::rows::NODE_ROWS_MAX;
+use self::tls::TlsInputs;
 #[cfg(test)]
 pub(crate) use self::zone_configs::zone_config_rows;
 use crate::Limits;
+use crate::certificates::Policy;
 use crate::observed::{ClusterView, Observed};
 use crate::outcome::Outcome;
 use crate::plan::{HaltReason, Plan};
 use crate::planner::is_initialized;
 use crate::reason::Reason;
 
-/// Returns the status for an invalid spec. Availability is still reported; other fields keep their
-/// values.
+/// Returns the status for an invalid spec. Availability and certificates are still reported; other
+/// fields keep their values.
 pub fn invalid(
     cluster: &CrdbCluster,
     observed: &Observed,
@@ -58,6 +61,12 @@ pub fn invalid(
         available(initialized, observed, limits),
         (conditions::PROGRESSING, State::False, Reason::SpecInvalid, message),
     ];
+    let policy = Policy::of(cluster, observed);
+    if let Some(inputs) = TlsInputs::new(policy.as_ref(), observed, None, now.0.as_second()) {
+        let tls = inputs.status(&status);
+        updates.push(inputs.condition(&tls));
+        status.tls = Some(tls);
+    }
     if initialized && !conditions::is_true(&status.conditions, conditions::INITIALIZED) {
         let text = "a node or a volume belongs to a cluster".to_owned();
         updates.push((conditions::INITIALIZED, State::True, Reason::Bootstrapped, text));
@@ -114,6 +123,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         ranges: inputs.ranges(),
         endpoints: Some(inputs.endpoints()),
         load_balancer: Some(inputs.balancer_status()),
+        tls: inputs.tls(now).map(|tls| tls.status(before)),
         operation: inputs.operation(now),
         pools: inputs.pools(&rows),
         zone_configs: inputs.zone_configs(),
@@ -170,8 +180,9 @@ pub fn should_write(
     if without_counters(old) != without_counters(new) {
         return true;
     }
-    let interval =
-        if new.operation.is_some() { limits.status_refresh_busy } else { limits.status_refresh };
+    // Users watch the plain-text sessions go down before they refuse them.
+    let is_busy = new.operation.is_some() || old.tls != new.tls;
+    let interval = if is_busy { limits.status_refresh_busy } else { limits.status_refresh };
     since_last_write >= interval
 }
 
@@ -190,6 +201,9 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
             progress.eta_seconds = 0;
         }
     }
+    if let Some(sessions) = status.tls.as_mut().and_then(|tls| tls.plaintext_sessions.as_mut()) {
+        *sessions = u64::from(*sessions > 0);
+    }
     if let Some(ranges) = &mut status.ranges {
         ranges.total = 0;
         ranges.under_replicated = u64::from(ranges.under_replicated > 0);
@@ -206,6 +220,10 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
 }
 
 impl StatusInputs<'_> {
+    fn tls(&self, now: &Time) -> Option<TlsInputs<'_>> {
+        TlsInputs::new(self.policy, self.observed, Some(self.plan), now.0.as_second())
+    }
+
     /// Counts nodes from the observation, because a halted plan has no slots.
     fn counts(&self) -> NodeCounts {
         let known = self.observed.view().map_or(&[][..], |view| &view.nodes);
@@ -293,7 +311,9 @@ impl StatusInputs<'_> {
     fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<ConditionUpdate> {
         let ready = status.nodes.as_ref().map_or(0, |nodes| nodes.ready);
         let wanted = status.nodes.as_ref().map_or(0, |nodes| nodes.desired);
-        let degraded = self.degraded(&status.node_rows);
+        let tls = self.tls(now);
+        let degraded = self.degraded(&status.node_rows, tls.as_ref().and_then(TlsInputs::failure));
+        let certificates = tls.zip(status.tls.as_ref()).map(|(tls, it)| tls.condition(it));
         vec![
             self.ready(ready, wanted, &degraded),
             available(self.plan.initialized, self.observed, self.limits),
@@ -305,7 +325,7 @@ impl StatusInputs<'_> {
             self.decommissioning(),
             self.eviction_allowed(&status.node_rows, now),
             self.storage_ready(),
-            self.certificates(),
+            certificates.unwrap_or_else(|| self.tls_disabled()),
             self.load_balancer(ready),
         ]
     }
@@ -324,7 +344,7 @@ impl StatusInputs<'_> {
                 Reason::Paused,
                 format!("{text}; spec.reconcile is Paused, nothing is changed"),
             ),
-            _ if degraded.2 == Reason::ZoneMismatch => {
+            _ if matches!(degraded.2, Reason::ZoneMismatch | Reason::CertificateExpired) => {
                 (State::False, degraded.2, degraded.3.clone())
             }
             _ if self.plan.initialized && all == State::True => (all, Reason::AllNodesReady, text),
@@ -384,7 +404,7 @@ impl StatusInputs<'_> {
         (conditions::STORAGE_READY, state, reason, text)
     }
 
-    fn certificates(&self) -> ConditionUpdate {
+    fn tls_disabled(&self) -> ConditionUpdate {
         let text = "tls.mode is Disabled: traffic is not encrypted, clients are not authenticated";
         let open = match self.desired.spec.network_policy.is_open_to_all() {
             true => "; any pod can connect as root until you set networkPolicy.allowedSources",

@@ -2,7 +2,7 @@
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, OperationType, Reconcile};
+use crdb_api::v1alpha1::{Liveness, OperationType, PeerSecurity, Reconcile};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
 use crate::observed::NodeResponse;
@@ -53,6 +53,17 @@ impl StatusInputs<'_> {
                 |why| format!("{text}, but a disruption budget refuses the eviction: {why}"),
             );
             return update(State::True, Reason::Restarting, text);
+        }
+        if let Some(blocker) = &self.plan.migration_blocker {
+            return update(
+                State::False,
+                Reason::Migrating,
+                format!("TLS is not on yet: {blocker}"),
+            );
+        }
+        if self.plan.security.peers == PeerSecurity::Mixed {
+            let text = "waiting until every node runs with certificates".to_owned();
+            return update(State::True, Reason::Migrating, text);
         }
         if let Some(id) = self.plan.refused_drain {
             let text = format!(

@@ -7,6 +7,7 @@ use std::path::Path;
 use crdb_api::CrdbCluster;
 
 use crate::build::revision;
+use crate::observed::NodeSecurity;
 use crate::validate::validate;
 
 #[test]
@@ -22,7 +23,8 @@ fn released_manifests_keep_their_revisions() {
         cluster.metadata.uid = Some("uid".to_owned());
         let (name, desired) = (path.file_name().unwrap().display(), validate(&cluster).unwrap());
         for pool in &desired.spec.pools {
-            writeln!(found, "{name} {} {}", pool.name, revision(&desired, pool)).unwrap();
+            let revision = revision(&desired, pool, NodeSecurity::default());
+            writeln!(found, "{name} {} {revision}", pool.name).unwrap();
         }
     }
     assert_eq!(found, std::fs::read_to_string(dir.join("revisions.txt")).unwrap());

@@ -9,7 +9,7 @@
 //! 4. A write never restores an owner reference that was removed after the object was observed.
 //!    After `kubectl delete --cascade=orphan` that would get the object deleted.
 //! 5. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by
-//!    their own steps, and Secrets never.
+//!    their own steps, and Secrets only with the cluster's volumes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;

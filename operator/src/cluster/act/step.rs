@@ -41,10 +41,11 @@ impl StepExecutor<'_> {
         match step {
             Step::None => Ok(()),
             Step::Bootstrap { slot, cluster_id, store_uuid } => {
-                let pod = self.observed.slots.get(slot).and_then(|view| view.pod.as_ref());
-                let Some(ip) = pod.and_then(|pod| pod.ip.as_deref()) else { return Ok(()) };
+                let Some(node) = admin.target(namespace, slot, self.observed) else {
+                    return Ok(());
+                };
                 tracing::info!(%slot, cluster_id, "initializing the cluster");
-                Ok(admin.init(&admin.target(namespace, slot, ip), store_uuid, cluster_id).await?)
+                Ok(admin.init(&node, store_uuid, cluster_id).await?)
             }
             Step::ReplacePod { slot, pod_uid } => {
                 tracing::info!(%slot, pod_uid, "replacing a pod that is down");

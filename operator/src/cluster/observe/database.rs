@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use crdb_api::names::SlotName;
 use crdb_api::zones::Declared;
 use crdb_operator_core::observed::{
-    DecommissionProgress, JointPreflight, NodeResponse, Observed, Preflight, SlotView,
+    DecommissionProgress, JointPreflight, LoadedCertificates, NodeResponse, Observed, Preflight,
     ZoneConfigsView,
 };
 use crdb_operator_core::planner::{DecommissionQueries, can_read_zone_configs};
@@ -27,14 +27,35 @@ const PREFLIGHT_CONCURRENCY: usize = 4;
 pub(super) async fn statuses(
     ctx: &Context,
     key: &ClusterKey,
-    slots: &BTreeMap<SlotName, SlotView>,
+    observed: &Observed,
 ) -> BTreeMap<SlotName, NodeResponse> {
-    let requests = slots.iter().filter_map(|(slot, view)| {
-        let pod = view.pod.as_ref().filter(|pod| pod.running)?;
-        let node = ctx.admin.target(&key.namespace, slot, pod.ip.as_deref()?);
+    let requests = observed.slots.iter().filter_map(|(slot, view)| {
+        view.pod.as_ref().filter(|pod| pod.running)?;
+        let node = ctx.admin.target(&key.namespace, slot, observed)?;
         Some(async move { (slot.clone(), ctx.admin.status(&node).await) })
     });
     stream::iter(requests.collect::<Vec<_>>()).buffer_unordered(STATUS_CONCURRENCY).collect().await
+}
+
+/// Requests the certificates of every node that responded to the status request.
+pub(super) async fn certificates(
+    ctx: &Context,
+    key: &ClusterKey,
+    observed: &Observed,
+) -> BTreeMap<SlotName, LoadedCertificates> {
+    let responders = observed.responses.iter();
+    let responders = responders.filter(|(_, it)| !matches!(it, NodeResponse::Unreachable(_)));
+    let requests = responders.filter_map(|(slot, _)| {
+        let node = ctx.admin.target(&key.namespace, slot, observed)?;
+        Some(async move {
+            let result = ctx.admin.certificates(&node).await;
+            let result = result.inspect_err(|error| tracing::debug!(%error, "no certificates"));
+            result.ok().map(|loaded| (slot.clone(), loaded))
+        })
+    });
+    let requests = stream::iter(requests.collect::<Vec<_>>());
+    let results: Vec<_> = requests.buffer_unordered(STATUS_CONCURRENCY).collect().await;
+    results.into_iter().flatten().collect()
 }
 
 /// Reads the cluster settings. Returns none on failure, so that none is changed.

@@ -6,12 +6,13 @@ use crdb_api::keys;
 use crdb_api::names::{self, SlotName};
 use crdb_operator_core::node_pod::CONTAINER;
 use crdb_operator_core::observed::{
-    ClaimTemplate, Kind, Observed, PodView, SlotView, VolumeMark, VolumeView, has_elapsed,
+    ClaimTemplate, Kind, NodeSecurity, Observed, PodView, SlotView, VolumeMark, VolumeView,
+    has_elapsed,
 };
 use crdb_operator_core::{Limits, quantity};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, PersistentVolumeClaim, Pod, PodCondition, Service, ServiceAccount,
+    ConfigMap, PersistentVolumeClaim, Pod, PodCondition, PodSpec, Service, ServiceAccount,
 };
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -31,7 +32,7 @@ pub(crate) struct ClusterRef<'a> {
 }
 
 /// Returns an observation that has the cluster's objects, and nothing from the database yet.
-pub(super) async fn read_objects(
+pub(crate) async fn read_objects(
     client: &Client,
     cluster: &ClusterRef<'_>,
     limits: &Limits,
@@ -189,6 +190,7 @@ fn slot_view(set: &StatefulSet, pod: Option<PodView>) -> SlotView {
         uid: set.uid().unwrap_or_default(),
         revision: template.map(revision_of).unwrap_or_default(),
         restart: template.map(|it| annotation(it, keys::ANNOTATION_RESTART)).unwrap_or_default(),
+        security: NodeSecurity::from_arguments(arguments(set.spec.template.spec.as_ref())),
         locality: locality(set).unwrap_or_default(),
         claim: claim_template(set),
         created: created(&set.metadata),
@@ -216,6 +218,8 @@ fn pod_view(pod: &Pod, set: &StatefulSet, now: &Time, limits: &Limits) -> PodVie
         uid: pod.uid().unwrap_or_default(),
         revision: revision_of(&pod.metadata),
         restart: annotation(&pod.metadata, keys::ANNOTATION_RESTART),
+        security: NodeSecurity::from_arguments(arguments(pod.spec.as_ref())),
+        certificates_mark: annotation(&pod.metadata, keys::ANNOTATION_CERTIFICATES),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         ip: status.pod_ip,
         running: state.is_some_and(|state| state.running.is_some()),
@@ -241,9 +245,14 @@ fn created(metadata: &ObjectMeta) -> i64 {
     metadata.creation_timestamp.as_ref().map_or(0, |at| at.0.as_second())
 }
 
+/// Returns the arguments of the node's container.
+fn arguments(spec: Option<&PodSpec>) -> &[String] {
+    let container = spec.and_then(|spec| spec.containers.iter().find(|it| it.name == CONTAINER));
+    container.and_then(|container| container.args.as_deref()).unwrap_or_default()
+}
+
 fn locality(set: &StatefulSet) -> Option<String> {
-    let containers = &set.spec.template.spec.as_ref()?.containers;
-    let args = containers.iter().find(|it| it.name == CONTAINER)?.args.as_ref()?;
+    let args = arguments(set.spec.template.spec.as_ref());
     args.iter().find_map(|arg| arg.strip_prefix("--locality=")).map(str::to_owned)
 }
 

@@ -23,32 +23,44 @@ use crdb_operator_core::planner::DecommissionQueries;
 use crdb_operator_core::validate::Desired;
 use kube::ResourceExt as _;
 
-pub(super) use self::kubernetes::{ClusterRef, claims, is_owned, volume_view};
+pub(super) use self::kubernetes::{ClusterRef, claims, is_owned, read_objects, volume_view};
 use super::context::{Context, now};
 use super::object::ClusterObject;
 
-/// Observes a cluster. `desired` is `None` for an invalid spec, and then only the objects and the
-/// nodes' statuses are read.
-pub(super) async fn observe(
+/// Starts an observation with the cluster's Kubernetes objects.
+pub(super) async fn observe_objects(
     ctx: &Context,
     object: &ClusterObject<'_>,
-    desired: Option<&Desired>,
 ) -> Result<Observed, kube::Error> {
     let (key, uid) = (object.key, object.cluster().uid().unwrap_or_default());
     let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
-    let mut observed = kubernetes::read_objects(&ctx.client, &cluster, &ctx.limits).await?;
+    let mut observed = read_objects(&ctx.client, &cluster, &ctx.limits).await?;
     // Events only explain a failure, so the repairs go on without them.
     if let Err(error) = events::diagnose(&ctx.client, &key.namespace, &mut observed).await {
         tracing::warn!(%error, "cannot read the events of pods that do not start");
     }
+    Ok(observed)
+}
 
-    observed.responses = database::statuses(ctx, key, &observed.slots).await;
+/// Completes an observation, whose Secrets are the credentials for the database. `desired` is
+/// `None` for an invalid spec, and then only the nodes' statuses and certificates are read.
+pub(super) async fn observe_database(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
+    desired: Option<&Desired>,
+    mut observed: Observed,
+) -> Observed {
+    let key = object.key;
+    observed.responses = database::statuses(ctx, key, &observed).await;
     observed.set_aside_foreign_slots(object.status().cluster_id.as_deref());
+    if observed.secrets.is_some() {
+        observed.certificates = database::certificates(ctx, key, &observed).await;
+    }
     observed.infer_decommissioned_from_marks();
     let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
     observed.unavailable_for =
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
-    let Some(desired) = desired else { return Ok(observed) };
+    let Some(desired) = desired else { return observed };
 
     observed.machines = machines::read(ctx, key, desired, &observed).await;
     let queries = DecommissionQueries::select(desired, &object.status(), &observed);
@@ -66,5 +78,5 @@ pub(super) async fn observe(
     observed.zone_configs = zone_configs;
     let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
     observed.ignore_stalls_after(now().0.as_second() - stalled_after);
-    Ok(observed)
+    observed
 }

@@ -11,6 +11,7 @@
 //!   rejected zone configuration).
 //! - Surroundings: `machine` (its zone), `restrict-egress`, `registry`, `assigned-user-ids`,
 //!   `set-aside` (the slots of another cluster), `joint-refusal` (of a preflight check).
+//! - Certificates: see [`tls`].
 //! - Time: `wait` (in seconds).
 //!
 //! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
@@ -21,6 +22,7 @@
 mod balancer;
 mod print;
 mod show;
+mod tls;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -32,19 +34,21 @@ use std::time::Duration;
 use crdb_api::keys::LABEL_TOPOLOGY_ZONE;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbCluster, CrdbClusterStatus, Liveness, Membership, Pool, RemovalStatus, RemovalVerdict,
+    CrdbCluster, CrdbClusterStatus, Liveness, Membership, PeerSecurity, Pool, RemovalStatus,
+    RemovalVerdict,
 };
 use goldenscript::Command;
 use serde_json::{Value, json};
 
 use self::show::show;
+use super::issuer::Issuer;
 use crate::Limits;
 use crate::build::{self, Object};
 use crate::events::events;
 use crate::observed::{
     ClaimTemplate, ClusterView, DecommissionProgress, JointPreflight, Kind, MemberView,
-    NodeResponse, Observed, PodFailure, PodFailureKind, PodView, Preflight, RangeCounts,
-    RestrictedEgress, SlotView, VolumeMark, VolumeView,
+    NodeResponse, NodeSecurity, Observed, PodFailure, PodFailureKind, PodView, Preflight,
+    RangeCounts, RestrictedEgress, SlotView, VolumeMark, VolumeView,
 };
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -70,6 +74,7 @@ struct Scenario {
     seconds: i64,
     image_registry: String,
     assigned_user_ids: bool,
+    issuer: Issuer,
 }
 
 impl goldenscript::Runner for Scenario {
@@ -126,6 +131,7 @@ impl goldenscript::Runner for Scenario {
             }
             ("progress", [node]) => self.progress(node, &keys)?,
             ("lb", words) => return self.balancer(words, &keys),
+            ("tls", words) => return self.tls(words, &keys),
             ("zone", [target]) => self.zone(target, &keys)?,
             ("dropped-zone", []) => {
                 let view = self.observed.zone_configs.get_or_insert_default();
@@ -227,8 +233,15 @@ impl Scenario {
             return Ok(());
         }
         let desired = self.desired()?;
-        let current = desired.pool(&slot.pool).map(|pool| build::revision(&desired, pool));
         let before = self.observed.slots.get(&slot).cloned();
+        // A new slot has the flags of the others, or those of a new cluster.
+        let is_secure = desired.spec.tls.is_enabled();
+        let peers = if is_secure { PeerSecurity::Tls } else { PeerSecurity::Plaintext };
+        let known = before.as_ref().or(self.observed.slots.values().next());
+        let new = NodeSecurity { peers, authenticates_clients: is_secure };
+        let security = known.map_or(new, |view| view.security);
+        let current =
+            desired.pool(&slot.pool).map(|pool| build::revision(&desired, pool, security));
         let kept = before.as_ref().map(|view| view.revision.clone());
         let pick = |key: &str, kept: Option<String>| match keys.get(key).map(String::as_str) {
             Some("declared") => current.clone().unwrap_or_default(),
@@ -257,6 +270,8 @@ impl Scenario {
             uid: keys.get("uid").cloned().unwrap_or_else(|| format!("pod-{slot}")),
             revision: pod_revision,
             restart: keys.get("restart").cloned().unwrap_or_default(),
+            security,
+            certificates_mark: String::new(),
             machine: running.then(|| "w1".to_owned()),
             ip: running.then(|| "10.0.0.1".to_owned()),
             running,
@@ -283,8 +298,17 @@ impl Scenario {
             None => (declared, claim, 1),
         };
         let creation_error = keys.get("refused").cloned();
-        let view =
-            SlotView { uid, revision, restart, locality, claim, created, pod, creation_error };
+        let view = SlotView {
+            uid,
+            revision,
+            restart,
+            security,
+            locality,
+            claim,
+            created,
+            pod,
+            creation_error,
+        };
         self.observed.slots.insert(slot, view);
         Ok(())
     }
@@ -503,8 +527,10 @@ impl Scenario {
             self.outcome.applied.stateful_sets = sets.map(|(_, name)| name).collect();
         }
         let recorded = status::record(&self.status, &plan, &now).filter(|_| acts);
+        let policy = self.policy()?;
         let inputs = StatusInputs {
             desired: &desired,
+            policy: policy.as_ref(),
             before: recorded.as_ref().unwrap_or(&self.status),
             observed: &self.observed,
             plan: &plan,

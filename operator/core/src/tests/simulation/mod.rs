@@ -6,6 +6,7 @@
 //! to a real API server are left to the `operator` test tier.
 
 mod reconcile;
+mod tls;
 mod world;
 
 use crdb_api::conditions;

@@ -106,6 +106,7 @@ impl Simulation {
         let before = cluster.status.clone().unwrap_or_default();
         let inputs = StatusInputs {
             desired: &desired,
+            policy: None,
             before: &before,
             observed: &observed,
             plan: &plan,

@@ -1,0 +1,120 @@
+//! The part of a spec that concerns certificates. It can be read from an invalid spec too.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use crdb_api::names;
+use crdb_api::v1alpha1::{CrdbCluster, Tls, TlsMode};
+use serde_json::{Value, json};
+
+use crate::Limits;
+use crate::observed::{Holder, Observed, Validity};
+use crate::plan::Zone;
+
+/// The certificates that a cluster should have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Policy {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The settings. The mode is never Disabled.
+    pub tls: Tls,
+    /// The names that nodes dial, without which a node certificate is useless.
+    pub peer_hosts: BTreeSet<String>,
+    /// All DNS names and IP addresses of the node certificate.
+    pub node_hosts: BTreeSet<String>,
+}
+
+impl Policy {
+    /// Returns the policy, or `None` for a cluster without certificates. If the spec says Disabled
+    /// while nodes have certificates, the former mode holds, so that they do not expire.
+    pub fn of(cluster: &CrdbCluster, observed: &Observed) -> Option<Policy> {
+        let mut tls = cluster.spec.tls.clone();
+        if !tls.is_enabled() {
+            observed.securities().find(|it| it.has_certificates())?;
+            let before = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
+            // Without a Secret name, UserProvided keeps the CA, and renews with it if it can.
+            tls.mode = before.map_or(TlsMode::UserProvided, |status| status.mode);
+        }
+        let name = cluster.metadata.name.clone().unwrap_or_default();
+        let namespace = cluster.metadata.namespace.as_deref().unwrap_or_default();
+        let peers = format!("{}.{namespace}.svc", names::peers_service(&name));
+        let peer_hosts = BTreeSet::from([format!("*.{peers}"), peers]);
+
+        let mut services = vec![names::sql_service(&name), names::http_service(&name)];
+        if cluster.spec.load_balancer.service.per_zone {
+            let zones = cluster.spec.pools.iter().filter_map(|pool| pool.zone.clone());
+            services.extend(zones.map(|zone| Zone::service_name(&name, &zone)));
+        }
+        let mut node_hosts = peer_hosts.clone();
+        for service in services {
+            let domains = ["", ".svc", ".svc.cluster.local"];
+            node_hosts.extend(domains.map(|domain| format!("{service}.{namespace}{domain}")));
+            node_hosts.insert(service);
+        }
+        // For forwarded ports.
+        node_hosts.extend(["localhost", "127.0.0.1"].map(str::to_owned));
+        node_hosts.extend(tls.extra_dns_names.iter().filter(|it| is_dns_name(it)).cloned());
+        let addresses = tls.extra_ip_addresses.iter().filter_map(|it| it.parse::<IpAddr>().ok());
+        node_hosts.extend(addresses.map(|address| address.to_string()));
+        Some(Policy { cluster: name, tls, peer_hosts, node_hosts })
+    }
+
+    /// Returns the DNS names and IP addresses of a holder's certificate.
+    pub fn hosts(&self, holder: Holder) -> BTreeSet<String> {
+        match holder {
+            Holder::Node => self.node_hosts.clone(),
+            Holder::Root => BTreeSet::new(),
+        }
+    }
+
+    /// Returns the spec of cert-manager's Certificate for a holder. cert-manager renews after two
+    /// thirds of the duration.
+    pub fn certificate_spec(&self, holder: Holder) -> Value {
+        let lifetime = self.tls.certificate_lifetime();
+        let mut spec = json!({
+            "secretName": names::issued_certificate(&self.cluster, holder.common_name()),
+            "secretTemplate": {"labels": crdb_api::keys::cluster_selector(&self.cluster)},
+            "issuerRef": self.tls.issuer_ref,
+            "commonName": holder.common_name(),
+            "duration": format!("{}h{}m{}s", lifetime / 3600, lifetime / 60 % 60, lifetime % 60),
+            "privateKey": {
+                "algorithm": "ECDSA", "size": 256, "encoding": "PKCS8", "rotationPolicy": "Always",
+            },
+            "usages": ["digital signature", "client auth"],
+        });
+        if let (Holder::Node, Some(spec)) = (holder, spec.as_object_mut()) {
+            let hosts = self.node_hosts.iter();
+            let (addresses, names): (Vec<_>, Vec<_>) =
+                hosts.partition(|host| host.parse::<IpAddr>().is_ok());
+            let usages = json!(["digital signature", "client auth", "server auth"]);
+            spec.insert("usages".to_owned(), usages);
+            spec.insert("dnsNames".to_owned(), json!(names));
+            spec.insert("ipAddresses".to_owned(), json!(addresses));
+        }
+        spec
+    }
+}
+
+/// Returns the validity of a new certificate, which ends no later than that of its CA, if it has
+/// one. It starts in the past, for machines whose clocks are behind.
+pub fn validity(lifetime: u32, ca: Option<Validity>, now: i64, limits: &Limits) -> Validity {
+    let not_after = (now + i64::from(lifetime)).min(ca.map_or(i64::MAX, |ca| ca.not_after));
+    let skew = i64::try_from(limits.certificate_backdate.as_secs()).unwrap_or(i64::MAX);
+    Validity { not_before: now - skew.min((not_after - now) / 10), not_after }
+}
+
+/// Whether a name can be put into a certificate: DNS labels, of which the first may be `*`. A last
+/// label of digits would be read as an IP address.
+pub(crate) fn is_dns_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        (1..=63).contains(&label.len())
+            && label.chars().all(allowed)
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+    };
+    let last = name.rsplit('.').next().unwrap_or_default();
+    name.len() <= 253
+        && name.strip_prefix("*.").unwrap_or(name).split('.').all(is_label)
+        && !last.chars().all(|c| c.is_ascii_digit())
+}

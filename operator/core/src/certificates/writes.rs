@@ -1,0 +1,214 @@
+//! Chooses the next write of a TLS Secret.
+
+use std::collections::BTreeSet;
+
+use crdb_api::v1alpha1::RotationPhase;
+
+use super::policy::{Policy, validity};
+use super::progress::{overlap_end, pending_slots};
+use crate::Limits;
+use crate::observed::{
+    Authorities, Certificate, Credentials, Holder, KeyPair, Observed, Source, TlsSecrets, Trust,
+    Validity, fingerprints,
+};
+
+/// The creation or replacement of one Secret.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Write {
+    /// Stores the Secret of the CA.
+    Trust(Trust),
+    /// Stores the Secret of the CA, with a newly generated CA as `next`.
+    GenerateCa(Trust, Validity),
+    /// Stores the Secret of a holder.
+    Credentials {
+        /// The holder.
+        holder: Holder,
+        /// The CAs to trust.
+        bundle: Vec<Certificate>,
+        /// The certificate.
+        certificate: NewCertificate,
+        /// The renewal request that the certificate satisfies.
+        request: String,
+    },
+    /// Stores the CAs in the Secret for clients.
+    Bundle(Vec<Certificate>),
+}
+
+/// The certificate in a write of a holder's Secret.
+#[derive(Clone, Debug, PartialEq)]
+pub enum NewCertificate {
+    /// One that exists.
+    Existing(KeyPair),
+    /// One to issue for these hosts with the current CA, and a new key.
+    Issue(BTreeSet<String>, Validity),
+}
+
+/// Returns the next write, or `None` if the Secrets are as they should be at the time `now`.
+pub fn next_write(
+    policy: &Policy,
+    observed: &Observed,
+    now: i64,
+    limits: &Limits,
+) -> Option<Write> {
+    let secrets = observed.secrets.as_ref().filter(|it| it.unwritable.is_none())?;
+    // If the Secret of the CA is lost, the CAs in use are replaced like any others.
+    let trust = secrets.trust.clone().unwrap_or_else(|| {
+        let held = secrets.node.as_ref().or(secrets.root.as_ref());
+        let certificates = held.map(|it| it.bundle.clone()).unwrap_or_default();
+        Trust { current: Authorities { certificates, key: None }, ..Trust::default() }
+    });
+    let state = State { policy, secrets, trust: &trust, now, limits };
+    state
+        .follow_source()
+        .or_else(|| state.advance_at_once().map(Write::Trust))
+        .or_else(|| state.distribute())
+        .or_else(|| {
+            let is_loaded = pending_slots(secrets, observed).is_empty();
+            state.advance().filter(|_| is_loaded).map(Write::Trust)
+        })
+}
+
+struct State<'a> {
+    policy: &'a Policy,
+    secrets: &'a TlsSecrets,
+    trust: &'a Trust,
+    now: i64,
+    limits: &'a Limits,
+}
+
+impl State<'_> {
+    /// Starts, redirects or cancels a rotation, so that it ends at the CAs of the source.
+    fn follow_source(&self) -> Option<Write> {
+        let (trust, now) = (self.trust, self.now);
+        let wanted = match &self.secrets.source {
+            Source::Unavailable(_) => return None,
+            Source::Generated if trust.next.signer(now).is_some() => return None,
+            Source::Generated => {
+                let request = self.policy.tls.ca_rotation_request.clone();
+                let is_requested = !request.is_empty() && request != trust.request;
+                let ca = trust.current.signer(now);
+                if is_requested || ca.is_none_or(|ca| now >= ca.validity.renewal_time()) {
+                    let validity = validity(self.policy.tls.ca_lifetime(), None, now, self.limits);
+                    let trust = Trust { request, loaded_at: None, ..trust.clone() };
+                    return Some(Write::GenerateCa(trust, validity));
+                }
+                trust.current.clone()
+            }
+            Source::Imported(authorities) => authorities.clone(),
+            Source::External { node, root } => {
+                let mut certificates = node.bundle.clone();
+                certificates
+                    .extend(root.bundle.iter().filter(|ca| !node.bundle.contains(ca)).cloned());
+                certificates.retain(|ca| !ca.validity.has_expired(now));
+                Authorities { certificates, key: None }
+            }
+        };
+        let next = if wanted == trust.current { Authorities::default() } else { wanted };
+        let changes = next != trust.next || self.secrets.trust.is_none();
+        changes.then(|| Write::Trust(Trust { next, loaded_at: None, ..trust.clone() }))
+    }
+
+    /// Makes the changes for which no node and no client has to be waited for.
+    fn advance_at_once(&self) -> Option<Trust> {
+        let (trust, now) = (self.trust, self.now);
+        if trust.phase() == Some(RotationPhase::TrustBoth) {
+            let known = &trust.current.certificates;
+            let is_trusted = trust.next.certificates.iter().all(|ca| known.contains(ca));
+            let is_beyond_repair = Holder::ALL.into_iter().any(|holder| {
+                self.secrets.of(holder).and_then(|held| held.usable(now)).is_none()
+                    && self.replacement(holder).is_none()
+            });
+            if is_trusted || is_beyond_repair {
+                return Some(self.promoted());
+            }
+        }
+        let mut previous = trust.previous.clone();
+        previous.retain(|ca| !ca.validity.has_expired(now));
+        (previous != trust.previous).then(|| Trust { previous, dropping: true, ..trust.clone() })
+    }
+
+    /// Returns the state in which the next CAs are the current ones.
+    fn promoted(&self) -> Trust {
+        let trust = self.trust;
+        let mut previous = trust.bundle();
+        previous.retain(|ca| !trust.next.certificates.contains(ca));
+        Trust {
+            current: trust.next.clone(),
+            next: Authorities::default(),
+            previous,
+            loaded_at: None,
+            ..trust.clone()
+        }
+    }
+
+    /// Makes the other Secrets follow the Secret of the CA, and renews their certificates.
+    fn distribute(&self) -> Option<Write> {
+        let bundle = self.secrets.trust.as_ref()?.bundle();
+        let is_current = |held: &[Certificate]| fingerprints(held) == fingerprints(&bundle);
+        for holder in Holder::ALL {
+            let held = self.secrets.of(holder);
+            let (certificate, request) = match (self.replacement(holder), held) {
+                (Some(new), _) => (new, self.policy.tls.renewal_request.clone()),
+                (None, Some(Credentials { bundle, pair: Some(pair), request }))
+                    if !is_current(bundle) =>
+                {
+                    (NewCertificate::Existing(pair.clone()), request.clone())
+                }
+                (None, _) => continue,
+            };
+            return Some(Write::Credentials { holder, bundle, certificate, request });
+        }
+        (!self.secrets.bundle.as_deref().is_some_and(is_current)).then_some(Write::Bundle(bundle))
+    }
+
+    /// Returns the certificate that should replace a holder's, if a current CA provides one.
+    fn replacement(&self, holder: Holder) -> Option<NewCertificate> {
+        let (current, tls, now) = (&self.trust.current, &self.policy.tls, self.now);
+        let held = self.secrets.of(holder);
+        let certificate = held.and_then(Credentials::certificate);
+        if let Source::External { node, root } = &self.secrets.source
+            && let Some(offered) = if holder == Holder::Node { &node.pair } else { &root.pair }
+            && offered.certificate.is_signed_by(&current.certificates, now)
+        {
+            let is_new = certificate != Some(&offered.certificate);
+            return is_new.then(|| NewCertificate::Existing(offered.clone()));
+        }
+        let (ca, lifetime) = (current.signer(now)?, tls.certificate_lifetime());
+        let new = validity(lifetime, Some(ca.validity), now, self.limits);
+        let hosts = self.policy.hosts(holder);
+        let is_requested = !tls.renewal_request.is_empty()
+            && held.is_some_and(|held| held.request != tls.renewal_request);
+        let is_good = certificate.is_some_and(|it| {
+            let old = it.validity;
+            // One that ends with its CA gains nothing from a renewal.
+            let is_due = now >= old.renewal_time() && new.not_after > old.not_after;
+            let is_too_long = old.not_after - now > i64::from(lifetime) + i64::from(lifetime) / 10;
+            it.is_signed_by(&current.certificates, now)
+                && (it.common_name.as_str(), &it.hosts) == (holder.common_name(), &hosts)
+                && !is_due
+                && !is_too_long
+        });
+        (is_requested || !is_good).then_some(NewCertificate::Issue(hosts, new))
+    }
+
+    /// Returns the next state of a rotation whose Secrets all nodes have loaded.
+    fn advance(&self) -> Option<Trust> {
+        let (trust, now) = (self.trust, self.now);
+        let phase = trust.phase()?;
+        let is_reissued = Holder::ALL.into_iter().all(|holder| {
+            let held = self.secrets.of(holder).and_then(Credentials::certificate);
+            held.is_some_and(|it| it.is_signed_by(&trust.current.certificates, now))
+        });
+        let settled = Trust { loaded_at: None, ..trust.clone() };
+        match (phase, overlap_end(self.policy, self.secrets)) {
+            (RotationPhase::DropOld, _) => Some(Trust { dropping: false, ..settled }),
+            (RotationPhase::Reissue, _) if !is_reissued => None,
+            (_, None) => Some(Trust { loaded_at: Some(now), ..settled }),
+            (_, Some(end)) if now < end => None,
+            (RotationPhase::TrustBoth, _) => Some(self.promoted()),
+            (RotationPhase::Reissue, _) => {
+                Some(Trust { previous: Vec::new(), dropping: true, ..settled })
+            }
+        }
+    }
+}

@@ -1,0 +1,227 @@
+//! `status.tls` and the CertificatesValid condition of a cluster that has certificates.
+
+use crdb_api::conditions::{self, State};
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{
+    CertificateRole, CertificateStatus, CrdbClusterStatus, PeerSecurity, PlaintextClients,
+    RotationPhase, RotationStatus, TlsStatus,
+};
+
+use super::inputs::ConditionUpdate;
+use super::rows::NODE_ROWS_MAX;
+use crate::certificates::{Policy, overlap_end, pending_slots};
+use crate::observed::{
+    Certificate, Holder, NodeSecurity, Observed, TlsProblemKind, TlsSecrets, Validity, time_of,
+};
+use crate::plan::Plan;
+use crate::reason::Reason;
+
+/// The maximum length of `status.tls.certificates`.
+const CERTIFICATES_MAX: usize = 32;
+
+/// The inputs of the TLS status.
+pub(super) struct TlsInputs<'a> {
+    policy: &'a Policy,
+    secrets: &'a TlsSecrets,
+    observed: &'a Observed,
+    /// The plan, unless the spec is invalid.
+    plan: Option<&'a Plan>,
+    now: i64,
+}
+
+impl<'a> TlsInputs<'a> {
+    /// Returns the inputs, or `None` for a cluster without certificates.
+    pub(super) fn new(
+        policy: Option<&'a Policy>,
+        observed: &'a Observed,
+        plan: Option<&'a Plan>,
+        now: i64,
+    ) -> Option<TlsInputs<'a>> {
+        Some(TlsInputs {
+            policy: policy?,
+            secrets: observed.secrets.as_ref()?,
+            observed,
+            plan,
+            now,
+        })
+    }
+
+    pub(super) fn status(&self, before: &CrdbClusterStatus) -> TlsStatus {
+        let applied = self.plan.filter(|plan| !plan.read_only).map(|plan| plan.security);
+        let all: Vec<NodeSecurity> = self.observed.securities().chain(applied).collect();
+        let only = |peers| all.iter().all(|it| it.peers == peers);
+        let (peers, plaintext_clients) = match &before.tls {
+            Some(before) if all.is_empty() => (before.peers, before.plaintext_clients),
+            _ => (
+                [PeerSecurity::Tls, PeerSecurity::Plaintext]
+                    .into_iter()
+                    .find(|peers| only(*peers))
+                    .unwrap_or(PeerSecurity::Mixed),
+                match all.iter().all(|it| it.authenticates_clients) {
+                    true => PlaintextClients::Refuse,
+                    false => PlaintextClients::Accept,
+                },
+            ),
+        };
+        let sessions = self.observed.slots.keys().map(|slot| {
+            let report = self.observed.certificates.get(slot).filter(|it| it.node.is_some());
+            report.map(|it| it.plaintext_sessions)
+        });
+        let pending = pending_slots(self.secrets, self.observed).into_iter().take(NODE_ROWS_MAX);
+        let certificates = self.certificates().into_iter().take(CERTIFICATES_MAX);
+        let trust = self.secrets.trust.as_ref();
+        TlsStatus {
+            mode: self.policy.tls.mode,
+            peers,
+            plaintext_clients,
+            plaintext_sessions: sessions.sum(),
+            certificates: certificates.map(|(role, it)| certificate_status(role, it)).collect(),
+            pending_slots: pending.map(SlotName::to_string).collect(),
+            rotation: self.rotation(),
+            renewal_request: self.secrets.node.iter().map(|it| it.request.as_str()).collect(),
+            ca_rotation_request: trust.map(|it| it.request.clone()).unwrap_or_default(),
+        }
+    }
+
+    fn certificates(&self) -> Vec<(CertificateRole, &'a Certificate)> {
+        let held = [(CertificateRole::Node, Holder::Node), (CertificateRole::Root, Holder::Root)];
+        let held = held.into_iter().filter_map(|(role, holder)| {
+            self.secrets.of(holder)?.certificate().map(|certificate| (role, certificate))
+        });
+        let authorities = self.secrets.trust.iter().flat_map(|trust| {
+            [
+                (CertificateRole::CA, &trust.current.certificates),
+                (CertificateRole::NextCA, &trust.next.certificates),
+                (CertificateRole::PreviousCA, &trust.previous),
+            ]
+        });
+        let authorities = authorities.flat_map(|(role, all)| all.iter().map(move |ca| (role, ca)));
+        held.chain(authorities).collect()
+    }
+
+    fn rotation(&self) -> Option<RotationStatus> {
+        let phase = self.secrets.trust.as_ref()?.phase()?;
+        let what = match phase {
+            RotationPhase::TrustBoth => "the new CA",
+            RotationPhase::Reissue => "certificates of the new CA",
+            RotationPhase::DropOld => "the bundle without the old CA",
+        };
+        let pending = pending_slots(self.secrets, self.observed);
+        let message = match overlap_end(self.policy, self.secrets) {
+            _ if !pending.is_empty() => format!("waiting for {} to load {what}", list(&pending)),
+            Some(end) => format!("clients have until {} to load {what}", time_of(end).0),
+            None => format!("waiting for {what}"),
+        };
+        Some(RotationStatus { phase, message })
+    }
+
+    /// Returns the reason and message for a problem that degrades the cluster.
+    pub(super) fn failure(&self) -> Option<(Reason, String)> {
+        let problem = self.secrets.problem();
+        if let Some((what, validity)) = self.first_to(|it| it.has_expired(self.now)) {
+            let cause = problem.map(|it| format!(": {}", it.message)).unwrap_or_default();
+            let text = format!("{what} expired at {}{cause}", time_of(validity.not_after).0);
+            return Some((Reason::CertificateExpired, text));
+        }
+        let reason = match problem?.kind {
+            TlsProblemKind::Pending => return None,
+            TlsProblemKind::CertManagerMissing => Reason::CertManagerMissing,
+            TlsProblemKind::Unusable => Reason::CertificateUnusable,
+            TlsProblemKind::NameConflict => Reason::NameConflict,
+        };
+        Some((reason, problem?.message.clone()))
+    }
+
+    /// Returns the description and validity of a certificate in use for which `test` holds.
+    fn first_to(&self, test: impl Fn(Validity) -> bool) -> Option<(String, Validity)> {
+        let held = Holder::ALL.map(|it| (it, self.secrets.of(it).and_then(|it| it.certificate())));
+        let mut in_use = Vec::new();
+        for (holder, certificate) in held {
+            let Some(certificate) = certificate else { continue };
+            let name = holder.common_name();
+            in_use.push((format!("the certificate of {name}"), certificate.validity));
+            let bundle = self.secrets.of(holder).into_iter().flat_map(|it| &it.bundle);
+            let issuers = bundle.filter(|ca| certificate.issuers.contains(&ca.fingerprint));
+            let last = issuers.map(|ca| ca.validity).max_by_key(|it| it.not_after);
+            in_use.extend(last.map(|validity| ("the CA".to_owned(), validity)));
+        }
+        for (slot, loaded) in &self.observed.certificates {
+            let what = format!("the certificate that {slot} has loaded");
+            in_use.extend(loaded.node.as_ref().map(|(_, validity)| (what, *validity)));
+        }
+        in_use.into_iter().find(|(_, validity)| test(*validity))
+    }
+
+    pub(super) fn condition(&self, status: &TlsStatus) -> ConditionUpdate {
+        let (state, reason, text) = match self.shortcoming(status) {
+            Some((reason, text)) => (State::False, reason, text),
+            None if self.observed.certificates.is_empty() => {
+                (State::Unknown, Reason::Unknown, "no node reports its certificates".to_owned())
+            }
+            None => match &status.rotation {
+                Some(RotationStatus { phase, message }) => {
+                    (State::True, Reason::RotatingCA, format!("{}: {message}", phase.as_str()))
+                }
+                None => (State::True, Reason::Valid, "all connections use TLS".to_owned()),
+            },
+        };
+        (conditions::CERTIFICATES_VALID, state, reason, text)
+    }
+
+    /// Returns the most urgent reason why connections are not protected by valid certificates.
+    fn shortcoming(&self, status: &TlsStatus) -> Option<(Reason, String)> {
+        if let Some(failure) = self.failure() {
+            return Some(failure);
+        }
+        if let Some(problem) = self.secrets.problem() {
+            return Some((Reason::Pending, problem.message.clone()));
+        }
+        let mut reports = self.observed.certificates.iter();
+        if let Some((slot, error)) =
+            reports.find_map(|(at, it)| Some((at, it.reload_error.as_ref()?)))
+        {
+            let text = format!("{slot} refuses its new certificates and keeps the old: {error}");
+            return Some((Reason::CertificateUnusable, text));
+        }
+        if let Some((what, validity)) = self.first_to(|it| self.now >= it.overdue_time()) {
+            let end = time_of(validity.not_after).0;
+            let text = format!("{what} expires at {end} and has not been replaced");
+            return Some((Reason::CertificateExpiring, text));
+        }
+        if status.peers != PeerSecurity::Tls {
+            return Some((Reason::Migrating, self.migration()));
+        }
+        (status.plaintext_clients == PlaintextClients::Accept).then(|| {
+            let remedy = match self.policy.tls.plaintext_clients {
+                Some(PlaintextClients::Refuse) => "until all nodes have been restarted",
+                _ => "until you set tls.plaintextClients to Refuse",
+            };
+            let text = format!("clients are accepted without TLS and authentication {remedy}");
+            (Reason::PlaintextClients, text)
+        })
+    }
+
+    fn migration(&self) -> String {
+        if let Some(blocker) = self.plan.and_then(|plan| plan.migration_blocker.as_ref()) {
+            return format!("traffic is not encrypted yet: {blocker}");
+        }
+        match self.observed.securities().all(NodeSecurity::has_certificates) {
+            true => "restart 2 of 2: the nodes stop accepting plain text from each other",
+            false => "restart 1 of 2: the nodes get their certificates",
+        }
+        .to_owned()
+    }
+}
+
+fn certificate_status(role: CertificateRole, certificate: &Certificate) -> CertificateStatus {
+    CertificateStatus {
+        role,
+        fingerprint: certificate.fingerprint.clone(),
+        not_after: time_of(certificate.validity.not_after),
+        renewal_time: time_of(certificate.validity.renewal_time()),
+    }
+}
+
+fn list(slots: &[&SlotName]) -> String {
+    slots.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+}

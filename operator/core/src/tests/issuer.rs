@@ -1,0 +1,120 @@
+//! A model of the operator's writes of TLS Secrets. Certificates have names for fingerprints.
+
+use std::collections::BTreeSet;
+
+use crate::certificates::{NewCertificate, Policy, Write};
+use crate::observed::{
+    Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, PrivateKey,
+    TlsSecrets, Trust, Validity, fingerprints,
+};
+
+/// The source of new certificates, which numbers them.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Issuer {
+    authorities: u32,
+    certificates: u32,
+}
+
+/// Returns a CA with its key.
+pub(super) fn authority(name: &str, validity: Validity) -> KeyPair {
+    let (fingerprint, is_ca) = (name.to_owned(), true);
+    let certificate = Certificate { fingerprint, is_ca, validity, ..Certificate::default() };
+    KeyPair { certificate, key: PrivateKey::default() }
+}
+
+/// Returns the report of a node that has loaded `secret`.
+pub(super) fn loaded(secret: &Credentials) -> LoadedCertificates {
+    LoadedCertificates {
+        node: secret.certificate().map(|it| (it.fingerprint.clone(), it.validity)),
+        authorities: fingerprints(&secret.bundle),
+        ..LoadedCertificates::default()
+    }
+}
+
+fn names(certificates: &[Certificate]) -> String {
+    format!("[{}]", Vec::from_iter(fingerprints(certificates)).join(" "))
+}
+
+impl Issuer {
+    fn issue(
+        &mut self,
+        holder: Holder,
+        hosts: BTreeSet<String>,
+        ca: &Certificate,
+        validity: Validity,
+    ) -> KeyPair {
+        self.certificates += 1;
+        let certificate = Certificate {
+            fingerprint: format!("{}{}", holder.common_name(), self.certificates),
+            issuers: [ca.fingerprint.clone()].into(),
+            common_name: holder.common_name().to_owned(),
+            hosts,
+            validity,
+            ..Certificate::default()
+        };
+        KeyPair { certificate, key: PrivateKey::default() }
+    }
+
+    /// Returns a Secret as cert-manager or the user would fill it.
+    pub(super) fn offer(
+        &mut self,
+        policy: &Policy,
+        holder: Holder,
+        ca: &Certificate,
+        validity: Validity,
+    ) -> Box<Credentials> {
+        let pair = Some(self.issue(holder, policy.hosts(holder), ca, validity));
+        Box::new(Credentials { bundle: vec![ca.clone()], pair, request: String::new() })
+    }
+
+    /// Carries out a write, and describes the Secret.
+    pub(super) fn write(&mut self, write: Write, secrets: &mut TlsSecrets) -> String {
+        match write {
+            Write::Trust(trust) => {
+                let text = format!(
+                    "ca: current={} next={} previous={}{}{}",
+                    names(&trust.current.certificates),
+                    names(&trust.next.certificates),
+                    names(&trust.previous),
+                    trust.phase().map(|it| format!(" {}", it.as_str())).unwrap_or_default(),
+                    trust.loaded_at.map(|at| format!(" loaded@{at}")).unwrap_or_default(),
+                );
+                // Like the Secret, keep the flag only while it is the phase.
+                let dropping = trust.next.certificates.is_empty() && trust.previous.is_empty();
+                secrets.trust = Some(Trust { dropping: dropping && trust.dropping, ..trust });
+                text
+            }
+            Write::GenerateCa(trust, validity) => {
+                self.authorities += 1;
+                let ca = authority(&format!("ca{}", self.authorities), validity);
+                let next = Authorities { certificates: vec![ca.certificate], key: Some(ca.key) };
+                self.write(Write::Trust(Trust { next, ..trust }), secrets)
+            }
+            Write::Credentials { holder, bundle, certificate, request } => {
+                let pair = match certificate {
+                    NewCertificate::Existing(pair) => pair,
+                    NewCertificate::Issue(hosts, validity) => {
+                        let current = &secrets.trust.as_ref().expect("a CA is stored").current;
+                        assert!(current.key.is_some(), "the CA has no key");
+                        self.issue(holder, hosts, &current.certificates[0], validity)
+                    }
+                };
+                let Certificate { fingerprint, issuers, validity, .. } = &pair.certificate;
+                let text = format!(
+                    "{}: trusts {}, {fingerprint} of {} until {}",
+                    holder.common_name(),
+                    names(&bundle),
+                    issuers.first().expect("an issuer"),
+                    validity.not_after,
+                );
+                let stored = Some(Credentials { bundle, pair: Some(pair), request });
+                match holder {
+                    Holder::Node => secrets.node = stored,
+                    Holder::Root => secrets.root = stored,
+                }
+                text
+            }
+            Write::Bundle(bundle) => format!("bundle: {}", names(secrets.bundle.insert(bundle))),
+        }
+    }
+}
