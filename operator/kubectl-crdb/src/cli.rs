@@ -132,6 +132,16 @@ pub(crate) enum Command {
         kubectl crdb lb switch envoy"
     )]
     Lb(crate::balancer::LbCommand),
+    /// List and renew certificates, rotate the CA, and issue client certificates
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  \
+        kubectl crdb cert list\n  \
+        kubectl crdb cert renew\n  \
+        kubectl crdb cert rotate-ca --overlap 10m\n  \
+        kubectl crdb cert client ann --certs-dir certs"
+    )]
+    Cert(crate::cert::CertCommand),
     /// Explain what the operator is waiting for, or what blocks a node's decommission
     #[command(after_help = "Examples:\n  \
         kubectl crdb why\n  \

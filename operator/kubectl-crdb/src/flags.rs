@@ -77,7 +77,7 @@ pub(crate) struct NodesToChange {
 }
 
 /// Parses a duration such as `90s`, `10m` or `2h`. A bare number means seconds.
-fn duration(text: &str) -> Result<Duration, String> {
+pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     let (number, unit) = match text.strip_suffix(['s', 'm', 'h']) {
         Some(number) => (number, text.chars().next_back()),
         None => (text, None),

@@ -12,11 +12,13 @@
 //! Exit codes: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed out.
 
 mod balancer;
+mod cert;
 mod cli;
 mod client;
 mod cluster;
 mod completion;
 mod create;
+mod credentials;
 mod decommission;
 mod doctor;
 mod edit;
@@ -100,6 +102,7 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         Command::Undrain(args) => Box::pin(maintenance::run(&cli.global, args, false)).await,
         Command::Restart(change_flags) => Box::pin(restart::run(&cli.global, change_flags)).await,
         Command::Lb(command) => Box::pin(balancer::run(&cli.global, command)).await,
+        Command::Cert(command) => Box::pin(cert::run(&cli.global, command)).await,
         Command::Scale(args) => Box::pin(scale::run(&cli.global, args)).await,
         Command::Why { node } => Box::pin(why::run(&cli.global, node.as_deref())).await,
         Command::Sql(args) => Box::pin(sql::run(&cli.global, args)).await,

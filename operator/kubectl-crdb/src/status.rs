@@ -194,7 +194,11 @@ fn severity(condition: &Condition) -> Severity {
         | ("Progressing", "False", "DrainRefused")
         | ("Decommissioning", "False", "StaleIntent")
         | ("EvictionAllowed", "False", _)
-        | ("CertificatesValid", "False", "Disabled")
+        | (
+            "CertificatesValid",
+            "False",
+            "Disabled" | "Migrating" | "PlaintextClients" | "Pending",
+        )
         | ("Ready", "False", "Initializing" | "Paused" | "PoweredOff")
         | ("Initialized", "False", "WaitingForFirstNode")
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")

@@ -5,21 +5,23 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_api::names::RPC_PORT;
-use crdb_api::v1alpha1::Membership;
+use crdb_api::names::{self, RPC_PORT};
+use crdb_api::v1alpha1::{Membership, PeerSecurity};
 use crdb_proto::admin::ClusterStatusRequest;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_shell::DEFAULT_CONNECT_TIMEOUT;
+use crdb_tls::{Protocol, Verification};
 use futures::FutureExt as _;
+use hyper_util::rt::TokioIo;
 use k8s_openapi::api::core::v1::Pod;
-use kube::Api;
+use kube::{Api, ResourceExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
-use tonic::transport::Channel;
+use tonic::transport::{Channel, Endpoint};
 
 use crate::cluster::ClusterHandle;
 use crate::failure::{Failure, api_message, causes};
-use crate::output;
+use crate::{credentials, output};
 
 /// The timeout for an admin call, which may make the node contact every range.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
@@ -51,12 +53,20 @@ pub(crate) async fn call_admin<T>(
     };
     let pods: Api<Pod> = Api::namespaced(handle.client.clone(), &handle.namespace);
     let mut problem = "it has no active node".to_owned();
+    let tls = tls_client(handle).await?;
+    let peers = names::peers_service(&handle.cluster.name_any());
     for row in rows {
+        let has_certificates = match credentials::peers(handle) {
+            PeerSecurity::Mixed => has_certificates(&pods, &row.pod).await?,
+            uniform => uniform == PeerSecurity::Tls,
+        };
+        let host = format!("{}.{peers}.{}.svc", row.pod, handle.namespace);
+        let tls = tls.clone().filter(|_| has_certificates).map(|client| (client, host));
         let backend = Backend { pods: pods.clone(), names: vec![row.pod.clone()], port: RPC_PORT };
         let (listener, address) = listen().await?;
         let mut forwarding = pin!(forward(listener, Arc::new(backend)));
         let connected = tokio::select! {
-            connected = connect(address, DEFAULT_CONNECT_TIMEOUT) => connected,
+            connected = connect(address, tls, DEFAULT_CONNECT_TIMEOUT) => connected,
             error = &mut forwarding => return Err(error),
         };
         match connected {
@@ -76,12 +86,52 @@ pub(crate) async fn call_admin<T>(
     Err(failed(&problem))
 }
 
+/// Returns the client that logs in as root, unless no node has certificates.
+async fn tls_client(handle: &ClusterHandle) -> Result<Option<crdb_tls::Client>, Failure> {
+    if credentials::peers(handle) == PeerSecurity::Plaintext {
+        return Ok(None);
+    }
+    let root = credentials::root(handle).await?;
+    let verification = Verification::Full(&root.ca);
+    let client = crdb_tls::Client::new(verification, Some(&root.identity), Protocol::Grpc);
+    client.map(Some).map_err(|error| Failure::new(format!("the certificate of root: {error}")))
+}
+
+/// Whether a pod has been restarted with certificates, during the change from mode Disabled.
+async fn has_certificates(pods: &Api<Pod>, name: &str) -> Result<bool, Failure> {
+    let pod = pods.get_opt(name).await;
+    let pod = pod.map_err(|error| Failure::request(&format!("read pod {name}"), &error))?;
+    let containers = pod.and_then(|pod| pod.spec).map(|spec| spec.containers).unwrap_or_default();
+    let arguments = containers.into_iter().next().and_then(|node| node.args).unwrap_or_default();
+    Ok(arguments.iter().any(|argument| argument.starts_with("--certs-dir=")))
+}
+
+/// Opens a channel. `tls` is the client, and the name that the node's certificate must have.
+async fn channel(
+    address: SocketAddr,
+    tls: Option<(crdb_tls::Client, String)>,
+) -> Result<Channel, tonic::transport::Error> {
+    let endpoint = Endpoint::from_shared(format!("http://{address}"))?;
+    let Some((client, host)) = tls else { return endpoint.connect().await };
+    let connector = tower::service_fn(move |_| {
+        let (client, host) = (client.clone(), host.clone());
+        async move {
+            let socket = TcpStream::connect(address).await?;
+            Ok::<_, std::io::Error>(TokioIo::new(client.connect(&host, socket).await?))
+        }
+    });
+    endpoint.connect_with_connector(connector).await
+}
+
 /// Connects to a node and waits for one response, because a frozen process still accepts
 /// connections.
-async fn connect(address: SocketAddr, timeout: Duration) -> Result<Admin, String> {
+async fn connect(
+    address: SocketAddr,
+    tls: Option<(crdb_tls::Client, String)>,
+    timeout: Duration,
+) -> Result<Admin, String> {
     let connecting = async {
-        let client = AdminClient::connect(format!("http://{address}")).await;
-        let client = client.map_err(|error| causes(&error))?;
+        let client = AdminClient::new(channel(address, tls).await.map_err(|it| causes(&it))?);
         let mut client = client.max_decoding_message_size(ADMIN_RESPONSE_BYTES_MAX);
         let answer = client.cluster_status(ClusterStatusRequest {}).await;
         answer.map(|_| client).map_err(|status| status.message().to_owned())
@@ -149,7 +199,7 @@ mod tests {
     #[tokio::test]
     async fn connecting_to_a_frozen_node_times_out() {
         let (_frozen, address) = listen().await.unwrap();
-        let error = connect(address, Duration::from_millis(50)).await.unwrap_err();
+        let error = connect(address, None, Duration::from_millis(50)).await.unwrap_err();
         assert_eq!(error, "no answer within 50ms");
     }
 }

@@ -1,5 +1,6 @@
 //! The checks of `doctor`. Each finding other than a success says how to fix it.
 
+use crdb_api::v1alpha1::PlaintextClients;
 use crdb_api::v1alpha1::Pool;
 use crdb_api::{CrdbCluster, keys};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -300,7 +301,12 @@ fn rights(missing: &[String]) -> Verdict {
 }
 
 fn network(clusters: &[CrdbCluster]) -> Verdict {
-    match clusters.iter().find(|cluster| cluster.spec.network_policy.is_open_to_all()) {
+    let is_open = |cluster: &&CrdbCluster| {
+        let tls = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
+        let authenticates = tls.is_some_and(|it| it.plaintext_clients == PlaintextClients::Refuse);
+        cluster.spec.network_policy.is_open_to_all() && !authenticates
+    };
+    match clusters.iter().find(is_open) {
         None => ok("no cluster is open to every source"),
         Some(open) => {
             let text = format!("any pod can connect to {} as root, without TLS", open.name_any());
