@@ -31,6 +31,7 @@ use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
 use crate::membership::Memberships;
+use crate::mounts::Mounts;
 use crate::points::Points;
 
 /// A received `Init` call.
@@ -86,6 +87,8 @@ pub(crate) struct Database {
     pub(crate) changed: Arc<Notify>,
     /// The points at which the test kills the operator.
     pub(crate) points: Points,
+    /// The certificates of the nodes.
+    pub(crate) mounts: Mounts,
 }
 
 impl Database {
@@ -97,6 +100,7 @@ impl Database {
             port,
             changed: Arc::default(),
             points: Points::default(),
+            mounts: Mounts::default(),
         }
     }
 
@@ -142,14 +146,20 @@ impl Database {
         state.stores.entry(store.to_owned()).and_modify(|store| store.silent_since = 0);
         let listener = std::net::TcpListener::bind(SocketAddr::from((ip, self.port)))?;
         listener.set_nonblocking(true)?;
-        let incoming = TcpIncoming::from(tokio::net::TcpListener::from_std(listener)?);
+        let listener = tokio::net::TcpListener::from_std(listener)?;
         let node = Node { database: self.clone(), pod: pod.to_owned() };
         let (stop, stopped) = oneshot::channel::<()>();
         let serving = Server::builder().add_service(AdminServer::new(node));
-        let serving = serving.serve_with_incoming_shutdown(incoming, async {
+        let stopped = async {
             stopped.await.ok();
-        });
-        state.servers.spawn(serving);
+        };
+        if self.mounts.has(pod) {
+            let incoming = self.mounts.incoming(pod, listener);
+            state.servers.spawn(serving.serve_with_incoming_shutdown(incoming, stopped));
+        } else {
+            let incoming = TcpIncoming::from(listener);
+            state.servers.spawn(serving.serve_with_incoming_shutdown(incoming, stopped));
+        }
         let running = NodeProcess {
             pod_uid: pod_uid.to_owned(),
             store: store.to_owned(),
@@ -255,7 +265,7 @@ impl Admin for Node {
         &self,
         _: Request<crdb_proto::admin::CertificatesRequest>,
     ) -> Result<Response<crdb_proto::admin::CertificatesResponse>, Status> {
-        Err(Status::unimplemented("the fake database does not implement this call"))
+        Ok(Response::new(self.database.mounts.report(&self.pod)))
     }
 
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {

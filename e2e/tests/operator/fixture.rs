@@ -191,9 +191,14 @@ impl Fixture {
         format!("the operator's log ends with:\n{}", crdb_kind::command::tail(&log))
     }
 
+    /// Returns the metrics of the running operator.
+    pub(crate) async fn metrics(&self) -> Result<String> {
+        http_get(self.operator_http, "/metrics").await
+    }
+
     /// Returns the number of reconciles that the running operator has finished.
     pub(crate) async fn reconciles(&self) -> Result<u64> {
-        let text = http_get(self.operator_http, "/metrics").await?;
+        let text = self.metrics().await?;
         let line = text.lines().find(|line| line.starts_with("crdb_operator_reconcile_total "));
         let number = line.and_then(|line| line.split(' ').nth(1));
         Ok(number.context("the counter is exported")?.parse()?)

@@ -110,6 +110,9 @@ async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<(
             pods.delete(&name, &DeleteParams::default().grace_period(0)).await?;
             continue;
         }
+        if !database.mounts.sync(&Api::namespaced(client.clone(), namespace), &pod).await? {
+            continue;
+        }
         let status = match image(&pod).contains(BAD_IMAGE) {
             true => image_pull_failure(),
             false => start(claim, &pod, namespace, database)?,
