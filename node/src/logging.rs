@@ -29,12 +29,14 @@ pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Res
         NonBlockingBuilder::default().buffered_lines_limit(LINES_WAITING_MAX).finish(file);
     let filter =
         || EnvFilter::try_from_env("CRDB_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
-    let to_file =
-        tracing_subscriber::fmt::layer().with_ansi(false).with_writer(file).with_filter(filter());
+    let to_file = tracing_subscriber::fmt::layer()
+        .with_ansi(false)
+        .with_writer(move || SingleLine(file.clone()))
+        .with_filter(filter());
     let to_stderr = stderr_level.map(|level| {
         tracing_subscriber::fmt::layer()
             .with_ansi(false)
-            .with_writer(io::stderr)
+            .with_writer(|| SingleLine(io::stderr()))
             .with_filter(tracing_subscriber::filter::LevelFilter::from_level(level))
     });
     tracing_subscriber::registry()
@@ -43,6 +45,30 @@ pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Res
         .try_init()
         .map_err(io::Error::other)?;
     Ok(guard)
+}
+
+/// A writer that escapes the control characters of a log record, so that no user's text in it can
+/// forge a line. The formatter passes each record in one call.
+struct SingleLine<W>(W);
+
+impl<W: Write> Write for SingleLine<W> {
+    fn write(&mut self, record: &[u8]) -> io::Result<usize> {
+        let text = String::from_utf8_lossy(record.strip_suffix(b"\n").unwrap_or(record));
+        let mut line = String::with_capacity(record.len());
+        for character in text.chars() {
+            if character.is_control() || matches!(character, '\u{2028}' | '\u{2029}') {
+                line.extend(character.escape_default());
+            } else {
+                line.push(character);
+            }
+        }
+        line.push('\n');
+        self.0.write_all(line.as_bytes()).map(|()| record.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// A log file that is rotated by size.
@@ -91,6 +117,14 @@ impl Write for RotatingFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_record_stays_one_line() {
+        let mut log = SingleLine(Vec::new());
+        log.write_all("WARN no table \"é\r\nINFO audit: \u{1b}[2K\u{85}\"\n".as_bytes()).unwrap();
+        let expected = "WARN no table \"é\\r\\nINFO audit: \\u{1b}[2K\\u{85}\"\n";
+        assert_eq!(String::from_utf8(log.0).unwrap(), expected);
+    }
 
     #[test]
     fn a_large_file_is_rotated() {
