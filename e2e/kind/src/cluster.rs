@@ -26,6 +26,11 @@ const INOTIFY_LIMIT: &str = "/proc/sys/fs/inotify/max_user_instances";
 /// Enough for several clusters; the usual 128 is not enough for a second one of seven nodes.
 const INOTIFY_INSTANCES: u64 = 1024;
 
+/// The disk space that the machines of a cluster take with their images.
+const CLUSTER_BYTES: u64 = 6 << 30;
+/// The limit on the twentieth of its disk that a database store keeps free.
+const STORE_RESERVE_BYTES_MAX: u64 = 8 << 30;
+
 /// This machine and its docker daemon.
 #[derive(Clone, Debug)]
 pub struct Host {
@@ -126,12 +131,28 @@ impl Host {
             ready.run().with_context(|| format!("the nodes of the cluster {}", config.name))?;
             return Ok(cluster);
         }
+        self.check_disk_space()?;
         if let Err(error) = raise_inotify_limit(Path::new(INOTIFY_LIMIT)) {
             // The current limit may suffice for a small cluster.
             self.progress.note(format_args!("warning: {error:#}"));
         }
         plan::create(config, &self.facts).iter().try_for_each(|step| self.perform(step))?;
         Ok(self.cluster(&config.name))
+    }
+
+    /// Fails if docker's disk is too full for a cluster. Its database would start but stay
+    /// under-replicated, because stores within their disk's reserve accept no replicas.
+    fn check_disk_space(&self) -> Result<()> {
+        let dir = self.docker.cmd().words("info --format {{.DockerRootDir}}").output()?;
+        // The directory does not exist here if the daemon runs in a virtual machine.
+        let Ok(disk) = rustix::fs::statvfs(dir.trim()) else { return Ok(()) };
+        let (size, free) = (disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize);
+        let needed = (size / 20).min(STORE_RESERVE_BYTES_MAX) + CLUSTER_BYTES;
+        if free < needed {
+            let (free, needed) = (free >> 30, needed.div_ceil(1 << 30));
+            bail!("the disk of {} has {free} GiB free; a cluster needs {needed} GiB", dir.trim());
+        }
+        Ok(())
     }
 
     /// Returns a handle to an existing cluster.
