@@ -10,7 +10,8 @@ crdb_settings::limits! {
     pub struct Config {
         /// The timeout for a client's startup packets, after which it gets 08006.
         pub startup_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(5);
-        /// The maximum size of a startup packet. A larger one ends the connection with 08P01.
+        /// The maximum size of a startup packet or SASL message. A larger one ends the connection
+        /// with 08P01.
         pub startup_bytes_max: usize = 10_000, min 10_000;
         /// The maximum size of any later message, such as a statement or its parameters. A larger
         /// one fails with 54000.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use crdb_sql::{Session, SessionArgs, SqlError};
+use pgwire::messages::startup::Authentication;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -15,81 +16,102 @@ use tracing::debug;
 use crate::inbox::{ReadEnd, read};
 use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
+use crate::login::PendingSession;
 use crate::output::Output;
 use crate::report::{Fatal, error_fields, shutting_down};
 use crate::retirement::Retirement;
 use crate::server::PgServer;
-use crate::startup::{Startup, StartupError, StartupRequest, read_request};
+use crate::startup::{StartupError, StartupRequest, read_request};
 use crate::worker::Worker;
 use crate::writer::Writer;
 
 impl PgServer {
-    /// Serves one connection until it closes. `peer` is the client address that its session shows.
-    pub async fn serve<S>(&self, stream: S, peer: &str)
+    /// Serves one connection without authentication, until it closes. `peer` is the client address
+    /// that its session shows.
+    pub async fn serve<S>(&self, mut stream: S, peer: &str)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
-        self.serve_retirable(stream, peer, &Retirement::default()).await;
+        if let Some(pending) = self.read_startup(&mut stream, peer).await {
+            self.serve_session(stream, pending, false, peer, &Retirement::default()).await;
+        }
     }
 
-    /// Like [`PgServer::serve`], but `retirement` lets the caller end the session gracefully.
-    pub async fn serve_retirable<S>(&self, stream: S, peer: &str, retirement: &Retirement)
+    /// Reads a client's startup packets. Returns `None` if the connection needs nothing more: it
+    /// has ended, was refused, or carried a cancel request.
+    pub async fn read_startup<S>(&self, stream: &mut S, peer: &str) -> Option<PendingSession>
     where
+        S: AsyncRead + AsyncWrite + Unpin + Send,
+    {
+        let (config, _counted) = (self.config, self.count_connection());
+        let mut buffer = BytesMut::with_capacity(config.read_bytes);
+        let request = read_request(stream, &mut buffer, config.startup_bytes_max);
+        let request = tokio::select! {
+            request = timeout(config.startup_timeout, request) => request,
+            () = self.stopping.cancelled() => Ok(Err(shutting_down().into())),
+        };
+        let fatal = match request {
+            Ok(Ok(StartupRequest::Session(startup))) => {
+                return Some(PendingSession::new(startup, buffer, config.startup_bytes_max));
+            }
+            Ok(Ok(StartupRequest::Cancel { pid, key })) => {
+                let found = self.cancel(pid, key).await;
+                debug!(%peer, pid, found, "cancel request");
+                return None;
+            }
+            Ok(Ok(StartupRequest::Disconnected)) => return None,
+            Ok(Err(StartupError::Refused(fatal))) => fatal,
+            Ok(Err(StartupError::Io(error))) => {
+                debug!(%peer, %error, "SQL connection failed before its startup packet");
+                return None;
+            }
+            Err(_) => Fatal::new("08006", "no startup packet arrived in time"),
+        };
+        self.refuse(stream, peer, &fatal.0).await;
+        None
+    }
+
+    /// Sends a fatal error to a client that has no session, and closes the connection.
+    pub async fn refuse<S>(&self, stream: &mut S, peer: &str, error: &SqlError)
+    where
+        S: AsyncRead + AsyncWrite + Unpin + Send,
+    {
+        debug!(%peer, reason = %error, "SQL client refused");
+        let mut output = Output::default();
+        output.error(error_fields(error, "FATAL"));
+        let send_error = async {
+            stream.write_all(&output.buffer).await?;
+            stream.shutdown().await
+        };
+        match timeout(self.config.close_timeout, send_error).await {
+            Ok(Ok(())) => linger(self, stream).await,
+            Ok(Err(error)) => {
+                debug!(%peer, %error, "SQL client disconnected before the startup error was sent")
+            }
+            Err(_) => debug!(%peer, "timed out sending the startup error to a SQL client"),
+        }
+    }
+
+    /// Runs a session until it closes. `authenticated` is whether the client has proved to be its
+    /// user, and `retirement` lets the caller end the session gracefully.
+    pub async fn serve_session<S>(
+        &self,
+        mut stream: S,
+        pending: PendingSession,
+        authenticated: bool,
+        peer: &str,
+        retirement: &Retirement,
+    ) where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
         let _counted = self.count_connection();
-        Box::pin(serve(self, stream, peer, retirement)).await;
-    }
-}
-
-/// Handles the startup packets, and then runs the session or reports why there is none.
-async fn serve<S>(server: &PgServer, mut stream: S, peer: &str, retirement: &Retirement)
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send,
-{
-    let config = server.config;
-    let mut buffer = BytesMut::with_capacity(config.read_bytes);
-    let request = read_request(&mut stream, &mut buffer, config.startup_bytes_max);
-    let request = tokio::select! {
-        request = timeout(config.startup_timeout, request) => request,
-        () = server.stopping.cancelled() => Ok(Err(shutting_down().into())),
-    };
-    let fatal = match request {
-        Ok(Ok(StartupRequest::Session(_))) if server.is_draining() => shutting_down(),
-        Ok(Ok(StartupRequest::Session(startup))) => {
-            match session(server, stream, buffer, startup, peer, retirement).await {
-                Ok(())
-                | Err(WorkerError::Disconnected | WorkerError::Sql(_) | WorkerError::Fatal(_)) => {}
-                Err(WorkerError::Io(error)) => debug!(%peer, %error, "SQL connection failed"),
-            }
-            return;
+        if self.is_draining() {
+            return self.refuse(&mut stream, peer, &shutting_down().0).await;
         }
-        Ok(Ok(StartupRequest::Cancel { pid, key })) => {
-            let found = server.cancel(pid, key).await;
-            debug!(%peer, pid, found, "cancel request");
-            return;
+        let session = Box::pin(session(self, stream, pending, authenticated, peer, retirement));
+        if let Err(WorkerError::Io(error)) = session.await {
+            debug!(%peer, %error, "SQL connection failed");
         }
-        Ok(Ok(StartupRequest::Disconnected)) => return,
-        Ok(Err(StartupError::Refused(fatal))) => fatal,
-        Ok(Err(StartupError::Io(error))) => {
-            debug!(%peer, %error, "SQL connection failed before its startup packet");
-            return;
-        }
-        Err(_) => Fatal::new("08006", "no startup packet arrived in time"),
-    };
-    debug!(%peer, reason = %fatal.0, "SQL client refused");
-    let mut output = Output::default();
-    output.error(error_fields(&fatal.0, "FATAL"));
-    let send_error = async {
-        stream.write_all(&output.buffer).await?;
-        stream.shutdown().await
-    };
-    match timeout(config.close_timeout, send_error).await {
-        Ok(Ok(())) => linger(server, &mut stream).await,
-        Ok(Err(error)) => {
-            debug!(%peer, %error, "SQL client disconnected before the startup error was sent")
-        }
-        Err(_) => debug!(%peer, "timed out sending the startup error to a SQL client"),
     }
 }
 
@@ -115,28 +137,25 @@ async fn linger<R: AsyncRead + Unpin>(server: &PgServer, reader: &mut R) {
 async fn session<S>(
     server: &PgServer,
     stream: S,
-    buffer: BytesMut,
-    startup: Startup,
+    pending: PendingSession,
+    authenticated: bool,
     peer: &str,
     retirement: &Retirement,
 ) -> WorkerResult
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
 {
+    let PendingSession { startup, buffer, mut output, .. } = pending;
     let (mut reader, writer) = tokio::io::split(stream);
     let closed = CancellationToken::new();
     let args = SessionArgs {
         user: startup.user,
-        authenticated: false,
         database: startup.database,
         client_address: peer.to_owned(),
         session_id: server.next_session(),
         settings: startup.settings,
+        authenticated,
     };
-    let mut output = Output::default();
-    if let Some(refused) = startup.negotiate {
-        output.negotiate(startup.minor, refused);
-    }
     let opened = async {
         let mut session = Session::new(Arc::clone(&server.node), args)?;
         session.check_database().await?;
@@ -158,7 +177,7 @@ where
     };
     writer.flag = session.cancel_flag();
     let registered = server.registry.register(session.cancel_flag(), startup.minor >= 2);
-    output.authentication_ok();
+    output.authentication(&Authentication::Ok);
     for (name, value) in session.parameters() {
         output.parameter(&name, &value);
     }

@@ -2,7 +2,7 @@
 //!
 //! This crate connects a byte stream to a `crdb_sql::Session`. It handles startup, the simple and
 //! extended query protocols, COPY, cancellation, draining and error fields. It does not accept
-//! connections (the node's listener does, and separates SQL from RPC), analyze SQL or touch
+//! connections (the node's listener does, with TLS), decide who may log in, analyze SQL or touch
 //! storage.
 //!
 //! ```text
@@ -33,6 +33,7 @@ mod frame;
 mod inbox;
 mod interrupt;
 mod latency;
+mod login;
 mod output;
 mod portal;
 mod report;
@@ -46,5 +47,6 @@ mod worker;
 mod writer;
 
 pub use config::Config;
+pub use login::{ExchangeError, PasswordProof, PendingSession};
 pub use retirement::Retirement;
 pub use server::PgServer;

@@ -71,8 +71,8 @@ impl Output {
         self.put(&NegotiateProtocolVersion::new(version, refused));
     }
 
-    pub(crate) fn authentication_ok(&mut self) {
-        self.put(&Authentication::Ok);
+    pub(crate) fn authentication(&mut self, message: &Authentication) {
+        self.put(message);
     }
 
     pub(crate) fn parameter(&mut self, name: &str, value: &str) {

@@ -1,7 +1,7 @@
 //! The clocks of the process. Everything below this crate takes time as an argument.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crdb_keys::hlc::{Clock, WallClock};
 use crdb_raftstore::Mono;
@@ -65,6 +65,18 @@ pub(crate) fn mono() -> Mono {
 #[must_use]
 pub(crate) fn elapsed() -> Duration {
     Duration::from_nanos(mono().0)
+}
+
+/// The wall clock, for the validity of certificates and passwords.
+#[must_use]
+pub(crate) fn system_time() -> SystemTime {
+    UNIX_EPOCH + Duration::from_nanos(SystemWallClock.wall_nanos())
+}
+
+/// Converts a time to whole seconds since the Unix epoch.
+#[must_use]
+pub(crate) fn unix_seconds(time: SystemTime) -> u64 {
+    time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }
 
 /// The node's hybrid logical clock.

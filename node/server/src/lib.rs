@@ -9,7 +9,8 @@
 //! | [`node`] | a running node: start-up, background loops, services, drain |
 //! | [`formation`] | the choice of the node that bootstraps the cluster |
 //! | [`peer`] | streams and calls between nodes |
-//! | `net` | listeners, the dialer, and protocol detection |
+//! | `net` | listeners, the dialer, protocol detection and TLS |
+//! | `security` | the options and certificates of a secure node |
 //! | [`cluster_view`] | the local view of all nodes, built from gossip and liveness records |
 //! | `clock_guard` | detection of a wall clock that disagrees with the cluster |
 //! | `decommission` | the effect that removing nodes has on ranges |
@@ -35,6 +36,7 @@ pub mod node;
 mod open_files;
 pub mod peer;
 mod quorum;
+mod security;
 pub mod status_detail;
 pub mod store_file;
 pub mod store_keys;
@@ -48,4 +50,5 @@ pub use node::{
     StartStatus,
 };
 pub use open_files::{OPEN_FILES_MIN, TooFewFiles, raise_open_files_limit};
+pub use security::{HttpRoutes, SecurityConfig};
 pub use store_file::{StoreDir, StoreDirError};

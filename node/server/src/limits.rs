@@ -230,7 +230,7 @@ crdb_settings::limits! {
         /// Interval at which a SQL connection checks its age, and whether its proxy is still
         /// trusted.
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// Timeout for a new connection to identify its protocol.
+        /// Timeout for a new connection to identify its protocol and complete a TLS handshake.
         pub handshake_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// Connections that have not identified their protocol yet, in addition to the unused SQL
         /// connection slots. A low open-file limit reduces this limit and the next three.
@@ -246,6 +246,36 @@ crdb_settings::limits! {
         pub backlog_wait: Duration = Duration::from_secs(1), min Duration::from_secs(1);
         /// Minimum idle time before a connection is evicted to make room for another.
         pub eviction_grace_min: Duration = Duration::from_millis(50), min Duration::from_millis(50);
+
+        /// Interval at which the certificate files are read.
+        pub certificate_poll: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        /// Interval at which the certificate of an open RPC connection is verified again. The
+        /// connection is closed at the second failure in a row.
+        pub certificate_grace: Duration = Duration::from_secs(60), min Duration::from_secs(10);
+        /// Timeout for a SQL client's password exchange.
+        pub login_timeout: Duration = Duration::from_secs(10), min Duration::from_secs(10);
+        /// Failed logins that one address may make at once for one user.
+        pub login_failures_per_user: u32 = 10, min 10;
+        /// Time after which it may fail once more.
+        pub login_user_interval: Duration = Duration::from_secs(2), min Duration::from_secs(2);
+        /// Failed logins that one address may make at once for all users.
+        pub login_failures_per_address: u32 = 100, min 100;
+        /// Time after which it may fail once more.
+        pub login_address_interval: Duration =
+            Duration::from_millis(200), min Duration::from_millis(200);
+        /// Addresses and users whose failed logins are counted separately.
+        pub login_throttle_slots: usize = 1 << 16, min 1 << 14;
+        /// Interval at which audit events are written to the event log.
+        pub audit_flush_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
+        /// Period within which repetitions of a login or refusal become one event with a count.
+        pub audit_window: Duration = Duration::from_secs(600), min Duration::from_secs(1);
+        /// Distinct events of one type in that period, and events that wait to be written. Further
+        /// ones are counted, and appear only in the node's log.
+        pub audit_events_max: usize = 256, min 64;
+        /// Interval at which expired events are deleted.
+        pub event_expiry_interval: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
+        /// Expired events that are deleted in one batch.
+        pub event_expiry_rows: u64 = 1_000, min 1;
     }
 }
 

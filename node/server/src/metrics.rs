@@ -89,6 +89,21 @@ pub struct MetricValues {
     pub contention: ContentionCounts,
     /// Statements and transactions that were retried transparently.
     pub auto_retries: u64,
+    /// Open SQL sessions that were not authenticated.
+    pub sql_connections_insecure: u64,
+    /// The state of the node's certificates.
+    pub certificates: CertificateMetrics,
+}
+
+/// The state of a node's certificates; all zero on an insecure node.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct CertificateMetrics {
+    /// The expiration of the node's certificate, in seconds since the Unix epoch.
+    pub node_expiration: u64,
+    /// The expiration of its CA, in seconds since the Unix epoch.
+    pub ca_expiration: u64,
+    /// Whether the files as they are now cannot be used.
+    pub load_failed: bool,
 }
 
 /// The metric labels of a key-value batch sent to another node.
@@ -113,6 +128,7 @@ pub struct Metrics {
     critical_localities: CriticalLocalities,
     pub(crate) batches_sent: BatchesSent,
     pub(crate) sql_connections_refused: Counter,
+    pub(crate) logins_failed: Counter,
 }
 
 /// The histogram of lock wait times, as of the latest scrape.
@@ -163,6 +179,7 @@ impl Default for Metrics {
             critical_localities: CriticalLocalities::default(),
             batches_sent: BatchesSent::default(),
             sql_connections_refused: Counter::default(),
+            logins_failed: Counter::default(),
         };
         let sent = metrics.batches_sent.clone();
         metrics.registry.register(
@@ -189,11 +206,35 @@ impl Default for Metrics {
         metrics.add_resources();
         metrics.add_transactions();
         metrics.add_contention();
+        metrics.add_security();
         metrics
     }
 }
 
 impl Metrics {
+    fn add_security(&mut self) {
+        self.add(
+            "security_certificate_expiration_node",
+            "Expiration of the node certificate, in seconds since the Unix epoch; 0 if insecure",
+            |r| r.certificates.node_expiration,
+        );
+        self.add(
+            "security_certificate_expiration_ca",
+            "Expiration of the CA certificate, in seconds since the Unix epoch; 0 if insecure",
+            |r| r.certificates.ca_expiration,
+        );
+        self.add(
+            "security_certificate_load_failed",
+            "1 if the certificate files are unusable and the node keeps the certificates it has",
+            |r| r.certificates.load_failed.into(),
+        );
+        self.add("sql_conns_insecure", "Number of SQL sessions without authentication", |r| {
+            r.sql_connections_insecure
+        });
+        let failed = self.logins_failed.clone();
+        self.registry.register("security_logins_failed", "Number of refused logins", failed);
+    }
+
     fn add_ranges(&mut self) {
         self.add("liveness_livenodes", "Number of live nodes", |r| r.live_nodes);
         self.add("ranges", "Number of ranges known to this node", |r| r.ranges);

@@ -142,6 +142,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
             ("zone".to_owned(), format!("z{n}")),
         ],
         locality_inferred: false,
+        security: None,
         cache_bytes: 64 << 20,
         sql_memory_bytes: 128 << 20,
         open_files: share_of_files.max(crdb_server::OPEN_FILES_MIN),

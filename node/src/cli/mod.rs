@@ -19,6 +19,7 @@ mod output;
 mod signals;
 mod sql;
 mod start;
+mod start_security;
 mod values;
 mod version;
 mod zone;

@@ -15,6 +15,7 @@ use super::failure::Failure;
 use super::machine::memory_bytes;
 use super::output::{format_time, notice, wall_clock};
 use super::signals::{Signals, exit_code};
+use super::start_security::{ClientOptions, SecurityArgs, print_warnings};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
 use super::{background, limits};
 use crate::logging;
@@ -28,12 +29,8 @@ const SQL_MEMORY_MIN: u64 = 8 << 20;
 /// Flags shared by `start` and `start-single-node`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodeArgs {
-    /// Run without TLS or passwords: any client that can reach the node has full access
-    #[arg(long)]
-    insecure: bool,
-    /// Directory with the TLS certificates; ignored, as secure mode is not supported yet
-    #[arg(long, value_name = "DIR")]
-    certs_dir: Option<PathBuf>,
+    #[command(flatten)]
+    security: SecurityArgs,
     /// Data directory: PATH or path=PATH
     #[arg(short, long, value_name = "STORE", default_value = "crdb-data", value_parser = parse_store)]
     store: PathBuf,
@@ -171,16 +168,9 @@ pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
 const BACKGROUND_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
-    if !args.insecure {
-        let hint = "start with --insecure on a network that only trusted clients can reach";
-        let text = "secure mode is not supported yet: certificates and passwords come with a later \
-                    version";
-        return Err(Failure::new(text).hint(hint));
-    }
-    if args.certs_dir.is_some() {
-        notice("WARNING: --certs-dir has no effect with --insecure.");
-    }
-    let config = config(&args, mode, locality(&args)?, limits::from_env()?);
+    let security = args.security.config()?;
+    let config =
+        NodeConfig { security, ..config(&args, mode, locality(&args)?, limits::from_env()?) };
     if config.sql_memory_bytes < SQL_MEMORY_MIN {
         let (given, least) = (config.sql_memory_bytes, SQL_MEMORY_MIN >> 20);
         let text = format!(
@@ -250,6 +240,7 @@ fn config(
         locality: inferred
             .map_or(locality, |region| vec![("region".to_owned(), region.to_owned())]),
         locality_inferred: inferred.is_some(),
+        security: None,
         cache_bytes: args.cache.of(memory),
         sql_memory_bytes: args.max_sql_memory.of(memory),
         open_files: crdb_server::raise_open_files_limit(),
@@ -293,6 +284,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
     let listen = config.listen.clone();
     let mode = config.mode.clone();
     let locality = config.locality.clone();
+    let security = config.security.clone();
     let store = StoreDir::open(&config.store).map_err(|error| Failure::new(error.to_string()))?;
     let _log = logging::start(&store.logs(), args.logtostderr)
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
@@ -301,7 +293,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
     let inferred = locality.first().filter(|_| config.locality_inferred);
     let node = Node::start(config, store).map_err(failure)?;
     node.keep_open_until_exit();
-    print_insecure_warning(&listen);
+    print_warnings(security.as_ref(), &listen);
     if let Some((key, value)) = inferred {
         notice(&format!(
             "INFO: inferred --locality={key}={value} from the advertised host name.\n\
@@ -333,11 +325,12 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
         StartupEvent::Serving(serving) => serving,
         StartupEvent::Signal(signal) => return Ok(stop(args, &node, signal, &mut signals).await),
     };
-    let url = node.sql_url();
+    let options = ClientOptions::new(security.as_ref());
+    let url = format!("postgresql://root@{}/defaultdb?{}", node.sql_address(), options.url);
     if let Some(path) = &args.listening_url_file {
         write_file(path, &format!("{url}\n"))?;
     }
-    print_started(&node, &serving, &locality, began);
+    print_started(&node, &serving, &locality, (&url, &options), began);
     let signal = tokio::select! {
         error = node.failed() => return Err(fatal(error)),
         () = node.stop_requested() => SIGTERM,
@@ -433,28 +426,12 @@ fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
         .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
 }
 
-fn print_insecure_warning(listen: &Address) {
-    let reach = if listen.is_wildcard() {
-        "any of your IP addresses".to_owned()
-    } else {
-        listen.host.clone()
-    };
-    notice(&format!(
-        "WARNING: ALL SECURITY CONTROLS HAVE BEEN DISABLED!\n\n\
-         This mode is intended for non-production testing only.\n\n\
-         In this mode:\n\
-         - Your cluster is open to any client that can access {reach}.\n\
-         - Intruders with access to your machine or network can observe client-server traffic.\n\
-         - Intruders can log in without password and read or write any data in the cluster.\n\
-         - Intruders can consume all your server's resources and cause unavailability."
-    ));
-}
-
 /// Prints the startup summary with the node's addresses and ids, to stdout and the log.
 fn print_started(
     node: &Node,
     serving: &Serving,
     locality: &[(String, String)],
+    (url, options): (&str, &ClientOptions),
     began: std::time::SystemTime,
 ) {
     let took = wall_clock().duration_since(began).unwrap_or_default();
@@ -462,12 +439,12 @@ fn print_started(
     let store = node.store_path().display();
     let mut lines = vec![
         ("build:", super::version::build_line()),
-        ("webui:", format!("http://{}", node.http_address())),
-        ("sql:", node.sql_url()),
-        ("sql (JDBC):", format!("jdbc:postgresql://{sql}/defaultdb?sslmode=disable&user=root")),
+        ("webui:", format!("{}://{}", options.http_scheme, node.http_address())),
+        ("sql:", url.to_owned()),
+        ("sql (JDBC):", format!("jdbc:postgresql://{sql}/defaultdb?{}&user=root", options.jdbc)),
         (
             "RPC client flags:",
-            format!("crdb <client cmd> --host={} --insecure", node.rpc_address()),
+            format!("crdb <client cmd> --host={} {}", node.rpc_address(), options.flag),
         ),
         ("logs:", format!("{store}/logs")),
         ("store[0]:", format!("path={store}")),
@@ -486,7 +463,7 @@ fn print_started(
     }
     // Stdout may be closed; the log has the same text.
     drop(std::io::stdout().write_all(text.as_bytes()));
-    tracing::info!("{text}");
+    text.lines().for_each(|line| tracing::info!("{line}"));
 }
 
 fn notice_line(text: &str) {

@@ -3,7 +3,8 @@
 //! A gRPC client opens with [`HTTP2_PREFACE`], a peer's stream with [`PREFACE`], and a TLS client
 //! with 0x16. A PostgreSQL client opens with the length of its startup packet, whose high byte is
 //! zero because the packet has at most 10,000 bytes. The bytes are only peeked at, so the
-//! protocol's handler reads the whole stream.
+//! protocol's handler reads the whole stream. A secure node completes the TLS handshake here, and
+//! refuses RPC in plain text. SQL and HTTP refuse it themselves, in their own protocol.
 //!
 //! A trusted proxy may prepend one PROXY header, which is consumed; the same rules then apply to
 //! the bytes after it. A proxy sends a special header to retire the sessions that it relays.
@@ -19,14 +20,17 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
 
+use crdb_tls::Protocol as Alpn;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::caller::Principal;
 use super::evictable::Evictable;
+use super::negotiate::{PEEK_RECHECK, TLS_HANDSHAKE, TlsAcceptor, refuse_http2, wants_tls};
 use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
 use super::reject::{reject, reject_now};
 use super::slots::{Slot, Slots};
@@ -36,8 +40,6 @@ use crate::peer::framing::PREFACE;
 
 /// The connection preface of every HTTP/2 client.
 const HTTP2_PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// The delay before peeking again at an incomplete preface.
-const PREFACE_RECHECK: Duration = Duration::from_millis(10);
 /// The idle time before TCP keepalive probes start, which detect vanished clients.
 const KEEPALIVE: Duration = Duration::from_secs(30);
 /// The interval between TCP keepalive probes.
@@ -84,6 +86,8 @@ pub(crate) struct Destinations {
     pub streams: mpsc::Sender<(NetStream, Slot)>,
     /// The handler of PostgreSQL connections.
     pub sql: Arc<dyn SqlHandler>,
+    /// The acceptor of a secure node.
+    pub tls: Option<TlsAcceptor>,
 }
 
 /// The remote end of an accepted connection.
@@ -131,32 +135,88 @@ pub(crate) async fn accept_loop(
     stop: CancellationToken,
 ) {
     let deadline = accept_limits.deadline;
-    while let Some((mut stream, peer, slot)) =
+    while let Some((socket, peer, slot)) =
         stop.run_until_cancelled(accept(&listener, &accept_limits.slots)).await
     {
         let destinations = destinations.clone();
         let stop = stop.clone();
         tasks.spawn(async move {
-            let sql = destinations.sql.as_ref();
-            let identify = slot.until_evicted(identify(&mut stream, peer, sql, deadline));
-            let Some(identified) = stop.run_until_cancelled(identify).await else { return };
-            match identified {
-                Some(Ok((protocol, peer))) => {
-                    let connection = Connection { stream, peer, slot };
+            let open = open(socket, peer, slot, accepts, &destinations, deadline);
+            match stop.run_until_cancelled(open).await {
+                Some(Ok((connection, protocol))) => {
                     dispatch(connection, protocol, accepts, destinations, deadline).await;
                 }
                 Some(Err(error)) => {
                     debug!(%peer, %error, "connection closed before its protocol was detected");
                 }
-                None => {
-                    debug!(%peer, "idle connection of unknown protocol evicted to free a slot");
-                    if accepts != Accepts::Rpc {
-                        // It is most likely a SQL client in a burst.
-                        reject_now(&stream, "53300", "sorry, too many clients already");
-                    }
-                }
+                None => {}
             }
         });
+    }
+}
+
+/// Detects a connection's protocol and starts TLS, within one deadline.
+async fn open(
+    mut socket: TcpStream,
+    remote: SocketAddr,
+    slot: Slot,
+    accepts: Accepts,
+    destinations: &Destinations,
+    deadline: Duration,
+) -> io::Result<(Connection, Protocol)> {
+    let evicted = || io::Error::other("evicted to free a slot");
+    let mut expired = pin!(tokio::time::sleep(deadline));
+    let identify = identify(&mut socket, remote, destinations.sql.as_ref(), &mut expired);
+    let Some(identified) = slot.until_evicted(identify).await else {
+        if accepts != Accepts::Rpc {
+            // It is most likely a SQL client in a burst.
+            reject_now(&mut NetStream::new(socket), "53300", "sorry, too many clients already");
+        }
+        return Err(evicted());
+    };
+    let (protocol, peer) = identified?;
+    let Some(tls) = &destinations.tls else {
+        return Ok((Connection { stream: NetStream::new(socket), peer, slot }, protocol));
+    };
+    let start = with_deadline(&mut expired, start_tls(socket, peer, protocol, accepts, tls));
+    let (stream, protocol) = slot.until_evicted(start).await.ok_or_else(evicted)??;
+    Ok((Connection { stream, peer, slot }, protocol))
+}
+
+/// Runs the handshake of a client that wants TLS, and returns the protocol inside it.
+async fn start_tls(
+    mut socket: TcpStream,
+    peer: RemoteAddress,
+    protocol: Protocol,
+    accepts: Accepts,
+    tls: &TlsAcceptor,
+) -> io::Result<(NetStream, Protocol)> {
+    let allowed: &[Alpn] = match protocol {
+        Protocol::Tls if accepts == Accepts::Sql => &[Alpn::Postgres],
+        Protocol::Tls => &[Alpn::Grpc, Alpn::Peer, Alpn::Postgres],
+        Protocol::Postgres if wants_tls(&mut socket).await? => &[Alpn::Postgres],
+        Protocol::Http2 | Protocol::Stream if !tls.credentials.config.accept_insecure_peers => {
+            if tls.credentials.may_warn() {
+                warn!(%peer, "RPC connection refused: it is in plain text, and this node is secure");
+            }
+            if protocol == Protocol::Http2 {
+                refuse_http2(&mut NetStream::new(socket)).await?;
+            }
+            return Err(io::ErrorKind::PermissionDenied.into());
+        }
+        _ => return Ok((NetStream::new(socket), protocol)),
+    };
+    match tls.accept(socket, peer.client, allowed).await? {
+        (stream, Alpn::Postgres) => Ok((stream, Protocol::Postgres)),
+        (stream, Alpn::Grpc) => Ok((stream, Protocol::Http2)),
+        (stream, Alpn::Peer) if Principal::of(&stream).is_peer() => Ok((stream, Protocol::Stream)),
+        (stream, Alpn::Peer | Alpn::Http) => {
+            if tls.credentials.may_warn() {
+                let principal = Principal::of(&stream);
+                warn!(%peer, user = ?principal.name(), "stream refused: not a node certificate");
+            }
+            Err(io::ErrorKind::PermissionDenied.into())
+        }
     }
 }
 
@@ -165,10 +225,10 @@ pub(crate) async fn accept_loop(
 pub(crate) async fn accept(
     listener: &TcpListener,
     slots: &Arc<Slots>,
-) -> (NetStream, SocketAddr, Slot) {
+) -> (TcpStream, SocketAddr, Slot) {
     loop {
         match listener.accept().await {
-            Ok((socket, peer)) => return (NetStream::new(socket), peer, slots.acquire().await),
+            Ok((socket, peer)) => return (socket, peer, slots.acquire().await),
             Err(error) => {
                 warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY).await;
@@ -198,17 +258,16 @@ struct Connection {
     slot: Slot,
 }
 
-/// Detects a connection's protocol and client address, both within one deadline.
+/// Detects a connection's protocol and client address, unless `expired` comes first.
 async fn identify(
-    stream: &mut NetStream,
+    stream: &mut TcpStream,
     remote: SocketAddr,
     sql: &dyn SqlHandler,
-    deadline: Duration,
+    mut expired: impl Future<Output = ()> + Unpin,
 ) -> io::Result<(Protocol, RemoteAddress)> {
-    stream.socket().set_nodelay(true)?;
+    stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
-    SockRef::from(stream.socket()).set_tcp_keepalive(&keepalive)?;
-    let mut expired = pin!(tokio::time::sleep(deadline));
+    SockRef::from(&*stream).set_tcp_keepalive(&keepalive)?;
     let protocol = with_deadline(&mut expired, detect_protocol(stream)).await?;
     if protocol != Protocol::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
         return Ok((protocol, RemoteAddress { client: remote, proxy: None }));
@@ -236,10 +295,10 @@ async fn with_deadline<T>(
     }
 }
 
-async fn detect_protocol(stream: &NetStream) -> io::Result<Protocol> {
+async fn detect_protocol(stream: &TcpStream) -> io::Result<Protocol> {
     let mut seen = [0_u8; HTTP2_PREFACE.len()];
     loop {
-        let count = stream.socket().peek(&mut seen).await?;
+        let count = stream.peek(&mut seen).await?;
         // A peek does not reveal that the client closed its side after a few bytes; the deadline
         // then ends the wait.
         let seen = seen.get(..count).unwrap_or_default();
@@ -247,7 +306,7 @@ async fn detect_protocol(stream: &NetStream) -> io::Result<Protocol> {
         match seen {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
             [0, ..] => return Ok(Protocol::Postgres),
-            [0x16, ..] => return Ok(Protocol::Tls),
+            [TLS_HANDSHAKE, ..] => return Ok(Protocol::Tls),
             _ if seen == HTTP2_PREFACE => return Ok(Protocol::Http2),
             _ if seen.starts_with(PREFACE) => return Ok(Protocol::Stream),
             _ if seen.starts_with(SIGNATURE) => return Ok(Protocol::ProxyV2),
@@ -257,7 +316,7 @@ async fn detect_protocol(stream: &NetStream) -> io::Result<Protocol> {
             }
             _ => {}
         }
-        tokio::time::sleep(PREFACE_RECHECK).await;
+        tokio::time::sleep(PEEK_RECHECK).await;
     }
 }
 
@@ -277,7 +336,7 @@ async fn dispatch(
             let Ok(own) = own.await else {
                 return warn!(%peer, "RPC connection refused: every slot has a call in progress");
             };
-            if destinations.rpc.send(Ok(Evictable::new(stream, own))).await.is_err() {
+            if destinations.rpc.send(Ok(Evictable::new(stream, own, peer.client))).await.is_err() {
                 debug!(%peer, "RPC connection refused: the node is stopping");
             }
         }
@@ -329,176 +388,4 @@ async fn dispatch(
 }
 
 #[cfg(test)]
-mod tests {
-    use crdb_testkit::Timeout;
-    use parking_lot::Mutex;
-    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::TcpStream;
-    use tokio::sync::Notify;
-
-    use super::*;
-
-    /// A SQL handler that holds each connection's slot until the test releases it.
-    #[derive(Default)]
-    struct HoldingHandler {
-        clients: Mutex<Vec<SocketAddr>>,
-        accepted: Notify,
-        release: Notify,
-    }
-
-    impl SqlHandler for HoldingHandler {
-        fn trusts_proxy(&self, _: IpAddr) -> bool {
-            true
-        }
-
-        fn retire_proxy(&self, _: IpAddr) {}
-
-        fn serve(
-            self: Arc<Self>,
-            _stream: NetStream,
-            peer: RemoteAddress,
-            slot: Slot,
-        ) -> futures::future::BoxFuture<'static, ()> {
-            Box::pin(async move {
-                self.clients.lock().push(peer.client);
-                self.accepted.notify_one();
-                self.release.notified().await;
-                drop(slot);
-            })
-        }
-    }
-
-    struct Fixture {
-        address: SocketAddr,
-        handler: Arc<HoldingHandler>,
-        rpc: mpsc::Receiver<io::Result<Evictable>>,
-        tasks: TaskTracker,
-        stop: CancellationToken,
-    }
-
-    async fn fixture(accept_limits: AcceptLimits) -> Fixture {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let address = listener.local_addr().unwrap();
-        let (rpc, incoming) = mpsc::channel(4);
-        let handler = Arc::new(HoldingHandler::default());
-        let (streams, _) = mpsc::channel(1);
-        let (rpc_slots, sql) =
-            (Slots::new(1, &Limits::default()), Arc::<HoldingHandler>::clone(&handler));
-        let destinations = Destinations { rpc, rpc_slots, streams, sql };
-        let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
-        tasks.spawn(accept_loop(
-            listener,
-            Accepts::Both,
-            accept_limits,
-            destinations,
-            tasks.clone(),
-            stop.clone(),
-        ));
-        Fixture { address, handler, rpc: incoming, tasks, stop }
-    }
-
-    impl Fixture {
-        async fn connect_and_send(&self, bytes: &[u8]) -> TcpStream {
-            let mut stream = TcpStream::connect(self.address).await.unwrap();
-            stream.write_all(bytes).await.unwrap();
-            stream
-        }
-
-        async fn end(self) {
-            self.stop.cancel();
-            self.handler.release.notify_waiters();
-            self.tasks.close();
-            tokio::time::timeout(Timeout::Short.duration(), self.tasks.wait()).await.unwrap();
-        }
-    }
-
-    async fn with_timeout<T>(what: impl Future<Output = T>) -> T {
-        tokio::time::timeout(Timeout::Short.duration(), what).await.unwrap()
-    }
-
-    fn accept_limits() -> AcceptLimits {
-        AcceptLimits::new(8, &Limits::default())
-    }
-
-    #[tokio::test]
-    async fn protocols_are_detected_however_the_bytes_are_split() {
-        let mut fixture = fixture(accept_limits()).await;
-        let mut slow = fixture.connect_and_send(b"PRI * HT").await;
-        // The delay is the input under test: the listener first sees half a preface.
-        tokio::time::sleep(PREFACE_RECHECK * 3).await;
-        slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
-        let mut taken = with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
-        // The handler reads the stream from its first byte.
-        let mut sent = [0; 33];
-        taken.read_exact(&mut sent).await.unwrap();
-        assert_eq!(sent[..], [&HTTP2_PREFACE[..], b" and more"].concat());
-        for prefix in [&[0, 0, 0, 8][..], b"POST / HTTP/1.1\r\n", b"x"] {
-            let client = fixture.connect_and_send(prefix).await;
-            with_timeout(fixture.handler.accepted.notified()).await;
-            let last = fixture.handler.clients.lock().last().copied();
-            assert_eq!(last, Some(client.local_addr().unwrap()), "{prefix:?}");
-            fixture.handler.release.notify_one();
-        }
-        fixture.end().await;
-    }
-
-    #[tokio::test]
-    async fn a_connection_without_a_protocol_is_closed_at_the_deadline() {
-        let accept_limits = AcceptLimits { deadline: Duration::from_millis(50), ..accept_limits() };
-        let fixture = fixture(accept_limits).await;
-        for prefix in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", &SIGNATURE[..5], SIGNATURE] {
-            let mut client = fixture.connect_and_send(prefix).await;
-            let mut answer = Vec::new();
-            // A reset counts as closed.
-            drop(with_timeout(client.read_to_end(&mut answer)).await);
-            assert!(answer.is_empty(), "{prefix:?}: {answer:?}");
-        }
-        assert!(fixture.handler.clients.lock().is_empty());
-        fixture.end().await;
-    }
-
-    #[tokio::test]
-    async fn silent_connections_are_evicted_long_before_their_deadline() {
-        let fixture =
-            fixture(AcceptLimits { deadline: Duration::from_secs(3_600), ..accept_limits() }).await;
-        let mut silent = Vec::new();
-        for _ in 0..24 {
-            silent.push(fixture.connect_and_send(b"").await);
-        }
-        let _client = fixture.connect_and_send(&[0]).await;
-        with_timeout(fixture.handler.accepted.notified()).await;
-        let mut response = Vec::new();
-        with_timeout(silent[0].read_to_end(&mut response)).await.unwrap();
-        assert!(String::from_utf8_lossy(&response).contains("C53300"), "{response:?}");
-        fixture.end().await;
-    }
-
-    #[tokio::test]
-    async fn an_idle_grpc_connection_fails_when_another_needs_its_slot() {
-        let mut fixture = fixture(accept_limits()).await;
-        let _first = fixture.connect_and_send(HTTP2_PREFACE).await;
-        let mut idle = with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
-        let _second = fixture.connect_and_send(HTTP2_PREFACE).await;
-        let error = with_timeout(idle.read_to_end(&mut Vec::new())).await.unwrap_err();
-        assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
-        drop(idle);
-        with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
-        fixture.end().await;
-    }
-
-    #[tokio::test]
-    async fn a_connection_waits_until_a_slot_is_free() {
-        let fixture = fixture(AcceptLimits::new(1, &Limits::default())).await;
-        let first = fixture.connect_and_send(&[0]).await;
-        with_timeout(fixture.handler.accepted.notified()).await;
-        let second = fixture.connect_and_send(&[0]).await;
-        let early =
-            tokio::time::timeout(Duration::from_millis(100), fixture.handler.accepted.notified());
-        assert!(early.await.is_err(), "there was room for one only");
-        fixture.handler.release.notify_one();
-        with_timeout(fixture.handler.accepted.notified()).await;
-        let expected = [&first, &second].map(|client| client.local_addr().unwrap());
-        assert_eq!(*fixture.handler.clients.lock(), expected);
-        fixture.end().await;
-    }
-}
+mod tests;

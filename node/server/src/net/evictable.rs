@@ -1,6 +1,7 @@
 //! Connections of the gRPC and HTTP servers, which hold a [`Slot`] and fail when it is evicted.
 
 use std::io::{self, IoSlice};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -10,6 +11,7 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::transport::server::Connected;
 use tower::Service;
 
+use super::caller::{Caller, Principal};
 use super::slots::{Activity, Slot};
 use super::stream::NetStream;
 
@@ -20,11 +22,17 @@ pub(crate) struct Evictable {
     stream: NetStream,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     slot: Slot,
+    caller: Caller,
 }
 
 impl Evictable {
-    pub(crate) fn new(stream: NetStream, slot: Slot) -> Self {
-        Self { stream, evicted: Box::pin(slot.evicted()), slot }
+    pub(crate) fn new(stream: NetStream, slot: Slot, address: SocketAddr) -> Self {
+        let caller = Caller { principal: Principal::of(&stream), address };
+        Self { stream, evicted: Box::pin(slot.evicted()), slot, caller }
+    }
+
+    pub(crate) fn caller(&self) -> &Caller {
+        &self.caller
     }
 
     fn poll_io<T>(
@@ -83,12 +91,18 @@ impl AsyncWrite for Evictable {
     }
 }
 
-/// Tonic puts the [`Activity`] into the extensions of each request.
-impl Connected for Evictable {
-    type ConnectInfo = Activity;
+/// The connection of a gRPC call, which tonic puts into the extensions of each request.
+#[derive(Clone, Debug)]
+pub(crate) struct CallOrigin {
+    pub(crate) activity: Activity,
+    pub(crate) caller: Caller,
+}
 
-    fn connect_info(&self) -> Activity {
-        self.slot.activity().clone()
+impl Connected for Evictable {
+    type ConnectInfo = CallOrigin;
+
+    fn connect_info(&self) -> CallOrigin {
+        CallOrigin { activity: self.slot.activity().clone(), caller: self.caller.clone() }
     }
 }
 
@@ -110,7 +124,7 @@ where
     }
 
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let busy = request.extensions().get::<Activity>().map(Activity::busy);
+        let busy = request.extensions().get::<CallOrigin>().map(|it| it.activity.busy());
         let response = self.0.call(request);
         Box::pin(async move {
             let _busy = busy;

@@ -41,7 +41,10 @@ pub(crate) async fn reject(
             stream.read_exact(&mut rest).await?;
             let mut rest = Bytes::from(rest);
             match rest.get_u32() {
-                SSL_REQUEST | GSS_REQUEST => stream.write_all(b"N").await?,
+                SSL_REQUEST | GSS_REQUEST => {
+                    stream.write_all(b"N").await?;
+                    stream.flush().await?;
+                }
                 CANCEL_REQUEST if rest.len() >= 4 => {
                     return Ok(Some(CancelRequest { process_id: rest.get_i32(), secret: rest }));
                 }
@@ -56,7 +59,7 @@ pub(crate) async fn reject(
 
 /// Sends a fatal error without blocking, to a client that is about to be disconnected. Clients
 /// accept an error in place of any response.
-pub(crate) fn reject_now(stream: &NetStream, sqlstate: &str, message: &str) {
+pub(crate) fn reject_now(stream: &mut NetStream, sqlstate: &str, message: &str) {
     drop(stream.write_now(&error_response(sqlstate, message)));
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::address::{Address, JoinList, PartialAddress};
 use crate::limits::AllLimits;
+use crate::security::SecurityConfig;
 
 /// The configuration of a node, built from the flags of `crdb start`.
 #[derive(Debug, Clone)]
@@ -25,6 +26,8 @@ pub struct NodeConfig {
     pub advertise_http: Option<PartialAddress>,
     /// The way in which the node finds or creates its cluster.
     pub mode: StartMode,
+    /// The options of a secure node; `None` for an insecure one.
+    pub security: Option<SecurityConfig>,
     /// The locality tiers, from broad to narrow.
     pub locality: Vec<(String, String)>,
     /// Whether the locality was derived from the advertised host name.

@@ -21,6 +21,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     StoreDir(#[from] StoreDirError),
+    /// The certificates cannot be used.
+    #[error(transparent)]
+    Certificates(#[from] crdb_tls::Error),
     /// The limit of open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] TooFewFiles),

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crdb_settings::Version;
 use parking_lot::Mutex;
+use tokio::signal::unix::{SignalKind, signal};
 use tracing::{info, warn};
 use uuid::Uuid;
 
@@ -22,6 +23,7 @@ use crate::node::startup::sequence::{Startup, wait_until_settled};
 use crate::node::store::thread::StoreThread;
 use crate::node::{listeners, services};
 use crate::open_files::FileBudget;
+use crate::security::Credentials;
 use crate::store_file::{LockOwner, StoreDir, StoreDirError, StoreIdent};
 
 /// The timeout at shutdown for the store thread, and again for all tasks.
@@ -60,16 +62,25 @@ impl Node {
             listeners::open(&config)?
         };
         let advertised = listeners::advertised(&config, &listeners);
+        let load =
+            |security| Credentials::load(security, &advertised.rpc.host, config.limits.server);
+        let credentials = config.security.clone().map(load).transpose()?.map(Arc::new);
         let listen_address = config.listen.to_string();
         dir.announce(&LockOwner { pid: std::process::id(), listen_address })?;
         let restarted = ident.is_some();
         let ident = ident.map_or_else(|| create_ident(&dir), Ok)?;
+        let (stored, runtime) = ((&ident, restarted), io.handle().clone());
         let (process, init_actions) =
-            Process::new(config, files, advertised, dir, &ident, restarted, io.handle().clone());
+            Process::new(config, files, advertised, dir, stored, credentials, runtime);
         let (process, slot) = (Arc::new(process), Arc::<MemberSlot>::default());
         let changed = process.config.limits.changed();
         if !changed.is_empty() {
             warn!(limits = changed, "running with non-default limits, which is meant for tests");
+        }
+        if let Some(credentials) = &process.credentials {
+            let hangups = signal(SignalKind::hangup()).map_err(StartError::Serve)?;
+            let watch = Arc::clone(credentials).watch(hangups);
+            process.tasks.spawn_critical("certificate reload", watch);
         }
         process.gossip.load_peers();
         let http_moved = listeners.http_moved.clone();
@@ -139,7 +150,7 @@ impl Node {
         &self.process.advertised.http
     }
 
-    /// The connection URL for SQL clients.
+    /// The connection URL for SQL clients of an insecure node.
     #[must_use]
     pub fn sql_url(&self) -> String {
         format!("postgresql://root@{}/defaultdb?sslmode=disable", self.sql_address())

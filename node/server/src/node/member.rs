@@ -13,6 +13,7 @@ use crate::node::cluster::heartbeat::OwnLiveness;
 use crate::node::drain::Drainer;
 use crate::node::process::Process;
 use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::sql::authenticator::Authenticator;
 use crate::node::sql::connections::SqlConnections;
 use crate::node::store::disk_health::DiskHealth;
 use crate::node::store::engine::DiskStore;
@@ -37,6 +38,8 @@ pub(crate) struct Member {
     pub(crate) txns: TxnClient,
     pub(crate) sql: Arc<SqlNode>,
     pub(crate) connections: Arc<SqlConnections>,
+    /// Present on a secure node.
+    pub(crate) authenticator: Option<Authenticator>,
 
     pub(crate) liveness: Arc<OwnLiveness>,
     pub(crate) gossip_client: Arc<GossipClient>,

@@ -18,7 +18,7 @@
 //! | module, from the bottom up | contents |
 //! |---|---|
 //! | `config`, `error`, `io_runtime`, `own_batch` | plain data and helpers |
-//! | `drain_state`, `forming`, `span_configs` | state that several loops share |
+//! | `audit`, `drain_state`, `forming`, `span_configs` | state that several loops share |
 //! | `lifecycle`, `listeners`, `version`, `tasks` | the node's phase, sockets, version and tasks |
 //! | `store` | the store thread, snapshots, the disk, the key-value transport |
 //! | `cluster` | gossip, liveness, the catalog, node ids |
@@ -37,6 +37,7 @@
 //!    engine and unlocks the data directory, once its SQL sessions have ended.
 
 mod admin;
+mod audit;
 mod cluster;
 mod config;
 mod drain;

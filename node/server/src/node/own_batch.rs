@@ -59,6 +59,17 @@ impl OwnBatch {
         self.with(request::Kind::Scan(ScanRequest { start, end, ..ScanRequest::default() }))
     }
 
+    /// Scans at most `max_rows` rows from the start of `span`.
+    pub(crate) fn scan_first(self, span: Span, max_rows: u64) -> Self {
+        let (start, end) = (span.start, span.end);
+        self.with(request::Kind::Scan(ScanRequest {
+            start,
+            end,
+            max_rows,
+            ..ScanRequest::default()
+        }))
+    }
+
     pub(crate) async fn send(self, sender: &dyn Sender) -> Result<OwnResponses, SendError> {
         self.send_with(None, sender).await
     }

@@ -18,6 +18,7 @@ use crate::cluster_view::ClusterView;
 use crate::formation::{Action, Formation};
 use crate::limits::Limits;
 use crate::metrics::Metrics;
+use crate::node::audit::Audit;
 use crate::node::cluster::catalog_adoption::CatalogAdoption;
 use crate::node::cluster::gossip::Gossip;
 use crate::node::config::{NodeConfig, StartMode};
@@ -29,7 +30,8 @@ use crate::node::listeners::Advertised;
 use crate::node::tasks::Tasks;
 use crate::node::version::ClusterVersion;
 use crate::open_files::FileBudget;
-use crate::peer::KvStreams;
+use crate::peer::{KvStreams, PeerDialer};
+use crate::security::Credentials;
 use crate::store_file::{StoreDir, StoreIdent, StoreMembership};
 
 /// The part of a node that needs neither a cluster nor an open store.
@@ -45,6 +47,10 @@ pub(crate) struct Process {
     pub(crate) started_at: Timestamp,
     pub(crate) tasks: Tasks,
     pub(crate) metrics: Metrics,
+    /// The certificates of a secure node.
+    pub(crate) credentials: Option<Arc<Credentials>>,
+    pub(crate) dialer: PeerDialer,
+    pub(crate) audit: Arc<Audit>,
     /// The incoming key-value streams, which a graceful shutdown closes last.
     pub(crate) kv_streams: KvStreams,
 
@@ -63,18 +69,19 @@ pub(crate) struct Process {
 }
 
 impl Process {
-    /// Creates the state of a process on the current runtime. `ident` is the content of its `STORE`
-    /// file, and `restarted` whether that file existed before. Also returns the channel on which
+    /// Creates the state of a process on the current runtime. `stored` is the content of its
+    /// `STORE` file, and whether that file existed before. Also returns the channel on which
     /// `init` calls reach the formation driver.
     pub(crate) fn new(
         config: NodeConfig,
         files: FileBudget,
         advertised: Advertised,
         dir: StoreDir,
-        ident: &StoreIdent,
-        restarted: bool,
+        stored: (&StoreIdent, bool),
+        credentials: Option<Arc<Credentials>>,
         io: Handle,
     ) -> (Self, mpsc::Receiver<Vec<Action>>) {
+        let (ident, restarted) = stored;
         let (dir, clock) = (Arc::new(dir), hybrid(config.max_offset));
         let incarnation = rand::random::<u64>();
         let auto_init = matches!(config.mode, StartMode::Join { auto_init: true, .. });
@@ -98,6 +105,9 @@ impl Process {
             lifecycle.clone(),
         );
         let process = Self {
+            dialer: PeerDialer::new(&config.limits.server, credentials.clone()),
+            credentials,
+            audit: Arc::new(Audit::new(&config.limits.server)),
             config,
             files,
             advertised,

@@ -87,12 +87,17 @@ async fn read_handshake<M: Message + Default>(stream: &mut NetStream) -> io::Res
 /// Performs the client's side of the handshake and returns the server's response.
 pub(super) async fn offer(stream: &mut NetStream, offer: &StreamOffer) -> io::Result<StreamAnswer> {
     stream.write_all(&[PREFACE, &*frame(offer)].concat()).await?;
+    stream.flush().await?;
     read_handshake(stream).await
 }
 
-/// Reads the client's offer. The connection must be known to start with the preface.
+/// Reads the client's preface and offer.
 pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer> {
-    stream.read_exact(&mut [0; PREFACE.len()]).await?;
+    let mut preface = [0; PREFACE.len()];
+    stream.read_exact(&mut preface).await?;
+    if preface != *PREFACE {
+        return Err(malformed("the stream does not start with the preface"));
+    }
     read_handshake(stream).await
 }
 
@@ -101,7 +106,8 @@ pub(super) async fn respond_to_offer(
     stream: &mut NetStream,
     answer: &StreamAnswer,
 ) -> io::Result<()> {
-    stream.write_all(&frame(answer)).await
+    stream.write_all(&frame(answer)).await?;
+    stream.flush().await
 }
 
 /// The choice of which thread writes a frame when the queue is empty.
@@ -329,6 +335,7 @@ impl FrameReader {
 mod tests {
     use super::*;
     use crate::net::stream::pair;
+    use crate::security::fixture::TestCredentials;
 
     /// The `n`-th message of a thread: usually short, occasionally larger than the socket buffer.
     fn message(thread: u8, n: usize) -> Vec<u8> {
@@ -339,7 +346,43 @@ mod tests {
 
     #[tokio::test]
     async fn frames_of_many_threads_arrive_whole_and_in_order_in_both_modes() {
-        let ((near, far), limits) = (pair().await, Limits::default());
+        exchange_frames_of_many_threads(pair(None).await).await;
+    }
+
+    #[tokio::test]
+    async fn encrypted_frames_of_many_threads_arrive_whole_and_in_order() {
+        let secure = TestCredentials::new(Limits::default());
+        exchange_frames_of_many_threads(pair(Some(&secure.credentials)).await).await;
+    }
+
+    #[tokio::test]
+    async fn a_stream_ends_when_its_certificate_is_no_longer_trusted() {
+        let limits = Limits { certificate_grace: Duration::ZERO, ..Limits::default() };
+        let secure = TestCredentials::new(limits);
+        let (near, far) = pair(Some(&secure.credentials)).await;
+        let writer = FrameWriter::new(1_000);
+        let _near = writer.connect(near, &limits);
+        let mut reader = FrameWriter::new(1).connect(far, &limits);
+        let mut exchange = async || {
+            writer.send(&vec![1_u8], WriteMode::Task);
+            reader.next::<Vec<u8>>().await
+        };
+        let rotate = async {
+            secure.rotate(true);
+            for _ in 0..3 {
+                exchange().await.unwrap();
+            }
+            secure.rotate(false);
+            exchange().await.and(exchange().await).unwrap_err()
+        };
+        tokio::select! {
+            error = rotate => assert!(error.to_string().contains("CA was removed"), "{error}"),
+            error = writer.drain() => panic!("{error}"),
+        }
+    }
+
+    async fn exchange_frames_of_many_threads((near, far): (NetStream, NetStream)) {
+        let limits = Limits::default();
         let writer = FrameWriter::new(usize::MAX);
         writer.send(&vec![9_u8], WriteMode::Inline);
         let _near = writer.connect(near, &limits);
@@ -373,7 +416,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_full_writer_has_room_again_once_the_peer_reads() {
-        let ((near, far), limits) = (pair().await, Limits::default());
+        let secure = TestCredentials::new(Limits::default());
+        fill_and_empty(pair(None).await).await;
+        fill_and_empty(pair(Some(&secure.credentials)).await).await;
+    }
+
+    async fn fill_and_empty((near, far): (NetStream, NetStream)) {
+        let limits = Limits::default();
         let writer = FrameWriter::new(1_000);
         let _near = writer.connect(near, &limits);
         let mut reader = FrameWriter::new(1).connect(far, &limits);
@@ -394,7 +443,7 @@ mod tests {
             (&[0, 0, 0, 0, 0, 0, 0, 2, 0xff, 0xff], "failed to decode"),
             (&[0, 0, 0, 9, 1], "the peer closed the stream"),
         ] {
-            let (mut near, far) = pair().await;
+            let (mut near, far) = pair(None).await;
             near.write_all(bytes).await.unwrap();
             near.shutdown().await.unwrap();
             let mut reader = FrameWriter::new(1).connect(far, &Limits::default());
@@ -406,11 +455,11 @@ mod tests {
     #[tokio::test]
     async fn pings_keep_an_idle_stream_open_and_a_silent_one_times_out() {
         let limits = Limits { stream_idle_timeout: PING_INTERVAL * 3, ..Limits::default() };
-        let (near, far) = pair().await;
+        let (near, far) = pair(None).await;
         let [mut near, mut far] =
             [near, far].map(|end| FrameWriter::new(100).connect(end, &limits));
         // This connection times out one ping later than the others would.
-        let (_frozen, alone) = pair().await;
+        let (_frozen, alone) = pair(None).await;
         let limits = Limits { stream_idle_timeout: PING_INTERVAL * 4, ..limits };
         let mut alone = FrameWriter::new(100).connect(alone, &limits);
         tokio::select! {

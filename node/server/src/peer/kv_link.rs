@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::dial::open_stream;
+use super::dial::{PeerDialer, open_stream};
 use super::framing::{FrameReader, FrameWriter, WriteMode};
 use super::{AddressBook, Identity};
 use crate::limits::Limits;
@@ -133,6 +133,7 @@ impl KvLink {
         node: NodeId,
         own: Identity,
         book: Arc<dyn AddressBook>,
+        dialer: PeerDialer,
         mut queue: mpsc::Receiver<Call>,
         stop: CancellationToken,
     ) {
@@ -144,7 +145,7 @@ impl KvLink {
                 if let Some((_, reason)) = recent {
                     refuse(first, reason);
                 } else if !first.caller.has_cancelled() {
-                    match open_stream(node, StreamKind::Kv, &own, &*book, &self.limits).await {
+                    match open_stream(node, StreamKind::Kv, &own, &*book, &dialer).await {
                         Ok(stream) => {
                             info!(peer = %node, "key-value stream open");
                             let reason = self.pump(stream, first, &mut queue).await;

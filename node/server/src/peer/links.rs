@@ -11,13 +11,13 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
 use super::kv_link::{Call, Caller, KvLink};
 use super::raft_link::{OnUnreachable, RaftLink};
 use super::streams::is_heartbeat_batch;
-use super::{AddressBook, Identity, SnapshotLink, snapshot};
+use super::{AddressBook, Identity, PeerDialer, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
 /// The largest row limit with which a scan still uses the quick lane.
@@ -26,7 +26,7 @@ const QUICK_ROWS_MAX: u64 = 16;
 /// The outgoing side of the peer transport.
 pub struct PeerLinks {
     own: Identity,
-    limits: Limits,
+    dialer: PeerDialer,
     book: Arc<dyn AddressBook>,
     on_unreachable: OnUnreachable,
     io: Handle,
@@ -45,13 +45,17 @@ struct Link {
     /// The lane for small batches whose responses are usually small too.
     quick: Arc<KvLink>,
     bulk: Arc<KvLink>,
+    /// The generation of the certificate that the lanes were opened with.
+    generation: u64,
+    /// Ends the lanes once the link is replaced and no batch waits on it any more.
+    _lanes: DropGuard,
 }
 
 impl PeerLinks {
     /// Creates links whose tasks run on `io` until `stop`.
     pub fn new(
         own: Identity,
-        limits: Limits,
+        dialer: PeerDialer,
         book: Arc<dyn AddressBook>,
         on_unreachable: OnUnreachable,
         io: Handle,
@@ -60,7 +64,7 @@ impl PeerLinks {
     ) -> Self {
         Self {
             own,
-            limits,
+            dialer,
             book,
             on_unreachable,
             io,
@@ -89,10 +93,11 @@ impl PeerLinks {
         let (response, receiver) = oneshot::channel();
         let caller = Caller { response, on_keepalive: Box::new(on_keepalive) };
         let call = Call { batch, caller };
+        // Held until the response arrives, which keeps the lanes open.
         let link = self.link(to);
         let lane = match &call.batch {
             batch if is_heartbeat_batch(batch) => &link.heartbeat,
-            batch if is_bulk(batch, &self.limits) => &link.bulk,
+            batch if is_bulk(batch, self.dialer.limits()) => &link.bulk,
             _ => &link.quick,
         };
         if !lane.call(call) {
@@ -110,31 +115,41 @@ impl PeerLinks {
         to: NodeId,
         offer: SnapshotOffer,
     ) -> Result<SnapshotLink, String> {
-        snapshot::offer(to, &self.own, self.book.as_ref(), offer, &self.limits).await
+        snapshot::offer(to, &self.own, self.book.as_ref(), offer, &self.dialer).await
     }
 
     fn link(&self, to: NodeId) -> Arc<Link> {
-        Arc::clone(self.links.lock().entry(to).or_insert_with(|| Arc::new(self.open(to))))
+        let mut links = self.links.lock();
+        let generation = self.dialer.certificate_generation();
+        if let Some(link) = links.get(&to).filter(|link| link.generation == generation) {
+            return Arc::clone(link);
+        }
+        let link = Arc::new(self.open(to, generation));
+        links.insert(to, Arc::clone(&link));
+        link
     }
 
-    fn open(&self, to: NodeId) -> Link {
+    fn open(&self, to: NodeId, generation: u64) -> Link {
+        let (limits, stop) = (self.dialer.limits(), self.stop.child_token());
         let raft_lane = || {
-            let lane = RaftLink::new(&self.limits);
+            let lane = RaftLink::new(limits);
             let (own, book) = (self.own.clone(), Arc::clone(&self.book));
-            let (on_unreachable, stop) = (Arc::clone(&self.on_unreachable), self.stop.clone());
-            let run = Arc::clone(&lane).run(to, own, book, on_unreachable, self.limits, stop);
+            let (on_unreachable, dialer) = (Arc::clone(&self.on_unreachable), self.dialer.clone());
+            let run = Arc::clone(&lane).run(to, own, book, on_unreachable, dialer, stop.clone());
             self.tasks.spawn_on(run, &self.io);
             lane
         };
         let kv_lane = || {
-            let (lane, queue) = KvLink::new(self.limits);
+            let (lane, queue) = KvLink::new(*limits);
             let (own, book) = (self.own.clone(), Arc::clone(&self.book));
-            let run = Arc::clone(&lane).run(to, own, book, queue, self.stop.clone());
+            let run =
+                Arc::clone(&lane).run(to, own, book, self.dialer.clone(), queue, stop.clone());
             self.tasks.spawn_on(run, &self.io);
             lane
         };
         let (heartbeat, quick, bulk) = (kv_lane(), kv_lane(), kv_lane());
-        Link { raft: raft_lane(), raft_bulk: raft_lane(), heartbeat, quick, bulk }
+        let (raft, raft_bulk) = (raft_lane(), raft_lane());
+        Link { raft, raft_bulk, heartbeat, quick, bulk, generation, _lanes: stop.drop_guard() }
     }
 }
 

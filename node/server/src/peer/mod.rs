@@ -18,6 +18,9 @@
 //! A decommissioned node is fenced: its raft messages and snapshots are refused, even on a stream
 //! that was already open. Its key-value batches are still served, as it may have SQL clients.
 //!
+//! When the node loads new certificates, it opens new lanes. The old ones close once their batches
+//! are answered, so no write becomes ambiguous.
+//!
 //! Every queue is bounded. A full raft queue drops batches, which raft retransmits. A full
 //! key-value queue fails the batch as not sent.
 
@@ -47,7 +50,7 @@ use crdb_proto::peer::{
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::CancelTarget;
-pub use dial::{admin_call, call_any, call_each, call_once, dial_any};
+pub use dial::{PeerDialer, admin_call, call_any, call_each, call_once, dial_any};
 use futures::future::BoxFuture;
 pub use links::PeerLinks;
 pub use service::PeerService;

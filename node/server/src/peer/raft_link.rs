@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::dial::open_stream;
+use super::dial::{PeerDialer, open_stream};
 use super::framing::{FrameWriter, WriteMode};
 use super::{AddressBook, Identity};
 use crate::limits::Limits;
@@ -45,18 +45,19 @@ impl RaftLink {
         own: Identity,
         book: Arc<dyn AddressBook>,
         on_unreachable: OnUnreachable,
-        limits: Limits,
+        dialer: PeerDialer,
         stop: CancellationToken,
     ) {
+        let limits = dialer.limits();
         let mut backoff = limits.raft_backoff_min;
         let sessions = async {
             loop {
-                let opened = open_stream(node, StreamKind::Raft, &own, &*book, &limits).await;
+                let opened = open_stream(node, StreamKind::Raft, &own, &*book, &dialer).await;
                 let reason = match opened {
                     Ok(stream) => {
                         backoff = limits.raft_backoff_min;
                         info!(peer = %node, "raft stream open");
-                        self.pump(stream, &limits).await
+                        self.pump(stream, limits).await
                     }
                     Err(reason) => reason,
                 };

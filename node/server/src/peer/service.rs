@@ -24,7 +24,7 @@ use tracing::{debug, warn};
 
 use super::{KvStreams, PeerHandler, SnapshotSlots, hello, snapshot};
 use crate::limits::Limits;
-use crate::net::slots::Activity;
+use crate::net::evictable::CallOrigin;
 
 /// The minimum interval between log entries for refused peers, which retry continually.
 const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
@@ -109,7 +109,7 @@ impl Peer for PeerService {
         &self,
         request: Call<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
-        let busy = request.extensions().get::<Activity>().map(Activity::busy);
+        let busy = request.extensions().get::<CallOrigin>().map(|it| it.activity.busy());
         let mut frames = request.into_inner();
         let opening = frames.message().await?.unwrap_or_default();
         let from = StoreId(self.check_member(opening.hello.as_ref())?.get());

@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
-use super::dial::dial_any;
+use super::dial::{PeerDialer, dial_any};
 use super::{AddressBook, Identity, PeerHandler, hello};
 use crate::limits::Limits;
 
@@ -59,10 +59,11 @@ pub(super) async fn offer(
     own: &Identity,
     book: &dyn AddressBook,
     offer: SnapshotOffer,
-    limits: &Limits,
+    dialer: &PeerDialer,
 ) -> Result<SnapshotLink, String> {
+    let limits = dialer.limits();
     let peer = book.peer_address(to).ok_or_else(|| format!("no address of {to} is known"))?;
-    let mut client = dial_any(&peer.address, limits).await?;
+    let mut client = dial_any(&peer.address, dialer).await?;
     let (frames, stream) = mpsc::channel(limits.snapshot_frames);
     let greeting = hello::hello(own, to, &peer.store_uuid);
     let opening =

@@ -30,13 +30,18 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
-use super::{AddressBook, Identity, KvStreams, PeerAddress, PeerHandler, PeerLinks, PeerService};
+use super::{
+    AddressBook, Identity, KvStreams, PeerAddress, PeerDialer, PeerHandler, PeerLinks, PeerService,
+};
 use crate::limits::Limits;
 use crate::net::accept::{
     AcceptLimits, Accepts, Destinations, RemoteAddress, SqlHandler, accept_loop,
 };
+use crate::net::negotiate::TlsAcceptor;
 use crate::net::slots::{Slot, Slots};
 use crate::net::stream::NetStream;
+use crate::security::Credentials;
+use crate::security::fixture::TestCredentials;
 
 struct RecordingHandler {
     identity: Identity,
@@ -217,6 +222,15 @@ async fn fixture(server: &Arc<RecordingHandler>) -> Fixture {
 
 /// Like [`fixture`], but the server evaluates batches on `evaluators`.
 async fn fixture_with(server: &Arc<RecordingHandler>, evaluators: Handle) -> Fixture {
+    fixture_of(server, evaluators, None).await
+}
+
+/// Like [`fixture_with`], but both sides use `credentials`.
+async fn fixture_of(
+    server: &Arc<RecordingHandler>,
+    evaluators: Handle,
+    credentials: Option<Arc<Credentials>>,
+) -> Fixture {
     let limits = Limits { keepalive_interval: Duration::from_millis(50), ..Limits::default() };
     let (tasks, stop, server_stop) =
         (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
@@ -234,7 +248,10 @@ async fn fixture_with(server: &Arc<RecordingHandler>, evaluators: Handle) -> Fix
     );
     let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
     let rpc_slots = Slots::new(limits.grpc_connections_max, &limits);
-    let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql) };
+    let acceptor =
+        |credentials| TlsAcceptor { credentials, runtime: here.clone(), tasks: tasks.clone() };
+    let tls = credentials.clone().map(acceptor);
+    let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql), tls };
     let (bounds, ends) =
         (AcceptLimits::new(limits.pending_handshakes_max, &limits), server_stop.clone());
     tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
@@ -250,7 +267,8 @@ async fn fixture_with(server: &Arc<RecordingHandler>, evaluators: Handle) -> Fix
     });
     let book = Arc::new(FixedAddress(address));
     let lost = Arc::new(|_| ());
-    let links = PeerLinks::new(identity(1), limits, book, lost, here, tasks.clone(), stop.clone());
+    let dialer = PeerDialer::new(&limits, credentials);
+    let links = PeerLinks::new(identity(1), dialer, book, lost, here, tasks.clone(), stop.clone());
     Fixture { tasks, stop, server_stop, streams, links }
 }
 
@@ -301,6 +319,33 @@ async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
     let (errors, ()) =
         tokio::join!(futures::future::join_all((0..8).map(send_until_refused)), stop);
     assert!(errors.iter().all(|error| matches!(error, TransportError::NotSent(_))), "{errors:?}");
+    fixture.end().await;
+}
+
+#[tokio::test]
+async fn new_certificates_replace_the_streams_and_lose_no_batch() {
+    let (server, secure) = (handler(2, false), TestCredentials::new(Limits::default()));
+    let credentials = Some(Arc::clone(&secure.credentials));
+    let fixture = fixture_of(&server, Handle::current(), credentials).await;
+    let send = async |_| loop {
+        fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
+    };
+    let rotate = async {
+        for round in 0..3 {
+            await_raft(&fixture, &server, round * 1_000_000).await;
+            server.got_batch.notified().await;
+            secure.rotate(true);
+        }
+        await_raft(&fixture, &server, 9_000_000).await;
+        assert!(fixture.links.send_batch(NodeId(2), batch_to(7), || {}).await.is_ok());
+    };
+    let mut senders = Box::pin(futures::future::join_all((0..8).map(send)));
+    tokio::select! {
+        biased;
+        () = rotate => {}
+        _ = &mut senders => {}
+    }
+    drop(senders);
     fixture.end().await;
 }
 

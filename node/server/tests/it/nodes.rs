@@ -61,7 +61,7 @@ fn limits() -> AllLimits {
     limits
 }
 
-fn config(store: &Path, mode: StartMode) -> NodeConfig {
+pub(crate) fn config(store: &Path, mode: StartMode) -> NodeConfig {
     NodeConfig {
         store: store.to_owned(),
         listen: any_port(),
@@ -73,6 +73,7 @@ fn config(store: &Path, mode: StartMode) -> NodeConfig {
         mode,
         locality: Vec::new(),
         locality_inferred: false,
+        security: None,
         cache_bytes: 8 << 20,
         sql_memory_bytes: 256 << 20,
         open_files: 1_024,
@@ -86,7 +87,7 @@ fn start(store: &Path, mode: StartMode) -> Node {
     Node::start(config(store, mode), StoreDir::open(store).unwrap()).unwrap()
 }
 
-async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
+pub(crate) async fn with_timeout<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(Timeout::Short.duration(), future).await.unwrap()
 }
 

@@ -49,7 +49,7 @@ pub(super) async fn forward(
 ) -> Result<DrainResponse, Status> {
     let request = DrainRequest { forwarded: true, ..request };
     let call = |mut admin: AdminClient<Channel>| async move { admin.drain(request).await };
-    admin_call(address, process.limits(), call).await
+    admin_call(address, &process.dialer, call).await
 }
 
 /// Serves `Drain` for this node: orders or renews the drain, and reports its progress.
@@ -106,7 +106,7 @@ pub(super) async fn undrain(
     };
     let request = UndrainRequest { forwarded: true, ..request };
     let call = |mut admin: AdminClient<Channel>| async move { admin.undrain(request).await };
-    admin_call(&address, process.limits(), call).await
+    admin_call(&address, &process.dialer, call).await
 }
 
 /// Undrains recommissioned nodes. An unreachable one serves again when its drain expires.

@@ -2,6 +2,7 @@
 //!
 //! [`service`] is the entry of every call; the other modules implement one subject each.
 
+mod certificates;
 mod decommission;
 mod drain;
 mod errors;
@@ -12,4 +13,5 @@ mod membership;
 mod ranges;
 pub(super) mod service;
 mod settings;
+mod users;
 mod zones;

@@ -1,18 +1,24 @@
 //! The entry of every admin call.
 //!
 //! A call validates its request and then asks for the [`Member`], so an invalid request gets the
-//! same error whether or not the node is running. `Init`, `ClusterStatus`, `Settings`, `Undrain`
-//! and forwarded drains work without a member.
+//! same error whether or not the node is running. `Init`, `ClusterStatus`, `Settings`, `Undrain`,
+//! `Certificates` and forwarded drains work without a member.
+//!
+//! The caller's privileges were checked before a call gets here. Calls that change something are
+//! audited as attempts, before they run, because a client that disconnects cancels its handler.
 
+use std::fmt::Debug;
 use std::sync::Arc;
 
 use crdb_proto::admin::admin_server::{Admin, AdminServer};
 use crdb_proto::admin::{
-    CancelJobRequest, CancelJobResponse, ClusterStatusRequest, ClusterStatusResponse,
-    ConformanceRequest, ConformanceResponse, DecommissionPreflightRequest,
-    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
-    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
-    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
+    ApplyDatabaseRequest, ApplyDatabaseResponse, ApplyUserRequest, ApplyUserResponse,
+    CancelJobRequest, CancelJobResponse, CertificatesRequest, CertificatesResponse,
+    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
+    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
+    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
+    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse,
+    DropUserRequest, DropUserResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
     JobsRequest, JobsResponse, PauseJobRequest, PauseJobResponse, RangesRequest, RangesResponse,
     ResumeJobRequest, ResumeJobResponse, SetSettingRequest, SetSettingResponse,
     SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest,
@@ -22,8 +28,11 @@ use crdb_sql::JobCommand;
 use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
-use super::{decommission, drain, init, jobs, ranges, settings, zones};
+use super::{certificates, decommission, drain, init, jobs, ranges, settings, users, zones};
 use crate::decommission::ProgressEstimator;
+use crate::net::caller::{Caller, Principal};
+use crate::net::evictable::CallOrigin;
+use crate::node::audit::AuditKind;
 use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
 
@@ -43,40 +52,38 @@ impl AdminService {
     fn member(&self) -> Result<&Member, Status> {
         self.slot.member().ok_or_else(|| Status::unavailable("this node is starting"))
     }
+
+    /// Records a call in the audit trail, and returns its message. That must contain no secret.
+    fn audited<T: Debug>(&self, kind: AuditKind, request: Request<T>) -> Result<T, Status> {
+        let (caller, message) = (caller(&request)?, format!("{:?}", request.get_ref()));
+        self.process.audit.record(kind, caller.principal.name(), caller.address, &message);
+        Ok(request.into_inner())
+    }
+
+    /// Refuses a change of who can log in, unless the caller is an admin.
+    fn check_setting(&self, request: &Request<SetSettingRequest>) -> Result<(), Status> {
+        let Principal::User(user) = &caller(request)?.principal else { return Ok(()) };
+        let setting = crdb_settings::find(&request.get_ref().name.to_lowercase());
+        let is_admin = self.member()?.sql.login(user).is_some_and(|login| login.is_admin);
+        match setting.filter(|setting| setting.requires_admin() && !is_admin) {
+            Some(setting) => Err(Status::permission_denied(format!(
+                "user {user:?} needs the role admin to change {}",
+                setting.name
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+fn caller<T>(request: &Request<T>) -> Result<&Caller, Status> {
+    let origin = request.extensions().get::<CallOrigin>();
+    origin.map(|it| &it.caller).ok_or_else(|| Status::internal("the call has no connection"))
 }
 
 #[tonic::async_trait]
 impl Admin for AdminService {
-    async fn certificates(
-        &self,
-        _request: Request<crdb_proto::admin::CertificatesRequest>,
-    ) -> Result<Response<crdb_proto::admin::CertificatesResponse>, Status> {
-        Err(Status::unimplemented("this node does not support Certificates"))
-    }
-
-    async fn apply_user(
-        &self,
-        _request: Request<crdb_proto::admin::ApplyUserRequest>,
-    ) -> Result<Response<crdb_proto::admin::ApplyUserResponse>, Status> {
-        Err(Status::unimplemented("this node does not support ApplyUser"))
-    }
-
-    async fn drop_user(
-        &self,
-        _request: Request<crdb_proto::admin::DropUserRequest>,
-    ) -> Result<Response<crdb_proto::admin::DropUserResponse>, Status> {
-        Err(Status::unimplemented("this node does not support DropUser"))
-    }
-
-    async fn apply_database(
-        &self,
-        _request: Request<crdb_proto::admin::ApplyDatabaseRequest>,
-    ) -> Result<Response<crdb_proto::admin::ApplyDatabaseResponse>, Status> {
-        Err(Status::unimplemented("this node does not support ApplyDatabase"))
-    }
-
     async fn init(&self, request: Request<InitRequest>) -> Result<Response<InitResponse>, Status> {
-        let cluster_id = request.into_inner().cluster_id;
+        let cluster_id = self.audited(AuditKind::AdminCall, request)?.cluster_id;
         init::init(&self.process.forming, &self.slot, &cluster_id).await.map(Response::new)
     }
 
@@ -112,7 +119,7 @@ impl Admin for AdminService {
         &self,
         request: Request<DecommissionRequest>,
     ) -> Result<Response<DecommissionResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::AdminCall, request)?;
         let nodes = decommission::parse_nodes(&request.nodes)?;
         let to = decommission::parse_target(request.target)?;
         decommission::change(self.member()?, &nodes, to, request.generation)
@@ -133,7 +140,7 @@ impl Admin for AdminService {
         &self,
         request: Request<DrainRequest>,
     ) -> Result<Response<DrainResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::RenewedAdminCall, request)?;
         let own = self.slot.node_id();
         if let Some(address) = drain::route(&self.process, own, request.node, request.forwarded)? {
             return drain::forward(&self.process, &address, request).await.map(Response::new);
@@ -145,7 +152,7 @@ impl Admin for AdminService {
         &self,
         request: Request<UndrainRequest>,
     ) -> Result<Response<UndrainResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::RenewedAdminCall, request)?;
         drain::undrain(&self.process, self.slot.node_id(), request).await.map(Response::new)
     }
 
@@ -161,7 +168,7 @@ impl Admin for AdminService {
         &self,
         request: Request<EnqueueRequest>,
     ) -> Result<Response<EnqueueResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::AdminCall, request)?;
         ranges::enqueue(self.member()?, request).await.map(Response::new)
     }
 
@@ -177,7 +184,8 @@ impl Admin for AdminService {
         &self,
         request: Request<SetSettingRequest>,
     ) -> Result<Response<SetSettingResponse>, Status> {
-        let request = request.into_inner();
+        self.check_setting(&request)?;
+        let request = self.audited(AuditKind::AdminCall, request)?;
         settings::set(&self.member()?.sql, request).await.map(Response::new)
     }
 
@@ -194,7 +202,7 @@ impl Admin for AdminService {
         &self,
         request: Request<SetZoneConfigRequest>,
     ) -> Result<Response<SetZoneConfigResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::AdminCall, request)?;
         let name = zones::parse_target(request.target)?;
         let change = zones::parse_change(request.config, request.replace)?;
         let author = zones::author(&request.owner, request.take_over);
@@ -216,7 +224,7 @@ impl Admin for AdminService {
         &self,
         request: Request<DeleteZoneConfigRequest>,
     ) -> Result<Response<DeleteZoneConfigResponse>, Status> {
-        let request = request.into_inner();
+        let request = self.audited(AuditKind::AdminCall, request)?;
         let name = zones::parse_target(request.target)?;
         zones::delete(&self.member()?.sql, &name, &request.owner).await.map(Response::new)
     }
@@ -230,7 +238,7 @@ impl Admin for AdminService {
         &self,
         request: Request<PauseJobRequest>,
     ) -> Result<Response<PauseJobResponse>, Status> {
-        let id = request.into_inner().job_id;
+        let id = self.audited(AuditKind::AdminCall, request)?.job_id;
         jobs::control(&self.member()?.sql, id, JobCommand::Pause).await?;
         Ok(Response::new(PauseJobResponse {}))
     }
@@ -239,7 +247,7 @@ impl Admin for AdminService {
         &self,
         request: Request<ResumeJobRequest>,
     ) -> Result<Response<ResumeJobResponse>, Status> {
-        let id = request.into_inner().job_id;
+        let id = self.audited(AuditKind::AdminCall, request)?.job_id;
         jobs::control(&self.member()?.sql, id, JobCommand::Resume).await?;
         Ok(Response::new(ResumeJobResponse {}))
     }
@@ -248,8 +256,43 @@ impl Admin for AdminService {
         &self,
         request: Request<CancelJobRequest>,
     ) -> Result<Response<CancelJobResponse>, Status> {
-        let id = request.into_inner().job_id;
+        let id = self.audited(AuditKind::AdminCall, request)?.job_id;
         jobs::control(&self.member()?.sql, id, JobCommand::Cancel).await?;
         Ok(Response::new(CancelJobResponse {}))
+    }
+
+    async fn certificates(
+        &self,
+        _request: Request<CertificatesRequest>,
+    ) -> Result<Response<CertificatesResponse>, Status> {
+        let insecure = self.slot.member().map_or(0, |it| it.connections.insecure_sessions());
+        Ok(Response::new(certificates::describe(self.process.credentials.as_deref(), insecure)))
+    }
+
+    async fn apply_user(
+        &self,
+        request: Request<ApplyUserRequest>,
+    ) -> Result<Response<ApplyUserResponse>, Status> {
+        let actor = users::actor(caller(&request)?);
+        let outcome = self.member()?.sql.apply_user(request.get_ref(), &actor).await;
+        outcome.map(Response::new).map_err(users::status)
+    }
+
+    async fn drop_user(
+        &self,
+        request: Request<DropUserRequest>,
+    ) -> Result<Response<DropUserResponse>, Status> {
+        let actor = users::actor(caller(&request)?);
+        let outcome = self.member()?.sql.drop_user(request.get_ref(), &actor).await;
+        outcome.map(Response::new).map_err(users::status)
+    }
+
+    async fn apply_database(
+        &self,
+        request: Request<ApplyDatabaseRequest>,
+    ) -> Result<Response<ApplyDatabaseResponse>, Status> {
+        let actor = users::actor(caller(&request)?);
+        let outcome = self.member()?.sql.apply_database(request.get_ref(), &actor).await;
+        outcome.map(Response::new).map_err(users::status)
     }
 }

@@ -23,7 +23,7 @@ use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
 use crate::node::store::stats::StatsSource;
 use crate::peer::hello::hello;
-use crate::peer::{AddressBook as _, Identity, PeerAddress, call_once, dial_any};
+use crate::peer::{AddressBook as _, Identity, PeerAddress, PeerDialer, call_once, dial_any};
 
 /// Sends this member's gossip to peers.
 pub(crate) struct GossipClient {
@@ -34,6 +34,7 @@ pub(crate) struct GossipClient {
     pub(crate) view: Arc<ClusterView>,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
+    pub(crate) dialer: PeerDialer,
 }
 
 /// A gossip call to a peer that accepted the connection.
@@ -64,7 +65,7 @@ impl GossipClient {
         let address = self.view.peer_address(peer)?;
         let mut client = match client {
             Some(client) => client,
-            None => dial_any(&address.address, &self.limits).await.ok()?,
+            None => dial_any(&address.address, &self.dialer).await.ok()?,
         };
         let message = self.message_for(peer, &address);
         let sent = self.clock.wall_nanos();
@@ -106,7 +107,7 @@ impl GossipClient {
     async fn probe(&self, node: NodeId) -> Result<(), String> {
         let peer = self.view.peer_address(node).ok_or("its address is not known")?;
         let message = self.message_for(node, &peer);
-        let call = call_once(&peer.address, &self.limits, |mut client| async move {
+        let call = call_once(&peer.address, &self.dialer, |mut client| async move {
             client.gossip(message).await
         });
         let response = call.await.map_err(|status| status.message().to_owned())?;

@@ -8,4 +8,5 @@
 
 pub(super) mod adoption;
 pub(super) mod catalog;
+pub(super) mod event_log;
 pub(super) mod residency;

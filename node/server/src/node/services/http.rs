@@ -5,13 +5,16 @@ use std::sync::atomic::Ordering;
 
 use crdb_liveness::Membership;
 use crdb_proto::peer::StoreStats;
+use futures::future::BoxFuture;
 
-use crate::clock::elapsed;
-use crate::http::HttpSource;
-use crate::metrics::MetricValues;
+use crate::clock::{elapsed, unix_seconds};
+use crate::http::{BasicCredentials, HttpRefusal, HttpSource};
+use crate::metrics::{CertificateMetrics, MetricValues};
+use crate::net::caller::Caller;
 use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
 use crate::node::store::disk_space::DiskSpace;
+use crate::security::Credentials;
 
 /// The source of the data behind the HTTP routes.
 pub(super) struct NodeHttpSource {
@@ -29,6 +32,19 @@ impl HttpSource for NodeHttpSource {
             && record.is_some_and(|own| own.membership == Membership::Active)
             && !member.disk.is_unhealthy(elapsed(), process.limits())
             && !process.drain.is_draining()
+            && !process.credentials.as_ref().is_some_and(|own| own.has_expired())
+    }
+
+    fn log_in<'a>(
+        &'a self,
+        caller: &'a Caller,
+        password: Option<BasicCredentials>,
+    ) -> BoxFuture<'a, Result<(), HttpRefusal>> {
+        Box::pin(async move {
+            let member = self.slot.member().filter(|_| self.process.lifecycle.is_serving());
+            let authenticator = member.and_then(|member| member.authenticator.as_ref());
+            authenticator.ok_or(HttpRefusal::Starting)?.log_in_http(caller, password).await
+        })
     }
 
     fn metrics(&self) -> String {
@@ -50,6 +66,7 @@ impl HttpSource for NodeHttpSource {
             resident_bytes: resident_bytes(),
             uptime_seconds: uptime / 1_000_000_000,
             available_bytes: space.free,
+            certificates: process.credentials.as_deref().map(certificates).unwrap_or_default(),
             ..values
         })
     }
@@ -76,6 +93,7 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         log_syncs: counts.log_syncs,
         sql_connections: member.connections.count(),
         sql_connections_aged_out: member.connections.retired_by_age(),
+        sql_connections_insecure: member.connections.insecure_sessions(),
         sql_statements,
         sql_transactions,
         sql_memory_bytes: u64::try_from(member.sql.memory_used()).unwrap_or(u64::MAX),
@@ -87,6 +105,18 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         contention: member.evaluator.contention(),
         auto_retries: member.sql.auto_retries(),
         ..MetricValues::default()
+    }
+}
+
+fn certificates(credentials: &Credentials) -> CertificateMetrics {
+    let loaded = credentials.current();
+    let own = loaded.certificate();
+    // The CA that signed the node's certificate or, if an intermediate did, the last to expire.
+    let ca = loaded.authorities().iter().max_by_key(|ca| (own.is_signed_by(ca), ca.not_after));
+    CertificateMetrics {
+        node_expiration: unix_seconds(own.not_after),
+        ca_expiration: ca.map_or(0, |ca| unix_seconds(ca.not_after)),
+        load_failed: credentials.load_error().is_some(),
     }
 }
 

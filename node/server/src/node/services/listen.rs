@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::warn;
 
+use super::authorize::{Authorize, CallGate};
 use super::http::NodeHttpSource;
 use super::peer::NodePeerHandler;
 use super::sql::SqlGate;
@@ -14,6 +16,7 @@ use crate::http;
 use crate::net::accept::{AcceptLimits, Accepts, Destinations, accept_loop};
 use crate::net::bind::AddressLock;
 use crate::net::evictable::MarkBusy;
+use crate::net::negotiate::TlsAcceptor;
 use crate::net::slots::Slots;
 use crate::node::admin::service::AdminService;
 use crate::node::listeners::Listeners;
@@ -34,7 +37,12 @@ pub(crate) fn serve(
     let (tasks, stop, limits) = (&process.tasks.tracker, &process.tasks.stop, process.limits());
     let accept_limits = AcceptLimits::new(process.files.sql + process.files.handshakes, limits);
     let rpc_slots = Slots::new(process.files.grpc, limits);
-    let destinations = Destinations { rpc, rpc_slots, streams, sql };
+    let tls = process.credentials.clone().map(|credentials| TlsAcceptor {
+        credentials,
+        runtime: process.tasks.main.clone(),
+        tasks: tasks.clone(),
+    });
+    let destinations = Destinations { rpc, rpc_slots, streams, sql, tls: tls.clone() };
     let rpc_accepts = if listeners.sql.is_some() { Accepts::Rpc } else { Accepts::Both };
     let mut locks = vec![listeners.rpc.lock];
     tasks.spawn(accept_loop(
@@ -62,11 +70,13 @@ pub(crate) fn serve(
     let peer = PeerService::new(handler, *limits, main, streams, tasks.clone(), stop.clone());
     tasks.spawn(Arc::clone(&peer).serve_streams(offered));
     let admin = AdminService::server(Arc::clone(process), Arc::clone(slot));
+    let gate = Arc::new(CallGate { audit: Arc::clone(&process.audit), slot: Arc::clone(slot) });
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(5)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .initial_stream_window_size(limits.window_bytes)
         .initial_connection_window_size(limits.window_bytes)
+        .layer(tower::layer::layer_fn(move |inner| Authorize { inner, gate: Arc::clone(&gate) }))
         .layer(tower::layer::layer_fn(MarkBusy))
         .add_service(peer.calls())
         .add_service(admin);
@@ -78,13 +88,23 @@ pub(crate) fn serve(
             warn!(%error, "the RPC server ended");
         }
     });
+    serve_http(process, slot, listeners.http.listener, tls);
+    locks
+}
+
+fn serve_http(
+    process: &Arc<Process>,
+    slot: &Arc<MemberSlot>,
+    listener: TcpListener,
+    tls: Option<TlsAcceptor>,
+) {
+    let (tasks, stop, limits) = (&process.tasks.tracker, &process.tasks.stop, process.limits());
     let source = Arc::new(NodeHttpSource { process: Arc::clone(process), slot: Arc::clone(slot) });
-    let slots = Slots::new(process.files.http, limits);
-    let served = http::serve(listeners.http.listener, slots, source, stop.clone());
+    let accept_limits = AcceptLimits::new(process.files.http, limits);
+    let served = http::serve(listener, accept_limits, tls, source, stop.clone());
     tasks.spawn(async move {
         if let Err(error) = served.await {
             warn!(%error, "the HTTP server ended");
         }
     });
-    locks
 }

@@ -4,6 +4,7 @@
 //! [`MemberSlot`](crate::node::member::MemberSlot) for the member once, and gets a defined response
 //! if there is none yet.
 
+mod authorize;
 mod http;
 mod join;
 pub(super) mod listen;

@@ -5,15 +5,16 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crdb_settings::PROXY_TRUSTED_CIDRS;
+use crdb_sql::{SqlError, SqlState};
 use futures::future::BoxFuture;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
 
 use crate::net::accept::{RemoteAddress, SqlHandler};
 use crate::net::reject::{CancelRequest, reject, reject_now};
-use crate::net::slots::Slot;
+use crate::net::slots::{BusyGuard, Slot};
 use crate::net::stream::NetStream;
-use crate::node::member::MemberSlot;
+use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
 
 /// The handler of the SQL connections that the listeners accept.
@@ -24,21 +25,32 @@ pub(super) struct SqlGate {
     permits: Arc<Semaphore>,
 }
 
+/// The right to one of the node's SQL sessions. Its connection is not evicted.
+struct Reservation {
+    _permit: OwnedSemaphorePermit,
+    _busy: BusyGuard,
+}
+
 impl SqlGate {
     pub(super) fn new(process: Arc<Process>, slot: Arc<MemberSlot>) -> Self {
         Self { permits: Arc::new(Semaphore::new(process.files.sql)), process, slot }
     }
 
-    /// Refuses a client above the connection limit. The connection may be evicted meanwhile.
-    async fn refuse_surplus(&self, mut stream: NetStream, peer: RemoteAddress, slot: Slot) {
+    /// Counts a client above the connection limit, and returns the message for it.
+    fn surplus(&self) -> String {
         self.process.metrics.sql_connections_refused.inc();
-        let text = format!(
+        format!(
             "sorry, too many clients already: this node's limit of {} open files leaves room for \
              {} SQL connections",
             self.process.config.open_files, self.process.files.sql
-        );
+        )
+    }
+
+    /// Refuses a client above the connection limit. The connection may be evicted meanwhile.
+    async fn refuse_surplus(&self, mut stream: NetStream, peer: RemoteAddress, slot: Slot) {
+        let text = self.surplus();
         if slot.until_evicted(self.refuse(&mut stream, peer, "53300", &text)).await.is_none() {
-            reject_now(&stream, "53300", &text);
+            reject_now(&mut stream, "53300", &text);
         }
     }
 
@@ -62,12 +74,14 @@ impl SqlGate {
         }
     }
 
-    /// Runs a session, or refuses it with the reason.
+    /// Runs a session, or refuses it with the reason. A client without a `reservation` gets one
+    /// when it has logged in, and can be evicted until then.
     async fn admit(
         self: Arc<Self>,
         stream: NetStream,
         peer: RemoteAddress,
-        _permit: OwnedSemaphorePermit,
+        slot: Slot,
+        reservation: Option<Reservation>,
     ) {
         // A socket is polled by the runtime that created it. If it stayed on the I/O runtime, each
         // message would wake a thread there, which would then wake one here.
@@ -80,11 +94,41 @@ impl SqlGate {
             Some(member) if member.connections.is_refusing() => {
                 ("57P01", "server is not accepting clients, try another node")
             }
-            Some(member) => return member.connections.serve(stream, peer).await,
+            Some(member) => return self.run(member, stream, peer, &slot, reservation).await,
             None if self.process.forming.has_joined() => ("57P03", "node is starting up"),
             None => ("57P03", "node is not initialized; run `crdb init` or wait for the cluster"),
         };
-        self.refuse(&mut stream, peer, sqlstate, text).await;
+        slot.until_evicted(self.refuse(&mut stream, peer, sqlstate, text)).await;
+    }
+
+    async fn run(
+        &self,
+        member: &Member,
+        mut stream: NetStream,
+        peer: RemoteAddress,
+        slot: &Slot,
+        reservation: Option<Reservation>,
+    ) {
+        let connections = &member.connections;
+        let login = connections.log_in(&mut stream, peer, member.authenticator.as_ref());
+        let admitted = match reservation {
+            Some(_) => Some(login.await),
+            None => slot.until_evicted(login).await,
+        };
+        let Some(admitted) = admitted else {
+            return reject_now(&mut stream, "53300", "sorry, too many clients already");
+        };
+        let Some(admitted) = admitted else { return };
+        if let Some(_reservation) = reservation.or_else(|| self.reserve(slot)) {
+            return connections.serve(stream, peer, admitted).await;
+        }
+        let error = SqlError::new(SqlState("53300"), self.surplus());
+        slot.until_evicted(connections.refuse(&mut stream, peer, &error)).await;
+    }
+
+    fn reserve(&self, slot: &Slot) -> Option<Reservation> {
+        let permit = Arc::clone(&self.permits).try_acquire_owned().ok()?;
+        Some(Reservation { _permit: permit, _busy: slot.activity().busy() })
     }
 }
 
@@ -105,16 +149,15 @@ impl SqlHandler for SqlGate {
         peer: RemoteAddress,
         slot: Slot,
     ) -> BoxFuture<'static, ()> {
-        let Ok(permit) = Arc::clone(&self.permits).try_acquire_owned() else {
+        // On a secure node, clients that have not logged in must not use up the sessions.
+        let is_secure = self.process.credentials.is_some();
+        let reservation = if is_secure { None } else { self.reserve(&slot) };
+        if !is_secure && reservation.is_none() {
             return Box::pin(async move { self.refuse_surplus(stream, peer, slot).await });
-        };
+        }
         let (tasks, main) = (self.process.tasks.tracker.clone(), self.process.tasks.main.clone());
-        let session = self.admit(stream, peer, permit);
+        let session = self.admit(stream, peer, slot, reservation);
         // Statements must not run on the I/O runtime.
-        Box::pin(async move {
-            let _busy = slot.activity().busy();
-            drop(tasks.spawn_on(session, &main).await);
-            drop(slot);
-        })
+        Box::pin(async move { drop(tasks.spawn_on(session, &main).await) })
     }
 }

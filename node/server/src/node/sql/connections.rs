@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::NodeId;
-use crdb_pgwire::{Config, PgServer, Retirement};
+use crdb_pgwire::{Config, PendingSession, PgServer, Retirement};
 use crdb_settings::{CONNECTION_MAX_AGE, PROXY_TRUSTED_CIDRS, Settings};
-use crdb_sql::SqlNode;
+use crdb_sql::{SqlError, SqlNode};
 use parking_lot::Mutex;
 use tracing::debug;
 
+use super::authenticator::{Authenticator, LoginError};
 use crate::clock::elapsed;
 use crate::net::accept::RemoteAddress;
 use crate::net::stream::NetStream;
@@ -51,12 +52,20 @@ impl Proxies {
     }
 }
 
+/// A client that may have a session.
+pub(crate) struct Admitted {
+    pending: PendingSession,
+    authenticated: bool,
+}
+
 /// The open SQL connections of a member.
 pub(crate) struct SqlConnections {
     /// The wire protocol server. A drained one cannot be reopened, so it is replaced.
     server: Mutex<Arc<PgServer>>,
     refusing: AtomicBool,
     aged_out: AtomicU64,
+    /// Cloned by each session without authentication, so that its reference count counts them.
+    insecure: Arc<()>,
     proxies: Proxies,
     sql: Arc<SqlNode>,
     node: NodeId,
@@ -78,6 +87,7 @@ impl SqlConnections {
             server: Mutex::new(PgServer::new(Arc::clone(&sql), node.get(), rand::random(), config)),
             refusing: AtomicBool::new(false),
             aged_out: AtomicU64::new(0),
+            insecure: Arc::default(),
             proxies: Proxies::default(),
             sql,
             node,
@@ -150,12 +160,46 @@ impl SqlConnections {
         self.aged_out.load(Ordering::Relaxed)
     }
 
-    /// Serves one connection until it ends.
-    pub(crate) async fn serve(&self, stream: NetStream, peer: RemoteAddress) {
+    /// Reads a client's startup packets, and logs it in if there is an `authenticator`. Returns
+    /// `None` if the connection has ended without a session.
+    pub(crate) async fn log_in(
+        &self,
+        stream: &mut NetStream,
+        peer: RemoteAddress,
+        authenticator: Option<&Authenticator>,
+    ) -> Option<Admitted> {
         let (server, client) = (self.current(), peer.client.to_string());
+        let mut pending = server.read_startup(stream, &client).await?;
+        let Some(authenticator) = authenticator else {
+            return Some(Admitted { pending, authenticated: false });
+        };
+        match authenticator.log_in_sql(stream, &mut pending, peer.client).await {
+            Ok(authenticated) => return Some(Admitted { pending, authenticated }),
+            Err(LoginError::Disconnected) => {}
+            Err(LoginError::Refused(error)) => server.refuse(stream, &client, &error).await,
+        }
+        None
+    }
+
+    /// Refuses a client that has logged in.
+    pub(crate) async fn refuse(&self, stream: &mut NetStream, peer: RemoteAddress, why: &SqlError) {
+        self.current().refuse(stream, &peer.client.to_string(), why).await;
+    }
+
+    /// Returns the number of open sessions that were not authenticated.
+    pub(crate) fn insecure_sessions(&self) -> u64 {
+        u64::try_from(Arc::strong_count(&self.insecure) - 1).unwrap_or(u64::MAX)
+    }
+
+    /// Serves the session of one connection until it ends.
+    pub(crate) async fn serve(&self, stream: NetStream, peer: RemoteAddress, admitted: Admitted) {
+        let (server, client) = (self.current(), peer.client.to_string());
+        let Admitted { pending, authenticated } = admitted;
+        let _counted = (!authenticated).then(|| Arc::clone(&self.insecure));
         let retirement = Retirement::default();
         let retired = peer.proxy.map(|proxy| self.proxies.join(proxy)).unwrap_or_default();
-        let mut session = pin!(server.serve_retirable(stream, &client, &retirement));
+        let session = server.serve_session(stream, pending, authenticated, &client, &retirement);
+        let mut session = pin!(session);
         tokio::select! {
             biased;
             () = &mut session => return,

@@ -1,4 +1,5 @@
 //! The member's glue around the SQL layer: client connections, and calls to other nodes.
 
+pub(super) mod authenticator;
 pub(super) mod connections;
 pub(super) mod peers;

@@ -27,7 +27,7 @@ use crate::limits::Limits;
 use crate::node::cluster::catalog_adoption::CatalogAdoption;
 use crate::node::store::engine::DiskStore;
 use crate::peer::hello::hello;
-use crate::peer::{AddressBook as _, Identity, call_once};
+use crate::peer::{AddressBook as _, Identity, PeerDialer, call_once};
 
 /// The [`SqlPeers`] of a member, implemented with the peer service.
 pub(crate) struct NodeSqlPeers {
@@ -37,6 +37,7 @@ pub(crate) struct NodeSqlPeers {
     pub(crate) catalog_adoption: Arc<CatalogAdoption>,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
+    pub(crate) dialer: PeerDialer,
     /// The limit on the connections that these calls open.
     pub(crate) calls: Semaphore,
 }
@@ -56,7 +57,7 @@ impl NodeSqlPeers {
         let hello = hello(&self.own, node, &peer.store_uuid);
         let response = async {
             let _permit = self.calls.acquire().await;
-            call_once(&peer.address, &self.limits, |client| call(client, hello)).await
+            call_once(&peer.address, &self.dialer, |client| call(client, hello)).await
         };
         let timeout = self.limits.sql_peer_timeout;
         match tokio::time::timeout(timeout, response).await {

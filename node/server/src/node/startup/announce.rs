@@ -13,12 +13,11 @@ use tokio::task::JoinSet;
 use tracing::debug;
 
 use crate::address::Address;
-use crate::limits::Limits;
 use crate::node::cluster::gossip::Gossip;
 use crate::node::error::NodeError;
 use crate::node::forming::Forming;
 use crate::node::lifecycle::Lifecycle;
-use crate::peer::call_once;
+use crate::peer::{PeerDialer, call_once};
 use crate::status_detail::{
     CALLER_IS_ADDRESSEE, OTHER_CLUSTER, OTHER_STORE, OTHER_VERSION, REMOVED, detail,
 };
@@ -37,7 +36,7 @@ pub(super) struct Announcer {
     pub(super) forming: Arc<Forming>,
     pub(super) dir: Arc<StoreDir>,
     pub(super) lifecycle: Lifecycle,
-    pub(super) limits: Limits,
+    pub(super) dialer: PeerDialer,
 }
 
 impl Announcer {
@@ -65,13 +64,13 @@ impl Announcer {
                 descriptor: Some(self.descriptor.clone()),
                 cluster_id: self.cluster_id.clone(),
             };
-            let limits = self.limits;
+            let dialer = self.dialer.clone();
             calls.spawn(async move {
                 let address = entry.to_string();
                 let call =
                     call_once(
                         &address,
-                        &limits,
+                        &dialer,
                         |mut client| async move { client.join(request).await },
                     );
                 let response = call.await;

@@ -26,6 +26,7 @@ use crate::node::member::Member;
 use crate::node::planted;
 use crate::node::process::Process;
 use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::sql::authenticator::Authenticator;
 use crate::node::sql::connections::SqlConnections;
 use crate::node::sql::peers::NodeSqlPeers;
 use crate::node::store::disk_health::DiskHealth;
@@ -129,6 +130,7 @@ pub(super) fn member(
         view: Arc::clone(&process.view),
         clock: process.clock.clone(),
         limits,
+        dialer: process.dialer.clone(),
     });
     let drainer = Arc::new(Drainer {
         node_id,
@@ -142,6 +144,7 @@ pub(super) fn member(
     });
     let member = Member {
         process: Arc::clone(process),
+        authenticator: authenticator(process, &identity, &sql),
         identity,
         store,
         inbox,
@@ -167,7 +170,7 @@ fn peer_links(process: &Process, own: &Identity, inbox: &Arc<Inbox>) -> Arc<Peer
     let (inbox, tasks) = (Arc::clone(inbox), &process.tasks);
     Arc::new(PeerLinks::new(
         own.clone(),
-        *process.limits(),
+        process.dialer.clone(),
         Arc::new(book),
         Arc::new(move |store| inbox.push(Input::Unreachable(store))),
         tasks.io.clone(),
@@ -244,6 +247,7 @@ fn sql_layer(
         catalog_adoption: Arc::clone(&process.catalog_adoption),
         clock: process.clock.clone(),
         limits: *process.limits(),
+        dialer: process.dialer.clone(),
         calls: Semaphore::new(process.files.sql_peer_calls),
     }));
     let connections = SqlConnections::new(
@@ -254,6 +258,18 @@ fn sql_layer(
         process.limits().retirement_interval,
     );
     (sql, Arc::new(connections))
+}
+
+/// Builds the authenticator of a secure node.
+fn authenticator(process: &Process, own: &Identity, sql: &Arc<SqlNode>) -> Option<Authenticator> {
+    Some(Authenticator::new(
+        process.credentials.as_ref()?,
+        own.cluster_id.clone(),
+        Arc::clone(sql),
+        Arc::clone(&process.settings),
+        Arc::clone(&process.audit),
+        process.metrics.logins_failed.clone(),
+    ))
 }
 
 /// The SQL layer's timer, implemented with tokio.

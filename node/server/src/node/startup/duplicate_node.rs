@@ -60,7 +60,7 @@ pub(super) async fn check(
 
 /// Returns the cluster status from the node at `address`, or `None` if the call fails.
 async fn status(process: &Process, address: &str) -> Option<ClusterStatusResponse> {
-    let call = admin_call(address, process.limits(), |mut client| async move {
+    let call = admin_call(address, &process.dialer, |mut client| async move {
         client.cluster_status(ClusterStatusRequest {}).await
     });
     call.await.ok()

@@ -89,12 +89,12 @@ impl FormationDriver<'_> {
             self.next_join.remove(&peer);
             let descriptor = Some(self.process.descriptor(NodeId(0)));
             let request = JoinRequest { descriptor, cluster_id: String::new() };
-            let limits = *self.process.limits();
+            let dialer = self.process.dialer.clone();
             self.calls.spawn(async move {
                 let address = peer.to_string();
                 // Try the resolved addresses in turn: each successful call would allocate a node
                 // id.
-                let call = call_any(&address, &limits, |mut client| {
+                let call = call_any(&address, &dialer, |mut client| {
                     let request = request.clone();
                     async move { client.join(request).await }
                 });
@@ -110,11 +110,11 @@ impl FormationDriver<'_> {
         for action in actions {
             match action {
                 Action::RequestVote { peer, request } => {
-                    let limits = *self.process.limits();
+                    let dialer = self.process.dialer.clone();
                     self.calls.spawn(async move {
                         let attempt = request.attempt.clone();
                         let address = peer.to_string();
-                        let call = call_each(&address, &limits, VOTE_TIMEOUT, |mut client| {
+                        let call = call_each(&address, &dialer, VOTE_TIMEOUT, |mut client| {
                             let request = request.clone();
                             async move { client.promise(request).await }
                         });

@@ -19,6 +19,7 @@ use crate::node::drain::DrainOrderLoop;
 use crate::node::error::NodeError;
 use crate::node::jobs::adoption::{JobAdoption, refresh_statistics};
 use crate::node::jobs::catalog::CatalogJob;
+use crate::node::jobs::event_log::EventLog;
 use crate::node::jobs::residency::ResidencyJob;
 use crate::node::member::Member;
 use crate::node::queues::compaction::CompactionQueue;
@@ -103,6 +104,14 @@ pub(super) fn spawn_member_loops(member: &Member) {
     let drains =
         DrainOrderLoop { drainer: Arc::clone(&member.drainer), state: Arc::clone(&process.drain) };
     process.tasks.spawn_critical("drain orders", drains.run());
+    let events = EventLog {
+        audit: Arc::clone(&process.audit),
+        node: member.node_id(),
+        sender: Arc::clone(&member.sender),
+        clock: process.clock.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("event log", events.run());
 }
 
 fn spawn_cluster_loops(member: &Member) {
@@ -121,7 +130,7 @@ fn spawn_cluster_loops(member: &Member) {
         forming: Arc::clone(&process.forming),
         dir: Arc::clone(&process.dir),
         lifecycle: process.lifecycle.clone(),
-        limits: *process.limits(),
+        dialer: process.dialer.clone(),
     };
     process.tasks.spawn_critical("announcer", announcer.run());
     let heartbeater = Heartbeater {

@@ -120,12 +120,14 @@ impl Startup {
     }
 }
 
-/// Waits for the first liveness record and the catalog, which SQL needs.
+/// Waits for the first liveness record, the catalog and the settings, which SQL needs.
 async fn wait_until_usable(member: &Member) {
     let mut ticks = tokio::time::interval(USABLE_POLL_INTERVAL);
     loop {
         ticks.tick().await;
-        if member.sql.catalog().version() > 0 && member.liveness.is_live(&member.process.clock) {
+        // The settings include the rules for logins, whose default may allow more.
+        let has_catalog = member.sql.catalog().version() > 0 && member.process.settings.is_loaded();
+        if has_catalog && member.liveness.is_live(&member.process.clock) {
             return;
         }
     }

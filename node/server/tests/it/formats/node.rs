@@ -104,6 +104,7 @@ fn config(store: &Path) -> NodeConfig {
         mode: StartMode::SingleNode,
         locality: vec![("region".to_owned(), "eu".to_owned())],
         locality_inferred: false,
+        security: None,
         cache_bytes: 8 << 20,
         sql_memory_bytes: 256 << 20,
         open_files: 1_024,

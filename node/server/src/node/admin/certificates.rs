@@ -1,0 +1,34 @@
+//! The admin call that describes a node's certificates.
+
+use crdb_proto::admin::{Certificate, CertificatesResponse};
+use crdb_tls::CertificateInfo;
+
+use crate::clock::unix_seconds;
+use crate::security::Credentials;
+
+/// Serves `Certificates`.
+pub(super) fn describe(
+    credentials: Option<&Credentials>,
+    insecure_sql_sessions: u64,
+) -> CertificatesResponse {
+    let loaded = credentials.map(Credentials::current);
+    let authorities = loaded.iter().flat_map(|loaded| loaded.authorities());
+    CertificatesResponse {
+        node: loaded.as_ref().map(|loaded| certificate(loaded.certificate())),
+        authorities: authorities.map(certificate).collect(),
+        load_error: credentials.and_then(Credentials::load_error).unwrap_or_default(),
+        accepts_insecure_peers: credentials.is_none_or(|own| own.config.accept_insecure_peers),
+        accepts_insecure_sql: credentials.is_none_or(|own| own.config.accept_insecure_sql),
+        insecure_sql_sessions,
+    }
+}
+
+fn certificate(info: &CertificateInfo) -> Certificate {
+    Certificate {
+        fingerprint: info.fingerprint.clone(),
+        common_name: info.common_name.clone(),
+        hosts: info.hosts.clone(),
+        not_before_seconds: unix_seconds(info.not_before),
+        not_after_seconds: unix_seconds(info.not_after),
+    }
+}

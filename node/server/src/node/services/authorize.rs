@@ -1,0 +1,143 @@
+//! The authorization of every gRPC call, before its body is read.
+//!
+//! A node may make all calls. A user may make only the admin calls in [`ADMIN_CALLS`], so a new
+//! call is closed to users until it is listed.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use crdb_sql::SystemPrivilege::{
+    self, ControlJob, ModifyClusterSetting, ModifyZoneConfig, RepairCluster, ViewClusterMetadata,
+    ViewClusterSetting, ViewJob,
+};
+use futures::future::{Either, Ready, ready};
+use tonic::Status;
+use tower::Service;
+
+use crate::net::caller::{Caller, Principal};
+use crate::net::evictable::CallOrigin;
+use crate::node::audit::{Audit, AuditKind};
+use crate::node::member::MemberSlot;
+
+const ADMIN_SERVICE: &str = "/crdb.admin.v1.Admin/";
+/// The privileges that allow reading the state of the cluster.
+const VIEW: &[SystemPrivilege] = &[ViewClusterMetadata, RepairCluster];
+const VIEW_ZONES: &[SystemPrivilege] = &[ViewClusterMetadata, ModifyZoneConfig];
+/// No privilege suffices.
+const ADMIN_ONLY: &[SystemPrivilege] = &[];
+
+/// Each admin call, with the privileges of which a user who is not an admin needs one.
+const ADMIN_CALLS: &[(&str, &[SystemPrivilege])] = &[
+    ("Init", ADMIN_ONLY),
+    ("ClusterStatus", VIEW),
+    ("DecommissionPreflight", VIEW),
+    ("Decommission", &[RepairCluster]),
+    ("DecommissionProgress", VIEW),
+    ("Drain", &[RepairCluster]),
+    ("Undrain", &[RepairCluster]),
+    // The bounds of ranges contain the values of rows.
+    ("Ranges", ADMIN_ONLY),
+    ("Enqueue", &[RepairCluster]),
+    ("Settings", &[ViewClusterSetting, ModifyClusterSetting]),
+    ("SetSetting", &[ModifyClusterSetting]),
+    ("ZoneConfigs", VIEW_ZONES),
+    ("SetZoneConfig", &[ModifyZoneConfig]),
+    ("DeleteZoneConfig", &[ModifyZoneConfig]),
+    ("Conformance", VIEW_ZONES),
+    ("Jobs", &[ViewJob, ControlJob]),
+    ("PauseJob", &[ControlJob]),
+    ("ResumeJob", &[ControlJob]),
+    ("CancelJob", &[ControlJob]),
+    ("Certificates", VIEW),
+    ("ApplyUser", ADMIN_ONLY),
+    ("DropUser", ADMIN_ONLY),
+    ("ApplyDatabase", ADMIN_ONLY),
+];
+
+/// The check of a caller's rights.
+pub(super) struct CallGate {
+    pub(super) audit: Arc<Audit>,
+    pub(super) slot: Arc<MemberSlot>,
+}
+
+impl CallGate {
+    fn check(&self, caller: &Caller, path: &str) -> Result<(), Status> {
+        let Err(status) = self.decide(&caller.principal, path) else { return Ok(()) };
+        self.audit.record(
+            AuditKind::AdminCallDenied,
+            caller.principal.name(),
+            caller.address,
+            path,
+        );
+        Err(status)
+    }
+
+    fn decide(&self, principal: &Principal, path: &str) -> Result<(), Status> {
+        let user = match principal {
+            Principal::Plaintext | Principal::Node => return Ok(()),
+            Principal::Anonymous => return Err(Status::unauthenticated("no client certificate")),
+            Principal::User(user) => user,
+        };
+        let name = path.strip_prefix(ADMIN_SERVICE);
+        let Some((call, privileges)) = ADMIN_CALLS.iter().find(|row| Some(row.0) == name) else {
+            return Err(match name {
+                Some(_) => Status::unimplemented("this node does not have that admin call"),
+                None => Status::permission_denied("this call requires a node certificate"),
+            });
+        };
+        // Root needs no catalog, so it can initialize a cluster and inspect one without a quorum.
+        if user == "root" {
+            return Ok(());
+        }
+        let member = self.slot.member().filter(|member| member.sql.catalog().version() > 0);
+        let member = member.ok_or_else(|| {
+            Status::unavailable("this node is starting, and accepts only root until it serves")
+        })?;
+        // A node that is cut off may not have heard of a REVOKE.
+        if !member.liveness.is_live(&member.process.clock) {
+            return Err(Status::unavailable("this node is not live, and accepts only root"));
+        }
+        let login = member.sql.login(user).filter(|login| login.can_login);
+        let has = |privilege: &SystemPrivilege| member.sql.has_system_privilege(user, *privilege);
+        if login.is_some_and(|login| login.is_admin || privileges.iter().any(has)) {
+            return Ok(());
+        }
+        let needed = match privileges.first() {
+            Some(privilege) => format!("the system privilege {}", privilege.name()),
+            None => "the role admin".to_owned(),
+        };
+        Err(Status::permission_denied(format!("user {user:?} needs {needed} to call {call}")))
+    }
+}
+
+/// Middleware that passes on only the calls that its gate allows.
+#[derive(Clone)]
+pub(super) struct Authorize<S> {
+    pub(super) inner: S,
+    pub(super) gate: Arc<CallGate>,
+}
+
+impl<S, B, R> Service<http::Request<B>> for Authorize<S>
+where
+    S: Service<http::Request<B>, Response = http::Response<R>>,
+    R: Default,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = Either<S::Future, Ready<Result<S::Response, S::Error>>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        let checked = match request.extensions().get::<CallOrigin>() {
+            Some(origin) => self.gate.check(&origin.caller, request.uri().path()),
+            None => Err(Status::internal("the call has no connection")),
+        };
+        match checked {
+            Ok(()) => Either::Left(self.inner.call(request)),
+            Err(status) => Either::Right(ready(Ok(status.into_http()))),
+        }
+    }
+}

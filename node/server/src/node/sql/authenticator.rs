@@ -1,0 +1,266 @@
+//! The logins of a secure node's SQL and HTTP clients.
+//!
+//! A login reads only the node's cached catalog and settings, so it needs no other node.
+//!
+//! Invariants:
+//! 1. An unknown user, one without a password and one with an expired password go through the same
+//!    exchange as a wrong password, and get the same error.
+//! 2. A password is checked only if the throttle allows it, and the outcome is recorded before the
+//!    next check. Parallel connections therefore get no more guesses.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_auth::{Account, Attempt, Decision, FailureRate, Policy, ScramError, Throttle, Verifier};
+use crdb_pgwire::{ExchangeError, PendingSession};
+use crdb_settings::Settings;
+use crdb_sql::{SqlError, SqlNode, SqlState, SystemPrivilege};
+use parking_lot::Mutex;
+use prometheus_client::metrics::counter::Counter;
+
+use crate::clock::{elapsed, system_time};
+use crate::http::{BasicCredentials, HttpRefusal};
+use crate::net::caller::{Caller, Principal};
+use crate::net::stream::NetStream;
+use crate::node::audit::{Audit, AuditKind};
+use crate::security::Credentials;
+
+/// The database of a client that names none, and the one that rules match for HTTP logins.
+const DEFAULT_DATABASE: &str = "defaultdb";
+
+/// The error for a SQL client that gets no session.
+pub(crate) enum LoginError {
+    /// The client has left.
+    Disconnected,
+    /// The client is to be sent this error.
+    Refused(SqlError),
+}
+
+/// The reason for a failed login.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error(transparent)]
+    Refused(crdb_auth::Refusal),
+    /// The text is the true reason, which only the audit trail shows.
+    #[error("{0}")]
+    Password(&'static str),
+    #[error("too many failed logins")]
+    Throttled(Duration),
+    #[error(transparent)]
+    Exchange(ScramError),
+    #[error("the password exchange timed out")]
+    TimedOut,
+}
+
+/// The state and the policy of a secure node's logins.
+pub(crate) struct Authenticator {
+    policy: Policy,
+    timeout: Duration,
+    /// The secret behind the salts of unknown users. Only users who have logged in can read it.
+    cluster_id: String,
+    sql: Arc<SqlNode>,
+    settings: Arc<Settings>,
+    audit: Arc<Audit>,
+    failures: Counter,
+    throttle: Mutex<Throttle>,
+    /// Held while an HTTP password is hashed, which takes milliseconds of this node's CPU.
+    hashing: tokio::sync::Mutex<()>,
+}
+
+impl Authenticator {
+    pub(crate) fn new(
+        credentials: &Credentials,
+        cluster_id: String,
+        sql: Arc<SqlNode>,
+        settings: Arc<Settings>,
+        audit: Arc<Audit>,
+        failures: Counter,
+    ) -> Self {
+        let (config, limits) = (&credentials.config, &credentials.limits);
+        let rate = |burst, interval| FailureRate { burst, interval };
+        let throttle = Throttle::new(
+            rate(limits.login_failures_per_user, limits.login_user_interval),
+            rate(limits.login_failures_per_address, limits.login_address_interval),
+            limits.login_throttle_slots,
+            rand::random(),
+        );
+        let policy = Policy {
+            accept_insecure: config.accept_insecure_sql,
+            accept_without_tls: config.accept_sql_without_tls,
+        };
+        Self {
+            policy,
+            timeout: limits.login_timeout,
+            cluster_id,
+            sql,
+            settings,
+            audit,
+            failures,
+            throttle: Mutex::new(throttle),
+            hashing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Logs a SQL client in, and returns whether it was authenticated.
+    pub(crate) async fn log_in_sql(
+        &self,
+        stream: &mut NetStream,
+        pending: &mut PendingSession,
+        address: SocketAddr,
+    ) -> Result<bool, LoginError> {
+        let (user, tls) = (pending.user().to_owned(), stream.tls().cloned());
+        let database = Some(pending.database()).filter(|name| !name.is_empty());
+        let database = database.unwrap_or(DEFAULT_DATABASE);
+        let attempt = Attempt { user: &user, database, address: address.ip(), tls: tls.is_some() };
+        let tls = tls.unwrap_or_default();
+        let decision = self.decide(self.policy, &attempt, tls.client_name.as_deref());
+        let outcome = match decision {
+            Decision::Refuse(refusal) => Err(Failure::Refused(refusal)),
+            Decision::Password => {
+                let (verifier, mismatch) = self.verifier(&user);
+                let request = pending.request_password(stream, verifier, tls.end_point.as_deref());
+                match tokio::time::timeout(self.timeout, request).await {
+                    Ok(Ok(proof)) => self.throttled(address, &user, || {
+                        pending.check_password(proof).map_err(|error| match error {
+                            ScramError::WrongPassword => Failure::Password(mismatch),
+                            other => Failure::Exchange(other),
+                        })
+                    }),
+                    Ok(Err(ExchangeError::Io(_))) => return Err(LoginError::Disconnected),
+                    Ok(Err(ExchangeError::Scram(error))) => Err(Failure::Exchange(error)),
+                    Err(_) => Err(Failure::TimedOut),
+                }
+            }
+            Decision::Certificate | Decision::Trusted | Decision::Insecure => Ok(()),
+        };
+        self.record("SQL", &user, address, decision, &outcome);
+        outcome.map_err(|failure| LoginError::Refused(sql_error(&failure, &user)))?;
+        Ok(decision != Decision::Insecure)
+    }
+
+    /// Logs an HTTP client in, by its certificate or by basic authentication.
+    pub(crate) async fn log_in_http(
+        &self,
+        caller: &Caller,
+        basic: Option<BasicCredentials>,
+    ) -> Result<(), HttpRefusal> {
+        let certificate = match &caller.principal {
+            Principal::Node => return Ok(()),
+            Principal::User(name) => Some(name.as_str()),
+            Principal::Anonymous | Principal::Plaintext => None,
+        };
+        let user = basic.as_ref().map(|basic| basic.user.as_str()).or(certificate);
+        let user = user.ok_or(HttpRefusal::Unauthenticated)?.to_owned();
+        let (address, tls) = (caller.address.ip(), caller.principal != Principal::Plaintext);
+        let attempt = Attempt { user: &user, database: DEFAULT_DATABASE, address, tls };
+        let decision = self.decide(Policy::default(), &attempt, certificate);
+        let outcome = match (decision, basic) {
+            (Decision::Refuse(refusal), _) => Err(Failure::Refused(refusal)),
+            (Decision::Certificate | Decision::Trusted, _) => Ok(()),
+            (Decision::Password, Some(basic)) => self.check_basic(caller.address, basic).await,
+            (Decision::Password | Decision::Insecure, _) => Err(Failure::Password("no password")),
+        };
+        self.record("HTTP", &user, caller.address, decision, &outcome);
+        match outcome {
+            Ok(())
+                if self.sql.has_system_privilege(&user, SystemPrivilege::ViewClusterMetadata) =>
+            {
+                Ok(())
+            }
+            Ok(()) => Err(HttpRefusal::Forbidden),
+            Err(Failure::Throttled(wait)) => Err(HttpRefusal::Throttled(wait)),
+            Err(_) => Err(HttpRefusal::Unauthenticated),
+        }
+    }
+
+    async fn check_basic(&self, from: SocketAddr, basic: BasicCredentials) -> Result<(), Failure> {
+        let BasicCredentials { user, password } = basic;
+        let _turn = self.hashing.lock().await;
+        // Checked before the hash too, so that a throttled client costs no CPU.
+        let wait = self.throttle.lock().wait(from.ip(), &user, elapsed());
+        wait.map_or(Ok(()), |wait| Err(Failure::Throttled(wait)))?;
+        let (verifier, mismatch) = self.verifier(&user);
+        let matches = tokio::task::spawn_blocking(move || verifier.matches(&password)).await;
+        let matches = matches.unwrap_or(false);
+        self.throttled(from, &user, || matches.then_some(()).ok_or(Failure::Password(mismatch)))
+    }
+
+    fn decide(&self, policy: Policy, attempt: &Attempt<'_>, certificate: Option<&str>) -> Decision {
+        let account = self.sql.login(attempt.user).map(|login| Account {
+            can_login: login.can_login,
+            has_password: login.verifier.is_some(),
+        });
+        policy.decide(&self.settings.authentication_rules(), attempt, certificate, account)
+    }
+
+    /// Returns the verifier to check a password against, and the true reason for a mismatch.
+    fn verifier(&self, user: &str) -> (Verifier, &'static str) {
+        let decoy = Verifier::decoy(&self.cluster_id, user);
+        let Some(login) = self.sql.login(user) else { return (decoy, "unknown user") };
+        if !login.can_login {
+            return (decoy, "the role may not log in");
+        }
+        if login.valid_until.is_some_and(|end| end < system_time()) {
+            return (decoy, "the password has expired");
+        }
+        login.verifier.map_or((decoy, "the user has no password"), |own| (own, "wrong password"))
+    }
+
+    /// Runs a password check if the throttle allows it, and counts its failure.
+    fn throttled(
+        &self,
+        address: SocketAddr,
+        user: &str,
+        check: impl FnOnce() -> Result<(), Failure>,
+    ) -> Result<(), Failure> {
+        let (mut throttle, now) = (self.throttle.lock(), elapsed());
+        if let Some(wait) = throttle.wait(address.ip(), user, now) {
+            return Err(Failure::Throttled(wait));
+        }
+        let outcome = check();
+        throttle.record(address.ip(), user, outcome.is_ok(), now);
+        outcome
+    }
+
+    fn record(
+        &self,
+        protocol: &str,
+        user: &str,
+        address: SocketAddr,
+        decision: Decision,
+        outcome: &Result<(), Failure>,
+    ) {
+        let (kind, detail) = match (outcome, decision) {
+            (Err(failure), _) => {
+                self.failures.inc();
+                (AuditKind::LoginFailed, format!("{protocol}: {failure}"))
+            }
+            (Ok(()), Decision::Certificate) => {
+                (AuditKind::Login, format!("{protocol}: certificate"))
+            }
+            (Ok(()), Decision::Password) => (AuditKind::Login, format!("{protocol}: password")),
+            (Ok(()), Decision::Trusted) => (AuditKind::Login, format!("{protocol}: trust")),
+            (Ok(()), _) => (AuditKind::Login, format!("{protocol}: insecure")),
+        };
+        self.audit.record(kind, user, address, &detail);
+    }
+}
+
+fn sql_error(failure: &Failure, user: &str) -> SqlError {
+    let (code, message) = match failure {
+        Failure::Password(_) => {
+            ("28P01", format!("password authentication failed for user \"{user}\""))
+        }
+        Failure::Throttled(wait) => {
+            let seconds = wait.as_secs() + 1;
+            ("28000", format!("{failure} for user \"{user}\"; try again in {seconds} s"))
+        }
+        Failure::Refused(_) | Failure::Exchange(ScramError::ChannelBinding) => {
+            ("28000", format!("login of user \"{user}\" refused: {failure}"))
+        }
+        Failure::Exchange(_) => ("08P01", failure.to_string()),
+        Failure::TimedOut => ("08006", failure.to_string()),
+    };
+    SqlError::new(SqlState(code), message)
+}

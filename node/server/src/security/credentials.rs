@@ -1,0 +1,154 @@
+//! The node's certificates, which are reloaded when their files change.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crdb_tls::{CertsDir, Error, HandshakeError, KeyPair, Server, format_time};
+use parking_lot::{Mutex, RwLock};
+use tokio::signal::unix::Signal;
+use tracing::{debug, info, warn};
+
+use super::config::SecurityConfig;
+use crate::clock::{elapsed, system_time};
+use crate::limits::Limits;
+
+/// The minimum interval between warnings about failed handshakes, which are retried continually.
+const WARNING_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The options and the current certificates of a secure node.
+#[derive(Debug)]
+pub(crate) struct Credentials {
+    pub(crate) config: SecurityConfig,
+    pub(crate) limits: Limits,
+    /// The advertised host, for which peers verify the certificate.
+    host: String,
+    loaded: RwLock<Loaded>,
+    generation: AtomicU64,
+    load_error: Mutex<Option<String>>,
+    next_warning: Mutex<Duration>,
+}
+
+#[derive(Debug)]
+struct Loaded {
+    files: Files,
+    server: Arc<Server>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Files {
+    ca: String,
+    node: KeyPair,
+}
+
+impl Files {
+    fn read(dir: &CertsDir) -> Result<Self, Error> {
+        Ok(Self { ca: dir.read_ca()?, node: dir.read_node()? })
+    }
+
+    fn check(self, dir: &CertsDir, host: &str) -> Result<Loaded, Error> {
+        let server = Server::new(&self.ca, &self.node).map_err(|it| it.in_file(dir.path()))?;
+        server.check(host, system_time()).map_err(|it| it.in_file(&dir.node_paths().0))?;
+        Ok(Loaded { files: self, server: Arc::new(server) })
+    }
+}
+
+impl Credentials {
+    /// Loads the certificates, which must be valid for the advertised `host`.
+    pub(crate) fn load(config: SecurityConfig, host: &str, limits: Limits) -> Result<Self, Error> {
+        let dir = CertsDir::new(&config.certs_dir);
+        let loaded = Files::read(&dir)?.check(&dir, host)?;
+        log_loaded(&loaded.server);
+        Ok(Self {
+            config,
+            limits,
+            host: host.to_owned(),
+            loaded: RwLock::new(loaded),
+            generation: AtomicU64::new(0),
+            load_error: Mutex::new(None),
+            next_warning: Mutex::default(),
+        })
+    }
+
+    /// The certificates for a new connection.
+    pub(crate) fn current(&self) -> Arc<Server> {
+        Arc::clone(&self.loaded.read().server)
+    }
+
+    /// A number that rises with each reload.
+    pub(crate) fn generation(&self) -> u64 {
+        self.generation.load(Ordering::Acquire)
+    }
+
+    /// The reason why the files as they are now are not in use.
+    pub(crate) fn load_error(&self) -> Option<String> {
+        self.load_error.lock().clone()
+    }
+
+    /// Whether the node's certificate has expired, so that no client can verify it.
+    pub(crate) fn has_expired(&self) -> bool {
+        self.current().certificate().not_after < system_time()
+    }
+
+    /// Polls the files, and reads them at once on SIGHUP. File notifications would miss the swap of
+    /// a symbolic link by which a Secret volume changes.
+    pub(crate) async fn watch(self: Arc<Self>, mut hangups: Signal) {
+        loop {
+            drop(tokio::time::timeout(self.limits.certificate_poll, hangups.recv()).await);
+            let credentials = Arc::clone(&self);
+            drop(tokio::task::spawn_blocking(move || credentials.reload()).await);
+        }
+    }
+
+    /// Loads the files if they have changed and are valid.
+    pub(crate) fn reload(&self) {
+        let error = self.try_reload().err().map(|error| error.to_string());
+        let mut reported = self.load_error.lock();
+        if let Some(error) = error.as_ref().filter(|_| *reported != error) {
+            warn!(%error, "the certificate files are unusable; the loaded certificates stay in use");
+        }
+        *reported = error;
+    }
+
+    fn try_reload(&self) -> Result<(), Error> {
+        let dir = CertsDir::new(&self.config.certs_dir);
+        // Unchanged files are checked too, so that their expiry is reported.
+        let loaded = Files::read(&dir)?.check(&dir, &self.host)?;
+        if self.loaded.read().files != loaded.files {
+            log_loaded(&loaded.server);
+            *self.loaded.write() = loaded;
+            self.generation.fetch_add(1, Ordering::AcqRel);
+        }
+        Ok(())
+    }
+
+    /// Logs a failed handshake with a client or a peer.
+    pub(crate) fn log_failed_handshake(&self, peer: SocketAddr, error: &HandshakeError) {
+        if error.is_not_tls() || !self.may_warn() {
+            debug!(%peer, %error, "TLS handshake failed");
+        } else {
+            warn!(%peer, %error, "TLS handshake failed");
+        }
+    }
+
+    /// Whether a warning about a refused connection is due.
+    pub(crate) fn may_warn(&self) -> bool {
+        let (mut next, now) = (self.next_warning.lock(), elapsed());
+        let is_due = now >= *next;
+        if is_due {
+            *next = now + WARNING_INTERVAL;
+        }
+        is_due
+    }
+}
+
+fn log_loaded(server: &Server) {
+    let certificate = server.certificate();
+    info!(
+        fingerprint = certificate.fingerprint,
+        expires = format_time(certificate.not_after),
+        authorities = server.authorities().len(),
+        "certificates loaded"
+    );
+}

@@ -1,0 +1,244 @@
+//! The privileges of admin calls and the HTTP logins of a secure node.
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::{Duration, UNIX_EPOCH};
+
+use base64::Engine as _;
+use crdb_proto::admin::SetSettingRequest;
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_server::{Dialer, HttpRoutes, Node, NodeConfig, SecurityConfig, StartMode, StoreDir};
+use crdb_testkit::Timeout;
+use crdb_tls::{Authority, Client, Protocol, Subject, Validity, Verification};
+use tempfile::TempDir;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+use tokio_postgres::{NoTls, SimpleQueryMessage};
+use tokio_util::task::TaskTracker;
+use tonic::Code;
+use tonic::transport::Channel;
+
+use crate::nodes::{config, with_timeout};
+
+const HOST: &str = "127.0.0.1";
+const ADMIN_PROTO: &str = include_str!("../../../proto/proto/crdb/admin/v1/admin.proto");
+const PEER_PROTO: &str = include_str!("../../../proto/proto/crdb/peer/v1/peer.proto");
+
+/// Each system privilege with the admin calls that it allows. `admin` lists those that none allows.
+const ALLOWED: &[(&str, &str)] = &[
+    (
+        "viewclustermetadata",
+        "ClusterStatus DecommissionPreflight DecommissionProgress Certificates ZoneConfigs \
+         Conformance",
+    ),
+    (
+        "repaircluster",
+        "ClusterStatus DecommissionPreflight DecommissionProgress Certificates Decommission Drain \
+         Undrain Enqueue",
+    ),
+    ("viewclustersetting", "Settings"),
+    ("modifyclustersetting", "Settings SetSetting"),
+    ("modifyzoneconfig", "ZoneConfigs Conformance SetZoneConfig DeleteZoneConfig"),
+    ("viewjob", "Jobs"),
+    ("controljob", "Jobs PauseJob ResumeJob CancelJob"),
+    ("admin", "Init Ranges ApplyUser DropUser ApplyDatabase"),
+];
+
+struct SecureNode {
+    node: Node,
+    ca: Authority,
+    sql: tokio_postgres::Client,
+    _dir: TempDir,
+}
+
+fn validity() -> Validity {
+    Validity { not_before: UNIX_EPOCH, not_after: UNIX_EPOCH + Duration::from_secs(1 << 33) }
+}
+
+impl SecureNode {
+    /// Starts a node whose metrics need a login. Its SQL port needs none, to set up the users.
+    async fn start() -> Self {
+        let (dir, ca) =
+            (tempfile::tempdir().unwrap(), Authority::generate("CA", validity()).unwrap());
+        let own = ca.issue(&Subject::Node { hosts: vec![HOST.to_owned()] }, validity()).unwrap();
+        let files = [
+            ("ca.crt", ca.certificate_pem()),
+            ("node.crt", &own.certificate_pem),
+            ("node.key", &own.key_pem),
+        ];
+        for (name, text) in files {
+            fs::write(dir.path().join(name), text).unwrap();
+            fs::set_permissions(dir.path().join(name), fs::Permissions::from_mode(0o600)).unwrap();
+        }
+        let security = Some(SecurityConfig {
+            accept_insecure_sql: true,
+            http_public: HttpRoutes { health: true, metrics: false },
+            ..SecurityConfig::new(dir.path().to_owned())
+        });
+        let store = dir.path().join("store");
+        let config = NodeConfig { security, ..config(&store, StartMode::SingleNode) };
+        let node = Node::start(config, StoreDir::open(&store).unwrap()).unwrap();
+        with_timeout(node.serving()).await.unwrap();
+        let (sql, connection) = tokio_postgres::connect(&node.sql_url(), NoTls).await.unwrap();
+        TaskTracker::new().spawn(connection);
+        Self { node, ca, sql, _dir: dir }
+    }
+
+    fn client(&self, user: Option<&str>, protocol: Protocol) -> Client {
+        let subject = |user: &str| match user {
+            "node" => Subject::Node { hosts: vec![HOST.to_owned()] },
+            _ => Subject::Client { user: user.to_owned() },
+        };
+        let identity = user.map(|user| self.ca.issue(&subject(user), validity()).unwrap());
+        Client::new(Verification::Full(self.ca.certificate_pem()), identity.as_ref(), protocol)
+            .unwrap()
+    }
+
+    async fn channel(&self, user: &str) -> Channel {
+        let dialer = Dialer::for_client(Timeout::Short.duration(), Timeout::Short.duration());
+        let dialer = dialer.with_tls(self.client(Some(user), Protocol::Grpc));
+        dialer.channel(&self.node.rpc_address().to_string()).await.unwrap()
+    }
+
+    async fn https(&self, certificate: Option<&str>, path: &str, login: &str) -> String {
+        let socket = TcpStream::connect(self.node.http_address().to_string()).await.unwrap();
+        let stream = self.client(certificate, Protocol::Http).connect(HOST, socket).await.unwrap();
+        status_of(stream, path, login).await
+    }
+
+    /// Waits until the event log has an event whose `info` contains all of `parts`.
+    async fn wait_for_event(&self, parts: &[&str]) {
+        let is_match = |message: &SimpleQueryMessage| match message {
+            SimpleQueryMessage::Row(row) => parts.iter().all(|it| row.get(0).unwrap().contains(it)),
+            _ => false,
+        };
+        let query = "SELECT info FROM system.eventlog";
+        let check = async || {
+            let rows = self.sql.simple_query(query).await.unwrap();
+            rows.iter().any(is_match).then_some(()).ok_or("there is none")
+        };
+        Timeout::Short.poll(format!("an event has {parts:?}")).until_async(check).await.unwrap();
+    }
+}
+
+/// Sends a GET request, and returns the status code of the response.
+async fn status_of(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+    login: &str,
+) -> String {
+    let encoded = base64::engine::general_purpose::STANDARD.encode(login);
+    let request =
+        format!("GET {path} HTTP/1.1\r\nHost: x\r\nAuthorization: Basic {encoded}\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut start = [0; 12];
+    with_timeout(stream.read_exact(&mut start)).await.unwrap();
+    String::from_utf8_lossy(&start[9..]).into_owned()
+}
+
+fn calls_of(proto: &str) -> Vec<&str> {
+    let calls =
+        proto.lines().filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
+    calls.collect()
+}
+
+/// Whether a call passes authorization. It has no message, so it then fails without any effect.
+async fn is_allowed(channel: &Channel, path: &str) -> bool {
+    use tower::ServiceExt as _;
+    let request = http::Request::post(path).header("content-type", "application/grpc");
+    let response = channel.clone().oneshot(request.body(tonic::body::Body::empty()).unwrap());
+    let status = tonic::Status::from_header_map(response.await.unwrap().headers());
+    match status.map(|status| status.code()) {
+        Some(Code::PermissionDenied) => false,
+        Some(code @ (Code::Unimplemented | Code::Unavailable)) => panic!("{path}: {code}"),
+        _ => true,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_admin_call_needs_its_privilege_and_each_peer_call_a_node() {
+    let secure = SecureNode::start().await;
+    let calls = calls_of(ADMIN_PROTO);
+    let lists = |row: &(&str, &str), call: &str| row.1.split(' ').any(|listed| listed == call);
+    for call in &calls {
+        assert!(ALLOWED.iter().any(|row| lists(row, call)), "{call} has no row in ALLOWED");
+    }
+    let mut users = vec![("root".to_owned(), calls.clone()), ("node".to_owned(), calls.clone())];
+    for row @ (privilege, _) in ALLOWED {
+        let (user, is_admin) = (format!("has_{privilege}"), *privilege == "admin");
+        let kind = if is_admin { "" } else { "SYSTEM" };
+        secure.sql.batch_execute(&format!("CREATE USER {user}")).await.unwrap();
+        secure.sql.batch_execute(&format!("GRANT {kind} {privilege} TO {user}")).await.unwrap();
+        users.push((user, calls.iter().copied().filter(|it| is_admin || lists(row, it)).collect()));
+    }
+    for statement in ["CREATE USER nothing", "CREATE ROLE locked", "GRANT admin TO locked"] {
+        secure.sql.batch_execute(statement).await.unwrap();
+    }
+    users.extend(["nothing", "locked", "unknown"].map(|user| (user.to_owned(), Vec::new())));
+    let mut cells = 0;
+    for (user, allowed) in &users {
+        let channel = secure.channel(user).await;
+        let admin = calls.iter().map(|call| ("admin.v1.Admin", *call, allowed.contains(call)));
+        let peer = calls_of(PEER_PROTO).into_iter().map(|it| ("peer.v1.Peer", it, user == "node"));
+        for (service, call, expected) in admin.chain(peer) {
+            let path = format!("/crdb.{service}/{call}");
+            assert_eq!(is_allowed(&channel, &path).await, expected, "{user} calls {call}");
+            cells += 1;
+        }
+    }
+    println!("{cells} cells");
+
+    let mut client = AdminClient::new(secure.channel("has_modifyclustersetting").await);
+    let set = |name: &str, value: &str| SetSettingRequest {
+        name: name.into(),
+        value: Some(value.into()),
+    };
+    let rules = set("server.host_based_authentication.configuration", "host all all all trust");
+    assert_eq!(client.set_setting(rules).await.unwrap_err().code(), Code::PermissionDenied);
+    client.set_setting(set("server.time_until_store_dead", "7m")).await.unwrap();
+    secure.wait_for_event(&["\"admin_call\"", "has_modifyclustersetting", "7m", HOST]).await;
+    secure.wait_for_event(&["admin_call_denied", "has_viewclustermetadata", "Decommission"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn http_routes_need_tls_and_a_login_unless_a_flag_opens_them() {
+    let secure = SecureNode::start().await;
+    for statement in [
+        "CREATE USER viewer PASSWORD 'se:cret'",
+        "CREATE USER other PASSWORD 'secret'",
+        "CREATE USER expired PASSWORD 'secret' VALID UNTIL '2001-01-01'",
+        "GRANT SYSTEM VIEWCLUSTERMETADATA TO viewer, expired",
+    ] {
+        secure.sql.batch_execute(statement).await.unwrap();
+    }
+    for (path, expected) in [("/health", "200"), ("/metrics", "403"), ("/other", "403")] {
+        let socket = TcpStream::connect(secure.node.http_address().to_string()).await.unwrap();
+        assert_eq!(status_of(socket, path, "viewer:se:cret").await, expected, "{path}");
+    }
+    for (certificate, path, login, expected) in [
+        (None, "/health", "", "200"),
+        (None, "/metrics", "", "401"),
+        (None, "/other", "", "401"),
+        (None, "/other", "viewer:se:cret", "404"),
+        (None, "/_status/vars", "viewer:se:cret", "200"),
+        (None, "/metrics", "viewer:wrong", "401"),
+        (None, "/metrics", "unknown:secret", "401"),
+        (None, "/metrics", "expired:secret", "401"),
+        (None, "/metrics", "root:", "401"),
+        (None, "/metrics", "other:secret", "403"),
+        (Some("viewer"), "/metrics", "", "200"),
+        (Some("other"), "/metrics", "", "403"),
+        (Some("other"), "/metrics", "viewer:", "401"),
+        (Some("node"), "/metrics", "", "200"),
+    ] {
+        let status = secure.https(certificate, path, login).await;
+        assert_eq!(status, expected, "{certificate:?} {path} {login}");
+    }
+    let guess = async || match secure.https(None, "/metrics", "other:x").await {
+        status if status == "429" => Ok(()),
+        status => Err(status),
+    };
+    Timeout::Short.poll("guesses are throttled").until_async(guess).await.unwrap();
+    assert_eq!(secure.https(None, "/metrics", "viewer:se:cret").await, "200");
+    secure.wait_for_event(&["client_authentication_failed", "the password has expired"]).await;
+}
