@@ -94,7 +94,7 @@ async fn protocols_are_detected_however_the_bytes_are_split() {
     let mut fixture = fixture(accept_limits()).await;
     let mut slow = fixture.connect_and_send(b"PRI * HT").await;
     // The delay is the input under test: the listener first sees half a preface.
-    tokio::time::sleep(PREFACE_RECHECK * 3).await;
+    tokio::time::sleep(PEEK_RECHECK * 3).await;
     slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
     let mut taken = with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
     // The handler reads the stream from its first byte.
