@@ -58,6 +58,7 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::Insert(_)
         | Statement::Update(_)
         | Statement::Delete(_)
+        | Statement::Access(_)
         | Statement::DropTable(_)
         | Statement::CreateIndex(_)
         | Statement::DropIndex(_)
