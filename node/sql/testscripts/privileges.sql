@@ -50,6 +50,17 @@ SHOW GRANTS
 
 SELECT relname, pg_get_userbyid(relowner) AS owner, relacl FROM pg_class WHERE relkind IN ('r', 'S')
 
+-- The query of psql's \dp.
+SELECT n.nspname, c.relname, pg_catalog.array_to_string(c.relacl, E'\n') AS acl,
+  pg_catalog.array_to_string(ARRAY(
+    SELECT attname || E':\n  ' || pg_catalog.array_to_string(attacl, E'\n  ')
+    FROM pg_catalog.pg_attribute a
+    WHERE attrelid = c.oid AND NOT attisdropped AND attacl IS NOT NULL
+  ), E'\n') AS columns
+FROM pg_catalog.pg_class c LEFT JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace
+WHERE c.relkind IN ('r','v','m','S','f','p') AND n.nspname !~ '^pg_' AND pg_catalog.pg_table_is_visible(c.oid)
+ORDER BY 1, 2
+
 -- An identity column needs no privilege on its sequence, and another default does.
 
 \connect bob shop

@@ -124,6 +124,14 @@ ROLLBACK
 
 SHOW is_superuser
 
+BEGIN
+
+SET LOCAL ROLE alice
+
+CREATE DATABASE mine
+
+ROLLBACK
+
 SET ROLE alice
 
 CREATE DATABASE mine

@@ -329,6 +329,10 @@ impl Rights {
             Some((table, _, values)) if !self.may_read(table) => {
                 key.get(..key.len() - values.len()).unwrap_or_default()
             }
+            // The key of a meta entry contains the end key of a range.
+            None if !self.is_admin && key.first() == Some(&layout::META_PREFIX) => {
+                key.get(..1).unwrap_or_default()
+            }
             _ => key,
         }
     }

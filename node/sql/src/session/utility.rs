@@ -250,6 +250,7 @@ impl Session {
         if open.modes.read_only {
             return Err(read_only_error(what));
         }
+        let has_local_role = open.locals.iter().any(|(name, _)| name == "role");
         if !open.explicit {
             drop(self.commit(cancel).await?);
             return Ok(None);
@@ -269,6 +270,11 @@ impl Session {
             return Err(SqlError::unsupported(format!("{what} inside a transaction")).with_hint(
                 "Run it outside of BEGIN and COMMIT, or SET autocommit_before_ddl = on to have \
                  the transaction committed before it.",
+            ));
+        }
+        if has_local_role {
+            return Err(SqlError::unsupported(format!("{what} after SET LOCAL ROLE")).with_hint(
+                "The transaction would be committed first, which ends the role. Use SET ROLE.",
             ));
         }
         match self.commit(cancel).await {
