@@ -8,6 +8,7 @@ use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 
 use crate::complete::SqlHelper;
+use crate::password::may_contain_password;
 use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
@@ -103,7 +104,7 @@ fn add_to_history(
     entry: &str,
 ) {
     let entry = entry.trim();
-    if entry.is_empty() {
+    if entry.is_empty() || may_contain_password(entry) {
         return;
     }
     // A history that cannot be written must not disturb the session.

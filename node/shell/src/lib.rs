@@ -4,7 +4,8 @@
 //! plugin can link it without them.
 //!
 //! ```text
-//! flags, environment, URL -> Target            (target)
+//! flags, environment, URL -> Target            (target, security)
+//! Target                  -> connection        (connect; transport, authentication, password)
 //! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell; interactive, complete)
 //! lines                   -> statements        (split)  or commands (meta, help)
 //! statement               -> Session -> wire   (session, wire)
@@ -20,7 +21,9 @@
 //! 2. Results go to standard output, everything else to standard error.
 //! 3. When not interactive, the shell exits with a failure at the first error.
 
+mod authentication;
 mod complete;
+mod connect;
 mod copy;
 mod help;
 mod input;
@@ -29,9 +32,11 @@ mod interrupt;
 mod interval;
 mod meta;
 pub mod names;
+mod password;
 mod query;
 pub mod render;
 mod run;
+mod security;
 mod session;
 mod settings;
 mod shell;
@@ -39,13 +44,15 @@ mod split;
 mod target;
 #[cfg(test)]
 mod tests;
+mod transport;
 mod wire;
 
 pub use interrupt::Interrupt;
 pub use query::{Client, QueryError, QueryResult};
 pub use run::{ShellArgs, ShellExit, run};
+pub use security::{ChannelBinding, Password, Pem, Security, SecurityError, SslMode};
 pub use session::Streams;
 pub use target::{
     ConnectionArgs, DEFAULT_CONNECT_TIMEOUT, DEFAULT_PORT, Environment, Target, TargetError,
-    parse_address, process_environment,
+    certs_dir, parse_address, process_environment,
 };

@@ -6,7 +6,6 @@ use std::io::{self, Write as _};
 use crate::interrupt::Interrupt;
 use crate::render::Cell;
 use crate::run::connect_retrying;
-use crate::session::connect_failure;
 use crate::target::Target;
 use crate::wire::{Connection, Event, NO_COPY_DATA};
 
@@ -46,10 +45,10 @@ impl Client {
     /// The server is unreachable or refuses the login.
     pub async fn connect(target: &Target) -> Result<Self, QueryError> {
         let mut err: Box<dyn io::Write + Send> = Box::new(io::stderr());
-        match connect_retrying(target, &Interrupt::Signal, &mut err).await {
+        match connect_retrying(&mut target.clone(), &Interrupt::Signal, &mut err).await {
             Ok(Ok(connection)) => Ok(Self(connection)),
             Ok(Err(error)) => {
-                let text = connect_failure(&error);
+                let text = error.report();
                 let (message, hint) = match text.split_once("\nHINT: ") {
                     Some((message, hint)) => (message, Some(hint.to_owned())),
                     None => (text.as_str(), None),

@@ -4,17 +4,18 @@ use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::connect::{ConnectError, connect};
 use crate::input::Script;
 use crate::interactive::interact;
 use crate::interrupt::Interrupt;
 use crate::interval::parse_interval;
 use crate::meta;
 use crate::render::Format;
-use crate::session::{EarlyExit, Session, Streams, connect_failure, now};
+use crate::session::{EarlyExit, Session, Streams, now};
 use crate::settings::Settings;
 use crate::shell::{Flow, Shell};
 use crate::target::{Target, process_environment};
-use crate::wire::{ConnectError, Connection};
+use crate::wire::Connection;
 
 /// The time for which a connection is retried while the node does not serve SQL yet.
 const NOT_READY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -90,7 +91,7 @@ pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
 /// Runs the shell on the given streams.
 pub(crate) async fn run_with(
     args: &ShellArgs,
-    target: Target,
+    mut target: Target,
     mut settings: Settings,
     mut streams: Streams,
     interrupt: Interrupt,
@@ -100,10 +101,10 @@ pub(crate) async fn run_with(
         writeln!(streams.err, "ERROR: {error}")?;
         return Ok(ShellExit::Failure);
     }
-    let connection = match connect_retrying(&target, &interrupt, &mut streams.err).await? {
+    let connection = match connect_retrying(&mut target, &interrupt, &mut streams.err).await? {
         Ok(connection) => connection,
         Err(error) => {
-            writeln!(streams.err, "{}", connect_failure(&error))?;
+            writeln!(streams.err, "{}", error.report())?;
             return Ok(ShellExit::Failure);
         }
     };
@@ -153,20 +154,21 @@ fn apply(args: &ShellArgs, settings: &mut Settings) -> Result<(), String> {
 
 /// Connects, retrying while the node runs but does not serve SQL yet, as before initialization.
 pub(crate) async fn connect_retrying(
-    target: &Target,
+    target: &mut Target,
     interrupt: &Interrupt,
     err: &mut Box<dyn Write + Send>,
 ) -> Result<Result<Connection, ConnectError>, EarlyExit> {
     let start = now();
     let mut has_reported = false;
     loop {
-        let error = match Connection::open(target).await {
+        let error = match connect(target).await {
             Ok((connection, notices)) => {
                 for notice in notices {
                     writeln!(err, "{notice}")?;
                 }
                 return Ok(Ok(connection));
             }
+            Err(error) if error.is_interrupted() => return Err(EarlyExit::Interrupted),
             Err(error) => error,
         };
         if !error.is_not_ready() || now().saturating_duration_since(start) > NOT_READY_TIMEOUT {

@@ -13,12 +13,13 @@ use std::io::{self, Write};
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
+use crate::connect::connect;
 use crate::copy::CopyIo;
 use crate::interrupt::Interrupt;
 use crate::render::{self, Cell, ResultText};
 use crate::settings::Settings;
 use crate::target::Target;
-use crate::wire::{ConnectError, Connection, Event, NO_COPY_DATA, ServerMessage};
+use crate::wire::{Connection, Event, NO_COPY_DATA};
 
 /// The timeout for delivering a cancel request.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -273,7 +274,7 @@ impl Session {
         self.print_message(
             "attempting to cancel the statement; press Ctrl-C again to stop waiting",
         )?;
-        match tokio::time::timeout(CANCEL_TIMEOUT, key.cancel()).await {
+        match tokio::time::timeout(CANCEL_TIMEOUT, Box::pin(key.cancel())).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => {
                 self.print_message(&format!("warning: cannot deliver the cancel request: {error}"))
@@ -303,8 +304,8 @@ impl Session {
     }
 
     /// Replaces the connection, or keeps the old one if the new one fails.
-    pub(crate) async fn connect(&mut self, target: Target) -> Result<Outcome, EarlyExit> {
-        match Connection::open(&target).await {
+    pub(crate) async fn connect(&mut self, mut target: Target) -> Result<Outcome, EarlyExit> {
+        match connect(&mut target).await {
             Ok((connection, notices)) => {
                 let old = std::mem::replace(&mut self.connection, connection);
                 if !old.is_broken() {
@@ -319,7 +320,7 @@ impl Session {
                 Ok(Outcome::Ok)
             }
             Err(error) => {
-                self.print_message(&connect_failure(&error))?;
+                self.print_message(&error.report())?;
                 Ok(Outcome::Failed)
             }
         }
@@ -377,26 +378,6 @@ async fn next_data(copy: &mut CopyIo<'_, '_>) -> Result<Option<Vec<u8>>, String>
     match copy {
         CopyIo::From(source) => source.next().await,
         _ => Err(NO_COPY_DATA.to_owned()),
-    }
-}
-
-/// Formats a connection error with a hint.
-pub(crate) fn connect_failure(error: &ConnectError) -> String {
-    match error {
-        ConnectError::Refused(message) => {
-            let severity = if message.severity.is_empty() { "FATAL" } else { &message.severity };
-            ServerMessage { severity: severity.to_owned(), ..(**message).clone() }.to_string()
-        }
-        ConnectError::Unreachable { .. } => format!(
-            "ERROR: {error}\nHINT: is a node running there? Check --host and --port, or --url."
-        ),
-        ConnectError::Timeout { .. } => format!(
-            "ERROR: {error}\nHINT: the node may be frozen, overloaded or cut off from its cluster; try another one."
-        ),
-        ConnectError::Authentication { .. } => format!("ERROR: {error}"),
-        ConnectError::Protocol { .. } => format!(
-            "ERROR: {error}\nHINT: check that --host and --port (or --url) name the SQL address of a node."
-        ),
     }
 }
 

@@ -13,7 +13,7 @@ use crate::meta::{self, MetaCommand};
 use crate::render::{self, Column};
 use crate::session::{EarlyExit, Outcome, Session};
 use crate::split::Splitter;
-use crate::target::{ConnectionArgs, Target, parse_address};
+use crate::target::{Target, parse_address};
 
 /// The maximum nesting depth of included files.
 const INCLUDE_DEPTH_MAX: usize = 16;
@@ -360,27 +360,31 @@ async fn run_blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(action).await.unwrap_or_else(|error| Err(error.into()))
 }
 
-/// Builds the connection target from the arguments of `\c`.
+/// Builds the connection target from the arguments of `\c`. The TLS settings carry over, and the
+/// password does if the user and the server stay the same.
 fn new_target(current: &Target, database: &str, arguments: &[String]) -> Result<Target, String> {
-    if let [url] = arguments
-        && url.contains("://")
-    {
-        let args = ConnectionArgs {
-            url: Some(url.clone()),
-            user: Some(current.user.clone()),
-            database: Some(database.to_owned()),
-            insecure: true,
-            ..ConnectionArgs::default()
-        };
-        return args.resolve(&|_| None).map_err(|error| error.to_string());
+    let mut target = Target { database: database.to_owned(), ..current.clone() };
+    target.security.password = None;
+    match arguments {
+        [url] if url.contains("://") => target.apply_url(url).map_err(|error| error.to_string())?,
+        _ => apply_arguments(&mut target, arguments)?,
     }
+    if target.address() != current.address() {
+        target.security.server_name = None;
+    } else if target.user == current.user && target.security.password.is_none() {
+        target.security.password.clone_from(&current.security.password);
+    }
+    Ok(target)
+}
+
+/// Overrides a target with the database, user, host and port of `\c`.
+fn apply_arguments(target: &mut Target, arguments: &[String]) -> Result<(), String> {
     if arguments.len() > 4 {
         return Err("\\c takes at most a database, a user, a host and a port".to_owned());
     }
     let argument = |index: usize| {
         arguments.get(index).map(String::as_str).filter(|word| !word.is_empty() && *word != "-")
     };
-    let mut target = Target { database: database.to_owned(), ..current.clone() };
     if let Some(database) = argument(0) {
         database.clone_into(&mut target.database);
     }
@@ -394,15 +398,15 @@ fn new_target(current: &Target, database: &str, arguments: &[String]) -> Result<
     if let Some(port) = argument(3) {
         target.port = port.parse().map_err(|_| format!("{port:?} is not a port number"))?;
     }
-    Ok(target)
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::security::{Password, Security, SslMode};
 
-    #[test]
-    fn a_new_target_keeps_what_is_not_named() {
+    fn change(words: &str) -> Result<Target, String> {
         let current = Target {
             host: "localhost".to_owned(),
             port: 26257,
@@ -411,12 +415,36 @@ mod tests {
             application_name: "x".to_owned(),
             options: None,
             connect_timeout: crate::DEFAULT_CONNECT_TIMEOUT,
+            security: Security {
+                ssl_mode: SslMode::VerifyFull,
+                password: Some(Password(b"old".to_vec())),
+                ..Security::default()
+            },
         };
-        let ask = |words: &str| {
-            let words: Vec<String> = words.split(' ').map(ToOwned::to_owned).collect();
-            new_target(&current, "shop", &words)
-                .map(|t| format!("{}@{}/{}", t.user, t.address(), t.database))
-        };
+        let words: Vec<String> = words.split(' ').map(ToOwned::to_owned).collect();
+        new_target(&current, "shop", &words)
+    }
+
+    #[test]
+    fn a_password_is_not_offered_to_another_server_or_for_another_user() {
+        for (words, password) in [
+            ("bank", Some("old")),
+            ("postgresql://localhost/bank", Some("old")),
+            ("postgresql://root:new@localhost", Some("new")),
+            ("- ann", None),
+            ("- - other", None),
+            ("postgresql://localhost:1", None),
+        ] {
+            let security = change(words).unwrap().security;
+            assert_eq!(security.password.map(|it| it.0), password.map(Vec::from), "{words}");
+            assert_eq!(security.ssl_mode, SslMode::VerifyFull, "{words}");
+        }
+    }
+
+    #[test]
+    fn a_new_target_keeps_what_is_not_named() {
+        let ask =
+            |words| change(words).map(|t| format!("{}@{}/{}", t.user, t.address(), t.database));
         assert_eq!(ask("bank").unwrap(), "root@localhost:26257/bank");
         assert_eq!(ask("- ann").unwrap(), "ann@localhost:26257/shop");
         assert_eq!(ask("- - db 5").unwrap(), "root@db:5/shop");
@@ -424,6 +452,6 @@ mod tests {
         assert_eq!(ask("postgresql://h:1").unwrap(), "root@h:1/shop");
         assert!(ask("a b c x").unwrap_err().contains("not a port number"));
         assert!(ask("a b c 1 2").unwrap_err().contains("at most"));
-        assert!(ask("postgresql://h?sslmode=require").is_err());
+        assert!(ask("postgresql://h?sslmode=maybe").is_err());
     }
 }

@@ -238,6 +238,7 @@ fn target(port: u16) -> Target {
         application_name: "test".to_owned(),
         options: None,
         connect_timeout: crate::DEFAULT_CONNECT_TIMEOUT,
+        security: crate::Security::default(),
     }
 }
 
@@ -486,7 +487,7 @@ async fn refusals_say_why() {
     let text = run(execute(&["create"]), "", vec![message(b'R', &[0, 0, 0, 3])]).await;
     expect![[r#"
         --
-        ERROR: the server at 127.0.0.1:PORT asks for a password; this version logs in only to clusters started with --insecure
+        ERROR: the server at 127.0.0.1:PORT asks for a password in clear text on a connection without TLS
         -- Failure
         -- saw []
     "#]].assert_eq(&text);

@@ -4,8 +4,7 @@
 //! message types of `postgres-protocol`, because a shell shows what drivers hide: command tags,
 //! column types, notices and the transaction state.
 //!
-//! It is not a driver: it runs one statement at a time, and has no prepared statements and no TLS
-//! yet.
+//! It is not a driver: it runs one statement at a time, and has no prepared statements.
 //!
 //! Invariants:
 //! 1. [`Connection::next`] is cancel-safe: dropping it loses no byte.
@@ -14,23 +13,17 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
-use std::time::Duration;
 
-use bytes::{Buf as _, BytesMut};
+use bytes::BytesMut;
 use postgres_protocol::message::backend::{self, DataRowBody, ErrorFields, Message};
 use postgres_protocol::message::frontend;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::io::AsyncWriteExt as _;
 
 use crate::render::{Cell, Column};
-use crate::target::Target;
+use crate::transport::{self, CancelKey, Stream};
 
 /// The longest message accepted from a server. A longer one indicates a corrupt stream.
 const MESSAGE_BYTES_MAX: i32 = 1 << 30;
-
-/// The SQLSTATE of a server that runs but does not serve SQL yet.
-const CANNOT_CONNECT_NOW: &str = "57P03";
 
 /// The reason for failing a COPY for which the caller has no rows.
 pub(crate) const NO_COPY_DATA: &str = "the shell has no data for this statement";
@@ -53,7 +46,7 @@ pub(crate) struct ServerMessage {
 }
 
 impl ServerMessage {
-    fn read(mut fields: ErrorFields<'_>) -> io::Result<Self> {
+    pub(crate) fn read(mut fields: ErrorFields<'_>) -> io::Result<Self> {
         use fallible_iterator::FallibleIterator as _;
         let mut result = Self::default();
         while let Some(field) = fields.next()? {
@@ -93,52 +86,6 @@ impl std::fmt::Display for ServerMessage {
     }
 }
 
-/// The error for a failed connection attempt.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum ConnectError {
-    /// The TCP connection failed.
-    #[error("cannot connect to {address}: {}", describe_io_error(error))]
-    Unreachable { address: String, error: io::Error },
-    /// The login did not finish within the connect timeout.
-    #[error("cannot connect to {address}: no answer within {timeout:?}")]
-    Timeout { address: String, timeout: Duration },
-    /// The server refused the login.
-    #[error("{0}")]
-    Refused(Box<ServerMessage>),
-    /// The server requires credentials.
-    #[error(
-        "the server at {address} asks for {method}; this version logs in only to clusters started with --insecure"
-    )]
-    Authentication {
-        address: String,
-        /// The authentication method that the server requested.
-        method: &'static str,
-    },
-    /// The server does not speak the PostgreSQL protocol.
-    #[error("the server at {address} does not speak the PostgreSQL protocol: {error}")]
-    Protocol { address: String, error: io::Error },
-}
-
-impl ConnectError {
-    /// Whether the server reported that it does not serve SQL yet, as before initialization.
-    #[must_use]
-    pub(crate) fn is_not_ready(&self) -> bool {
-        matches!(self, Self::Refused(message) if message.code == CANNOT_CONNECT_NOW)
-    }
-}
-
-/// Formats an I/O error without the OS error number.
-fn describe_io_error(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
-        io::ErrorKind::TimedOut => "timed out".to_owned(),
-        io::ErrorKind::UnexpectedEof | io::ErrorKind::ConnectionReset => {
-            "the server closed the connection".to_owned()
-        }
-        _ => error.to_string(),
-    }
-}
-
 /// State of the session's transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) enum TransactionState {
@@ -174,39 +121,15 @@ pub(crate) enum Event {
     Ready,
 }
 
-/// The key for cancelling the statement that runs on a connection.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct CancelKey {
-    address: SocketAddr,
-    process_id: i32,
-    secret_key: i32,
-}
-
-impl CancelKey {
-    /// Sends a cancel request. Its effect, if any, shows as an error on the original connection.
-    ///
-    /// # Errors
-    ///
-    /// The request cannot be delivered.
-    pub(crate) async fn cancel(self) -> io::Result<()> {
-        let mut stream = TcpStream::connect(self.address).await?;
-        let mut request = BytesMut::new();
-        frontend::cancel_request(self.process_id, self.secret_key, &mut request);
-        stream.write_all(&request).await?;
-        // The server closes the stream once it has processed the request.
-        let mut rest = [0; 16];
-        while stream.read(&mut rest).await? > 0 {}
-        Ok(())
-    }
-}
-
 /// A session with a server.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    stream: TcpStream,
+    stream: Stream,
     received: BytesMut,
     /// The unsent messages, of which the first may be partly sent.
     outgoing: BytesMut,
+    /// Whether TLS may still buffer bytes that were taken from `outgoing`.
+    needs_flush: bool,
     /// Whether a `COPY ... FROM STDIN` is accepting data.
     copying: bool,
     parameters: BTreeMap<String, String>,
@@ -216,100 +139,26 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Connects and logs in. Also returns the notices received during the login.
-    ///
-    /// # Errors
-    ///
-    /// The connection fails or times out, or the server refuses the login.
-    pub(crate) async fn open(target: &Target) -> Result<(Self, Vec<ServerMessage>), ConnectError> {
-        let timeout = target.connect_timeout;
-        let opened = tokio::time::timeout(timeout, Self::connect(target)).await;
-        opened.unwrap_or_else(|_| Err(ConnectError::Timeout { address: target.address(), timeout }))
-    }
-
-    async fn connect(target: &Target) -> Result<(Self, Vec<ServerMessage>), ConnectError> {
-        let address = target.address();
-        let unreachable = |error| ConnectError::Unreachable { address: address.clone(), error };
-        let stream =
-            TcpStream::connect((target.host.as_str(), target.port)).await.map_err(unreachable)?;
-        stream.set_nodelay(true).map_err(unreachable)?;
-        let peer = stream.peer_addr().map_err(unreachable)?;
-        let mut connection = Self {
+    /// Wraps a stream on which the login has not begun.
+    pub(crate) fn new(stream: Stream) -> Self {
+        Self {
             stream,
             received: BytesMut::with_capacity(16 * 1024),
             outgoing: BytesMut::new(),
+            needs_flush: false,
             copying: false,
             parameters: BTreeMap::new(),
             cancel_key: None,
             transaction: TransactionState::Idle,
             broken: false,
-        };
-        let notices = connection.log_in(target, peer).await?;
-        Ok((connection, notices))
+        }
     }
 
-    async fn log_in(
-        &mut self,
-        target: &Target,
-        peer: SocketAddr,
-    ) -> Result<Vec<ServerMessage>, ConnectError> {
-        // Invalid data means that another service listens there. Other errors may be transient.
-        let protocol = |error: io::Error| match error.kind() {
-            io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => {
-                ConnectError::Protocol { address: target.address(), error }
-            }
-            _ => ConnectError::Unreachable { address: target.address(), error },
-        };
-        let mut parameters = vec![
-            ("user", target.user.as_str()),
-            ("database", target.database.as_str()),
-            ("application_name", target.application_name.as_str()),
-            ("client_encoding", "UTF8"),
-        ];
-        if let Some(options) = &target.options {
-            parameters.push(("options", options));
-        }
-        let mut startup = BytesMut::new();
-        frontend::startup_message(parameters, &mut startup).map_err(protocol)?;
-        self.stream.write_all(&startup).await.map_err(protocol)?;
-
-        let mut notices = Vec::new();
-        loop {
-            let authentication =
-                |method| Err(ConnectError::Authentication { address: target.address(), method });
-            match self.receive().await.map_err(protocol)? {
-                Message::AuthenticationOk => {}
-                Message::AuthenticationCleartextPassword
-                | Message::AuthenticationMd5Password(_)
-                | Message::AuthenticationSasl(_) => return authentication("a password"),
-                Message::AuthenticationGss
-                | Message::AuthenticationKerberosV5
-                | Message::AuthenticationSspi
-                | Message::AuthenticationScmCredential => {
-                    return authentication("an unsupported authentication method");
-                }
-                Message::BackendKeyData(body) => {
-                    self.cancel_key = Some(CancelKey {
-                        address: peer,
-                        process_id: body.process_id(),
-                        secret_key: body.secret_key(),
-                    });
-                }
-                Message::ParameterStatus(body) => self.set_parameter(&body).map_err(protocol)?,
-                Message::NoticeResponse(body) => {
-                    notices.push(ServerMessage::read(body.fields()).map_err(protocol)?);
-                }
-                Message::ErrorResponse(body) => {
-                    let message = ServerMessage::read(body.fields()).map_err(protocol)?;
-                    return Err(ConnectError::Refused(Box::new(message)));
-                }
-                Message::ReadyForQuery(body) => {
-                    self.transaction = transaction_state(body.status());
-                    return Ok(notices);
-                }
-                _ => return Err(protocol(unexpected("login"))),
-            }
-        }
+    /// Sends encoded messages.
+    pub(crate) async fn send_bytes(&mut self, bytes: &[u8]) -> io::Result<()> {
+        let sent = transport::send(&mut self.stream, bytes).await;
+        self.broken |= sent.is_err();
+        sent
     }
 
     /// Sends a statement. [`Self::next`] returns its responses, ending with [`Event::Ready`].
@@ -322,10 +171,9 @@ impl Connection {
         let mut message = BytesMut::new();
         frontend::query(statement, &mut message)?;
         // A failed COPY may have left a message partly sent.
-        let mut messages = self.outgoing.split().chain(message);
-        let sent = self.stream.write_all_buf(&mut messages).await;
-        self.broken |= sent.is_err();
-        sent
+        let mut messages = self.outgoing.split();
+        messages.unsplit(message);
+        self.send_bytes(&messages).await
     }
 
     /// Queues data of a COPY; [`Self::next`] sends it and then returns [`Event::CopyIn`] again.
@@ -351,15 +199,22 @@ impl Connection {
     /// Sends the queued messages. Returns true when all are sent, or false as soon as the server
     /// sends something.
     async fn flush(&mut self) -> io::Result<bool> {
-        let (mut reader, mut writer) = self.stream.split();
+        let (mut reader, mut writer) = tokio::io::split(&mut self.stream);
         while self.received.is_empty() {
-            if self.outgoing.is_empty() {
+            if self.outgoing.is_empty() && !self.needs_flush {
                 return Ok(true);
             }
+            let write = async {
+                if self.outgoing.is_empty() {
+                    writer.flush().await.map(|()| false)
+                } else {
+                    writer.write_buf(&mut self.outgoing).await.map(|_| true)
+                }
+            };
             tokio::select! {
                 biased;
-                read = reader.read_buf(&mut self.received) => if read? == 0 { break },
-                written = writer.write_buf(&mut self.outgoing) => { written?; },
+                read = transport::receive(&mut reader, &mut self.received) => read?,
+                needs_flush = write => self.needs_flush = needs_flush?,
             }
         }
         Ok(false)
@@ -379,7 +234,8 @@ impl Connection {
 
     async fn next_event(&mut self) -> io::Result<Event> {
         loop {
-            if !self.outgoing.is_empty() && self.flush().await? && self.copying {
+            let has_unsent = !self.outgoing.is_empty() || self.needs_flush;
+            if has_unsent && self.flush().await? && self.copying {
                 return Ok(Event::CopyIn);
             }
             return Ok(match self.receive().await? {
@@ -416,7 +272,11 @@ impl Connection {
     /// The key for cancel requests, if the server sent one.
     #[must_use]
     pub(crate) fn cancel_key(&self) -> Option<CancelKey> {
-        self.cancel_key
+        self.cancel_key.clone()
+    }
+
+    pub(crate) fn set_cancel_key(&mut self, key: CancelKey) {
+        self.cancel_key = Some(key);
     }
 
     /// State of the transaction after the last statement.
@@ -458,12 +318,13 @@ impl Connection {
         Ok(())
     }
 
-    fn set_parameter(&mut self, body: &backend::ParameterStatusBody) -> io::Result<()> {
+    pub(crate) fn set_parameter(&mut self, body: &backend::ParameterStatusBody) -> io::Result<()> {
         self.parameters.insert(body.name()?.to_owned(), body.value()?.to_owned());
         Ok(())
     }
 
-    async fn receive(&mut self) -> io::Result<Message> {
+    /// Waits for the next message.
+    pub(crate) async fn receive(&mut self) -> io::Result<Message> {
         loop {
             if let Some(header) = backend::Header::parse(&self.received)?
                 && header.len() > MESSAGE_BYTES_MAX
@@ -474,10 +335,7 @@ impl Connection {
             if let Some(message) = Message::parse(&mut self.received)? {
                 return Ok(message);
             }
-            if self.stream.read_buf(&mut self.received).await? == 0 {
-                let text = "the server closed the connection";
-                return Err(io::Error::new(io::ErrorKind::UnexpectedEof, text));
-            }
+            transport::receive(&mut self.stream, &mut self.received).await?;
         }
     }
 }
@@ -490,7 +348,7 @@ fn transaction_state(status: u8) -> TransactionState {
     }
 }
 
-fn unexpected(place: &str) -> io::Error {
+pub(crate) fn unexpected(place: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("unexpected message during {place}"))
 }
 

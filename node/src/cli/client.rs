@@ -46,7 +46,6 @@ pub(crate) fn block_on<T>(command: impl Future<Output = T>) -> Result<T, Failure
 /// Resolves the server address from the flags and the environment.
 pub(crate) fn target(args: &ConnectionArgs) -> Result<Target, Failure> {
     args.resolve(&process_environment).map_err(|error| match error {
-        TargetError::SecureModeMissing => Failure::new(error.to_string()),
         TargetError::Address { .. } if args.host.is_some() => {
             Failure::bad_flag(format!("invalid value for --host: {error}"))
         }

@@ -105,6 +105,7 @@ async fn run_demo_cluster(
         application_name: "$ crdb demo".to_owned(),
         options: None,
         connect_timeout: crdb_shell::DEFAULT_CONNECT_TIMEOUT,
+        security: crdb_shell::Security::default(),
     };
     // Ctrl-C belongs to the shell from here on.
     tokio::select! {

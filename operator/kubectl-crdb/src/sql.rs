@@ -77,6 +77,7 @@ async fn shell(backend: Backend, cluster: &str, args: &SqlArgs) -> Result<ExitCo
         application_name: "$ kubectl crdb sql".to_owned(),
         options: None,
         connect_timeout: crdb_shell::DEFAULT_CONNECT_TIMEOUT,
+        security: crdb_shell::Security::default(),
     };
     let mut shell = args.shell.clone();
     name_cluster_in_prompt(&mut shell, cluster);

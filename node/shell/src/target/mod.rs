@@ -1,14 +1,17 @@
 //! Connection settings: resolves flags, environment and URL into one [`Target`].
 //!
 //! The precedence, highest first, is `--url`, individual flags, `CRDB_*` variables, `COCKROACH_*`
-//! variables, defaults. The environment is an argument, so that resolution is pure.
+//! variables, libpq's `PG*` variables for TLS and the password, defaults. The environment is an
+//! argument, so that resolution is pure.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use percent_encoding::percent_decode_str;
 use tokio_postgres::config::{Config, Host};
 
 use crate::interval::parse_interval;
+use crate::security::{Password, Pem, Security, SslMode};
 
 /// The default port for RPC and SQL.
 pub const DEFAULT_PORT: u16 = 26257;
@@ -16,6 +19,18 @@ pub const DEFAULT_PORT: u16 = 26257;
 /// The default timeout for connecting to a node. It lasts until the first response, because the
 /// kernel also accepts connections for a frozen process.
 pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// The default directory of the certificates, in the home directory.
+const DEFAULT_CERTS_DIR: &str = ".cockroach-certs";
+
+/// The URL parameters for TLS, each with the environment variable that supplies its default.
+const TLS_PARAMETERS: [(&str, &str); 5] = [
+    ("sslmode", "PGSSLMODE"),
+    ("sslrootcert", "PGSSLROOTCERT"),
+    ("sslcert", "PGSSLCERT"),
+    ("sslkey", "PGSSLKEY"),
+    ("channel_binding", "PGCHANNELBINDING"),
+];
 
 /// Flags that select the cluster and the user.
 #[derive(Debug, Clone, Default, PartialEq, Eq, clap::Args)]
@@ -33,12 +48,18 @@ pub struct ConnectionArgs {
     #[arg(long, short = 'd')]
     pub database: Option<String>,
     /// Connection URL; overrides the other connection flags [env: CRDB_URL, COCKROACH_URL].
+    ///
+    /// It takes a password and libpq's parameters sslmode (disable, allow, prefer, require,
+    /// verify-ca, or the default verify-full), sslrootcert, sslcert, sslkey and channel_binding.
+    /// Their defaults come from PGPASSWORD, PGSSLMODE, PGSSLROOTCERT, PGSSLCERT, PGSSLKEY and
+    /// PGCHANNELBINDING. A password that is needed but not given is asked for on the terminal.
     #[arg(long, value_name = "postgresql://...")]
     pub url: Option<String>,
-    /// Connect without TLS and without a password [env: CRDB_INSECURE, COCKROACH_INSECURE].
+    /// Connect without TLS [env: CRDB_INSECURE, COCKROACH_INSECURE].
     #[arg(long)]
     pub insecure: bool,
-    /// Directory of the certificates [env: CRDB_CERTS_DIR, COCKROACH_CERTS_DIR].
+    /// Directory of ca.crt, client.USER.crt and client.USER.key [env: CRDB_CERTS_DIR,
+    /// COCKROACH_CERTS_DIR] [default: ~/.cockroach-certs].
     #[arg(long, value_name = "DIR")]
     pub certs_dir: Option<PathBuf>,
     /// Timeout for connecting to the node [env: CRDB_CONNECT_TIMEOUT] [default: 15s].
@@ -63,6 +84,8 @@ pub struct Target {
     pub options: Option<String>,
     /// Timeout for connecting and logging in.
     pub connect_timeout: Duration,
+    /// The TLS settings and credentials.
+    pub security: Security,
 }
 
 /// The error for invalid connection settings.
@@ -89,11 +112,6 @@ pub enum TargetError {
         /// The problem with it.
         reason: String,
     },
-    /// TLS was requested, explicitly or by default, but is not supported.
-    #[error(
-        "this version connects only to clusters without TLS; add --insecure, or sslmode=disable to the URL"
-    )]
-    SecureModeMissing,
 }
 
 /// A lookup function for environment variables.
@@ -112,12 +130,22 @@ fn variable(environment: Environment<'_>, suffix: &str) -> Option<(String, Strin
     })
 }
 
+/// Returns the directory of the certificates: `flag`, or else the one that the environment names,
+/// or else the default one if there is a home directory.
+#[must_use]
+pub fn certs_dir(flag: Option<&Path>, environment: Environment<'_>) -> Option<PathBuf> {
+    let named = || variable(environment, "CERTS_DIR").map(|(_, dir)| PathBuf::from(dir));
+    let home = || environment("HOME").filter(|home| !home.is_empty());
+    let default = || home().map(|home| Path::new(&home).join(DEFAULT_CERTS_DIR));
+    flag.map(Path::to_owned).or_else(named).or_else(default)
+}
+
 impl ConnectionArgs {
     /// Resolves the flags and the environment into a target.
     ///
     /// # Errors
     ///
-    /// An address, port or URL is invalid, or TLS would be needed.
+    /// An address, port, URL or environment variable is invalid.
     pub fn resolve(&self, environment: Environment<'_>) -> Result<Target, TargetError> {
         let value = |flag: &Option<String>, suffix| {
             flag.clone().or_else(|| variable(environment, suffix).map(|(_, value)| value))
@@ -127,7 +155,6 @@ impl ConnectionArgs {
             let explicit = self.host.is_some() || self.port.is_some();
             (!explicit).then(|| variable(environment, "URL").map(|(_, url)| url)).flatten()
         });
-        let mut insecure = self.insecure || self.insecure_by_environment(environment)?;
         let port = match self.port {
             Some(port) => port,
             None => match variable(environment, "PORT") {
@@ -151,11 +178,43 @@ impl ConnectionArgs {
             application_name: "$ crdb sql".to_owned(),
             options: None,
             connect_timeout: self.connect_timeout(environment)?,
+            security: self.security(environment, url.as_deref())?,
         };
         if let Some(url) = url {
-            insecure = target.apply_url(&url)? || insecure;
+            target.apply_url(&url)?;
         }
-        if insecure { Ok(target) } else { Err(TargetError::SecureModeMissing) }
+        Ok(target)
+    }
+
+    /// Returns the settings that apply where `url` has none.
+    fn security(
+        &self,
+        environment: Environment<'_>,
+        url: Option<&str>,
+    ) -> Result<Security, TargetError> {
+        let insecure = self.insecure || self.insecure_by_environment(environment)?;
+        let lookup = |name: &str| environment(name).filter(|value| !value.is_empty());
+        let mut security = Security {
+            ssl_mode: if insecure { SslMode::Disable } else { SslMode::VerifyFull },
+            certs_dir: certs_dir(self.certs_dir.as_deref(), environment),
+            password: lookup("PGPASSWORD").map(|text| Password(text.into_bytes())),
+            prompt_for_password: true,
+            ..Security::default()
+        };
+        // These variables may be meant for other servers, so any choice made for crdb beats them.
+        let has_certs_dir =
+            self.certs_dir.is_some() || variable(environment, "CERTS_DIR").is_some();
+        if insecure || url.is_some_and(disables_tls) {
+            return Ok(security);
+        }
+        for (parameter, name) in TLS_PARAMETERS {
+            let is_overridden = has_certs_dir && parameter != "channel_binding";
+            let Some(value) = lookup(name).filter(|_| !is_overridden) else { continue };
+            set_tls_parameter(&mut security, parameter, &value).map_err(|reason| {
+                TargetError::Environment { name: name.to_owned(), value, reason }
+            })?;
+        }
+        Ok(security)
     }
 
     fn connect_timeout(&self, environment: Environment<'_>) -> Result<Duration, TargetError> {
@@ -195,29 +254,38 @@ impl Target {
         }
     }
 
-    /// Returns a connection URL for other clients.
+    /// The name that the server's certificate must have.
     #[must_use]
-    pub fn url(&self) -> String {
-        format!(
-            "postgresql://{}@{}/{}?sslmode=disable",
-            percent_encode(&self.user),
-            self.address(),
-            percent_encode(&self.database)
-        )
+    pub fn server_name(&self) -> &str {
+        self.security.server_name.as_deref().unwrap_or(&self.host)
     }
 
-    /// Overrides the target with the URL's settings. Returns whether the URL allows a connection
-    /// without TLS.
-    fn apply_url(&mut self, url: &str) -> Result<bool, TargetError> {
-        let (insecure, url) = take_sslmode(url)?;
+    /// Returns a connection URL for other clients, without the password.
+    #[must_use]
+    pub fn url(&self) -> String {
+        let mut url = format!(
+            "postgresql://{}@{}/{}?sslmode={}",
+            percent_encode(&self.user),
+            self.address(),
+            percent_encode(&self.database),
+            self.security.ssl_mode
+        );
+        for (name, path) in self.security.file_parameters(&self.user) {
+            let path = percent_encode(&path.to_string_lossy()).replace("%2F", "/");
+            url.push_str(&format!("&{name}={path}"));
+        }
+        url
+    }
+
+    /// Overrides the target with the URL's settings.
+    pub(crate) fn apply_url(&mut self, url: &str) -> Result<(), TargetError> {
+        let url = take_tls_parameters(url, &mut self.security).map_err(TargetError::Url)?;
         let config: Config = url.parse().map_err(|error: tokio_postgres::Error| {
             let cause = std::error::Error::source(&error).map(ToString::to_string);
             TargetError::Url(cause.unwrap_or_else(|| error.to_string()))
         })?;
-        if config.get_password().is_some() {
-            return Err(TargetError::Url(
-                "it contains a password, but clusters without TLS do not use passwords".to_owned(),
-            ));
+        if let Some(password) = config.get_password().filter(|password| !password.is_empty()) {
+            self.security.password = Some(Password(password.to_vec()));
         }
         match config.get_hosts() {
             [] => {}
@@ -246,36 +314,51 @@ impl Target {
             self.connect_timeout = *timeout;
         }
         self.options = config.get_options().map(ToOwned::to_owned);
-        Ok(insecure)
+        Ok(())
     }
 }
 
-/// Removes `sslmode` from a URL's query, and returns whether it allows a connection without TLS.
-fn take_sslmode(url: &str) -> Result<(bool, String), TargetError> {
-    let known = ["postgresql://", "postgres://"].iter().any(|scheme| url.starts_with(scheme));
-    if !known {
-        return Err(TargetError::Url(format!("{url:?} does not start with postgresql://")));
+/// Sets one of the [`TLS_PARAMETERS`].
+fn set_tls_parameter(security: &mut Security, name: &str, value: &str) -> Result<(), String> {
+    let file = (!value.is_empty()).then(|| Pem::File(value.into()));
+    match name {
+        "sslmode" => security.ssl_mode = value.parse()?,
+        "sslrootcert" if value == "system" => {
+            return Err("sslrootcert=system is not supported; name the CA's file".to_owned());
+        }
+        "sslrootcert" => security.ca = file,
+        "sslcert" => security.certificate = file,
+        "sslkey" => security.key = file,
+        _ => security.channel_binding = value.parse()?,
     }
-    let Some((base, query)) = url.split_once('?') else { return Ok((false, url.to_owned())) };
-    let mut insecure = false;
+    Ok(())
+}
+
+/// Moves the [`TLS_PARAMETERS`] of a URL into `security`, and returns the rest of the URL.
+fn take_tls_parameters(url: &str, security: &mut Security) -> Result<String, String> {
+    if !["postgresql://", "postgres://"].iter().any(|scheme| url.starts_with(scheme)) {
+        // The URL is not quoted, because it may contain a password.
+        return Err("it does not start with postgresql://".to_owned());
+    }
+    let Some((base, query)) = url.split_once('?') else { return Ok(url.to_owned()) };
     let mut kept = Vec::new();
     for parameter in query.split('&').filter(|parameter| !parameter.is_empty()) {
         match parameter.split_once('=') {
-            Some(("sslmode", "disable" | "allow" | "prefer")) => insecure = true,
-            Some(("sslmode", "require" | "verify-ca" | "verify-full")) => {
-                return Err(TargetError::SecureModeMissing);
-            }
-            Some(("sslmode", mode)) => {
-                return Err(TargetError::Url(format!("unknown sslmode {mode:?}")));
+            Some((name, value)) if TLS_PARAMETERS.iter().any(|(known, _)| *known == name) => {
+                let value = percent_decode_str(value).decode_utf8();
+                let value = value.map_err(|_| format!("the value of {name} is not UTF-8"))?;
+                set_tls_parameter(security, name, &value)?;
             }
             _ => kept.push(parameter),
         }
     }
-    if kept.is_empty() {
-        Ok((insecure, base.to_owned()))
-    } else {
-        Ok((insecure, format!("{base}?{}", kept.join("&"))))
-    }
+    Ok(if kept.is_empty() { base.to_owned() } else { format!("{base}?{}", kept.join("&")) })
+}
+
+/// Whether a URL has `sslmode=disable`.
+fn disables_tls(url: &str) -> bool {
+    let mut security = Security { ssl_mode: SslMode::VerifyFull, ..Security::default() };
+    take_tls_parameters(url, &mut security).is_ok() && security.ssl_mode == SslMode::Disable
 }
 
 /// Whether a URL has an explicit port, in the authority or as a parameter.
@@ -335,138 +418,4 @@ fn percent_encode(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn resolve(args: &ConnectionArgs, environment: &[(&str, &str)]) -> Result<String, String> {
-        let lookup = |name: &str| {
-            environment.iter().find(|(known, _)| *known == name).map(|(_, v)| (*v).to_owned())
-        };
-        args.resolve(&lookup)
-            .map(|target| format!("{} {} {}", target.address(), target.user, target.database))
-            .map_err(|error| error.to_string())
-    }
-
-    fn insecure() -> ConnectionArgs {
-        ConnectionArgs { insecure: true, ..ConnectionArgs::default() }
-    }
-
-    fn with_url(url: &str) -> ConnectionArgs {
-        ConnectionArgs { url: Some(url.to_owned()), ..ConnectionArgs::default() }
-    }
-
-    #[test]
-    fn defaults_flags_and_environment() {
-        assert_eq!(resolve(&insecure(), &[]).unwrap(), "localhost:26257 root defaultdb");
-        let args = ConnectionArgs {
-            host: Some("db".to_owned()),
-            port: Some(5),
-            user: Some("ann".to_owned()),
-            database: Some("shop".to_owned()),
-            ..insecure()
-        };
-        assert_eq!(resolve(&args, &[("COCKROACH_HOST", "other")]).unwrap(), "db:5 ann shop");
-        let environment = [
-            ("COCKROACH_HOST", "a:1"),
-            ("CRDB_HOST", "b:2"),
-            ("COCKROACH_USER", "eve"),
-            ("COCKROACH_DATABASE", "x"),
-            ("COCKROACH_INSECURE", "true"),
-        ];
-        assert_eq!(resolve(&ConnectionArgs::default(), &environment).unwrap(), "b:2 eve x");
-    }
-
-    #[test]
-    fn a_url_overrides_flags_but_a_flag_overrides_a_url_of_the_environment() {
-        let args = ConnectionArgs {
-            host: Some("ignored".to_owned()),
-            ..with_url("postgresql://ann@db:7/shop?sslmode=disable&application_name=x")
-        };
-        assert_eq!(resolve(&args, &[]).unwrap(), "db:7 ann shop");
-        assert_eq!(
-            resolve(&with_url("postgres://[::1]?sslmode=disable"), &[]).unwrap(),
-            "[::1]:26257 root defaultdb"
-        );
-        let environment = [("CRDB_URL", "postgresql://db:7?sslmode=disable")];
-        assert_eq!(
-            resolve(&ConnectionArgs::default(), &environment).unwrap(),
-            "db:7 root defaultdb"
-        );
-        let args = ConnectionArgs { host: Some("h".to_owned()), ..insecure() };
-        assert_eq!(resolve(&args, &environment).unwrap(), "h:26257 root defaultdb");
-    }
-
-    #[test]
-    fn the_connect_timeout_comes_from_url_flag_or_environment() {
-        let seconds = |args: &ConnectionArgs, variable: &str| {
-            let lookup = |name: &str| (name == "CRDB_CONNECT_TIMEOUT").then(|| variable.to_owned());
-            args.resolve(&lookup).map(|target| target.connect_timeout.as_secs()).ok()
-        };
-        let flag = ConnectionArgs { connect_timeout: Some(Duration::from_secs(2)), ..insecure() };
-        let url = Some("postgresql://db?connect_timeout=3".to_owned());
-        assert_eq!(seconds(&insecure(), ""), Some(15));
-        assert_eq!(seconds(&insecure(), "1"), Some(1));
-        assert_eq!(seconds(&insecure(), "soon"), None);
-        assert_eq!(seconds(&flag, "1"), Some(2));
-        assert_eq!(seconds(&ConnectionArgs { url, ..flag }, "1"), Some(3));
-    }
-
-    #[test]
-    fn tls_is_refused_clearly() {
-        for args in [
-            ConnectionArgs::default(),
-            with_url("postgresql://root@db"),
-            with_url("postgresql://root@db?sslmode=verify-full"),
-            ConnectionArgs { certs_dir: Some("certs".into()), ..ConnectionArgs::default() },
-        ] {
-            let error = resolve(&args, &[]).unwrap_err();
-            assert!(error.contains("add --insecure"), "{error}");
-        }
-        let args = ConnectionArgs { certs_dir: Some("certs".into()), ..ConnectionArgs::default() };
-        assert!(resolve(&args, &[("COCKROACH_INSECURE", "1")]).is_err());
-    }
-
-    #[test]
-    fn invalid_input_is_reported() {
-        for (args, environment, expected) in [
-            (with_url("mysql://db"), vec![], "does not start with postgresql://"),
-            (with_url("postgresql://db?sslmode=maybe"), vec![], "unknown sslmode \"maybe\""),
-            (with_url("postgresql://db:x?sslmode=disable"), vec![], "invalid --url"),
-            (with_url("postgresql://u:pw@db?sslmode=disable"), vec![], "contains a password"),
-            (with_url("postgresql://a,b/?sslmode=disable"), vec![], "more than one host"),
-            (insecure(), vec![("CRDB_PORT", "many")], "\"many\" of environment variable CRDB_PORT"),
-            (insecure(), vec![("COCKROACH_HOST", "a:b")], "invalid address \"a:b\""),
-            (ConnectionArgs::default(), vec![("CRDB_INSECURE", "maybe")], "not a boolean"),
-        ] {
-            let error = resolve(&args, &environment).unwrap_err();
-            assert!(error.contains(expected), "{error}");
-        }
-    }
-
-    #[test]
-    fn addresses() {
-        let parse = |text| parse_address(text, 9).map_err(|error| error.to_string());
-        assert_eq!(parse("a"), Ok(("a".to_owned(), 9)));
-        assert_eq!(parse("a:1"), Ok(("a".to_owned(), 1)));
-        assert_eq!(parse(":1"), Ok(("localhost".to_owned(), 1)));
-        assert_eq!(parse("::1"), Ok(("::1".to_owned(), 9)));
-        assert_eq!(parse("[::1]:2"), Ok(("::1".to_owned(), 2)));
-        for bad in ["a:65536", "a:x", "[::1", "[::1]2", "a b", "http://a"] {
-            assert!(parse(bad).is_err(), "{bad}");
-        }
-    }
-
-    #[test]
-    fn urls_are_encoded() {
-        let target = Target {
-            host: "::1".to_owned(),
-            port: 1,
-            user: "a b".to_owned(),
-            database: "ü".to_owned(),
-            application_name: String::new(),
-            options: None,
-            connect_timeout: DEFAULT_CONNECT_TIMEOUT,
-        };
-        assert_eq!(target.url(), "postgresql://a%20b@[::1]:1/%C3%BC?sslmode=disable");
-    }
-}
+mod tests;
