@@ -1,4 +1,4 @@
-//! The security flags of `crdb start`, and the notices and connection strings that follow from them.
+//! The security flags of `crdb start`, with their notices and connection strings.
 
 use std::path::PathBuf;
 
