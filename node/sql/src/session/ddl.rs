@@ -60,16 +60,9 @@ impl Session {
             }
             Statement::DropTable(drop) => {
                 let names = self.table_names(&drop.names, drop.if_exists).await?;
-                (
-                    "DROP TABLE",
-                    node.drop_tables(
-                        self.caller(source),
-                        &names,
-                        drop.if_exists,
-                        drop.behavior == DropBehavior::Cascade,
-                    )
-                    .await,
-                )
+                let (caller, cascade) =
+                    (self.caller(source), drop.behavior == DropBehavior::Cascade);
+                ("DROP TABLE", node.drop_tables(caller, &names, drop.if_exists, cascade).await)
             }
             Statement::CreateIndex(create) => {
                 let name = self.relation_name(&create.table).await?;
@@ -102,15 +95,11 @@ impl Session {
             }
             Statement::DropSequence(drop) => {
                 let names = self.table_names(&drop.names, drop.if_exists).await?;
+                let (caller, cascade) =
+                    (self.caller(source), drop.behavior == DropBehavior::Cascade);
                 (
                     "DROP SEQUENCE",
-                    node.drop_sequences(
-                        self.caller(source),
-                        &names,
-                        drop.if_exists,
-                        drop.behavior == DropBehavior::Cascade,
-                    )
-                    .await,
+                    node.drop_sequences(caller, &names, drop.if_exists, cascade).await,
                 )
             }
             other => return Err(unsupported_statement(other)),

@@ -1,7 +1,5 @@
 //! Users and privileges across nodes and sessions, and the calls for the rest of the node.
 
-#![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
-
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};

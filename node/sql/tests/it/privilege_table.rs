@@ -1,8 +1,6 @@
 //! Every kind of statement against four users: one without privileges, one with just those that it
 //! needs, the owner of the objects, and an admin. The rows are in `testscripts/privilege_table`.
 
-#![expect(clippy::print_stdout, reason = "the number of cells is a result")]
-
 use std::collections::BTreeSet;
 
 use crdb_sql::{CancelFlag, Session, SqlError};

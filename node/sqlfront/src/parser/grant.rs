@@ -212,6 +212,11 @@ pub(super) fn default_privileges(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(statement(AccessStatement::DefaultPrivileges { creators, schemas, grant, sequences }))
 }
 
+/// Whether `[SYSTEM] GRANTS` is next.
+pub(super) fn is_shown(cursor: &Cursor<'_>) -> bool {
+    is_word(cursor.peek_nth(usize::from(is_word(cursor.peek_nth(0), "SYSTEM"))), "GRANTS")
+}
+
 /// Parses `[SYSTEM] GRANTS ...` after `SHOW`.
 pub(super) fn show_grants(cursor: &mut Cursor<'_>) -> Result<ShowGrants> {
     let is_system = cursor.eat_word("SYSTEM");

@@ -3,6 +3,7 @@
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
+use super::grant;
 use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
 use crate::convert::Result;
 use crate::error::ParseError;
@@ -86,10 +87,7 @@ fn show_body(cursor: &mut Cursor<'_>) -> Result<Show> {
             cursor.next();
             Ok(Show::Users)
         }
-        "GRANTS" => super::grant::show_grants(cursor).map(Show::Grants),
-        "SYSTEM" if cursor.peek_nth_word(1).as_deref() == Some("GRANTS") => {
-            super::grant::show_grants(cursor).map(Show::Grants)
-        }
+        _ if grant::is_shown(cursor) => grant::show_grants(cursor).map(Show::Grants),
         "SESSIONS" | "QUERIES" | "STATEMENTS" | "TRANSACTIONS" | "LOCAL" => activity(cursor, false),
         "TYPES" => {
             cursor.next();
