@@ -54,7 +54,7 @@ impl Analyzer<'_> {
                 CancelIds::Query(query) => self.query_params(query, &[SqlType::Int8]),
             },
             Statement::ConfigureZone(configure) => self.zone_params(&configure.action),
-            // Settings and passwords are parsed from text. An unsupported statement fails when it runs.
+            // Settings and passwords are text. An unsupported statement fails when it runs.
             Statement::SetVariable { value: SetValue::Values(_), .. }
             | Statement::SetClusterSetting { .. }
             | Statement::Access(_)

@@ -1,4 +1,4 @@
-//! SHOW GRANTS, and the catalog tables and columns about privileges.
+//! SHOW GRANTS, and the catalog tables about privileges.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,11 @@ use crdb_sqlfront::ast::{GrantTarget, Ident, ShowGrants, ShownGrants};
 use crdb_value::system_names::{INFORMATION_SCHEMA, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
+use super::acl::acl_item;
 use super::pg_catalog::table;
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, oid, text, yes_or_no};
 use crate::analyze::{grant_objects, undefined_database};
-use crate::catalog::acl::{Acl, AclEntry, Held, ObjectKind, SELECT, USAGE, mask_of};
+use crate::catalog::acl::{AclEntry, Held, ObjectKind, SELECT, USAGE, mask_of};
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, role_oid, system_mask, system_privileges};
 use crate::catalog::{CatalogData, Need, Object, ObjectInfo};
 use crate::context::SessionInfo;
@@ -70,22 +71,6 @@ pub(super) const TABLES: &[VirtualTable] = &[
         rows: Rows::Listed(&[("object_name", Key::Name)], usage_privileges),
     },
 ];
-
-/// Formats an entry as PostgreSQL's `aclitem`.
-fn acl_item(roles: &Roles, entry: &AclEntry) -> Datum {
-    let name = |role| match roles.name(role) {
-        _ if role == PUBLIC_ROLE => String::new(),
-        name if name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') => name,
-        name => format!("\"{}\"", name.replace('"', "\"\"")),
-    };
-    text(format!("{}={}/{}", name(entry.grantee), entry.held.letters(), name(entry.grantor)))
-}
-
-/// Returns a column such as `relacl`, which is NULL until the first GRANT or REVOKE.
-pub(super) fn acl_column(roles: &Roles, acl: &Acl) -> Datum {
-    let items = |all: &[AclEntry]| all.iter().map(|entry| acl_item(roles, entry)).collect();
-    acl.explicit_entries().map_or(Datum::Null, |all| Datum::array(S::Text, items(all)))
-}
 
 /// Returns the rows of `pg_default_acl`. The role 0 stands for all roles.
 fn default_acls(info: &SessionInfo) -> Vec<Row> {

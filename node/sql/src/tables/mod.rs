@@ -4,6 +4,7 @@
 //! and the tables of the `system` database also query ranges and nodes. Nothing here writes.
 
 mod absent;
+mod acl;
 mod activity;
 mod conformance;
 mod constraints;

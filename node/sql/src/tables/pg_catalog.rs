@@ -6,12 +6,10 @@ use crdb_value::system_names::{
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
-use super::grants::acl_column;
+use super::acl::{acl_column, owner_oid};
 pub(super) use super::virtual_table::oid;
 use super::virtual_table::{Key, Keys, Listing, Rows, VirtualTable, int, text};
 use super::{constraints, indexes, relations};
-use crate::catalog::Acl;
-use crate::catalog::role::role_oid;
 use crate::context::SessionInfo;
 
 pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
@@ -33,10 +31,6 @@ const fn listed(
     rows: fn(&Listing<'_>) -> Vec<Row>,
 ) -> VirtualTable {
     VirtualTable { schema: PG_CATALOG, name, oid, columns, rows: Rows::Listed(keys, rows) }
-}
-
-pub(super) fn owner_oid(acl: &Acl) -> Datum {
-    oid(role_oid(acl.owner()))
 }
 
 pub(super) fn char1(c: &str) -> Datum {

@@ -5,9 +5,8 @@ use crdb_value::system_names::{
 };
 use crdb_value::{Datum, Row, SqlType as S, TypeSpec};
 
-use super::grants::acl_column;
+use super::acl::{acl_column, owner_oid};
 use super::indexes::{access_method, key_name, key_type};
-use super::pg_catalog::owner_oid;
 use super::virtual_table::{Listing, int, oid, text};
 use crate::catalog::{Acl, IdentityKind, TableDesc};
 use crate::context::SessionInfo;

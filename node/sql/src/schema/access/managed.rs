@@ -88,7 +88,7 @@ impl SqlNode {
     ///
     /// # Errors
     /// 42602 or 42939 for its name, 22023 for a verifier or grant, 0LP01 for a cycle of roles,
-    /// 42710 for a user that may not be adopted, 42501, and 55000 if the cluster version is too old.
+    /// 42710 for a user that may not be adopted, 42501, and 55000 for an old cluster version.
     pub async fn apply_user(
         &self,
         request: &ApplyUserRequest,
@@ -189,7 +189,7 @@ impl SqlNode {
     }
 }
 
-/// Makes the edits of [`SqlNode::apply_user`], and describes the roles and objects that are missing.
+/// Makes the edits of [`SqlNode::apply_user`], and describes the missing roles and objects.
 fn apply_user(
     edits: &mut AccessEdits<'_>,
     request: &ApplyUserRequest,
