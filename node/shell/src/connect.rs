@@ -177,8 +177,24 @@ async fn with_fallback(target: &Target) -> Result<Opened, ConnectError> {
                 outcome => outcome,
             }
         }
+        Err(ConnectError::Refused(mut message))
+            if mode == SslMode::Disable && message.code == INVALID_AUTHORIZATION =>
+        {
+            if message.hint.is_none() && offers_tls(target).await {
+                let hint = "the node runs in secure mode; use --certs-dir instead of --insecure.";
+                message.hint = Some(hint.to_owned());
+            }
+            Err(ConnectError::Refused(message))
+        }
         outcome => outcome,
     }
+}
+
+async fn offers_tls(target: &Target) -> bool {
+    let Ok(mut socket) = TcpStream::connect((target.host.as_str(), target.port)).await else {
+        return false;
+    };
+    transport::request_tls(&mut socket).await.unwrap_or(false)
 }
 
 async fn attempt(target: &Target, with_tls: bool) -> Result<Opened, ConnectError> {

@@ -6,13 +6,15 @@ use std::time::Duration;
 
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{ClusterStatusRequest, ClusterStatusResponse};
-use crdb_server::{DialError, Dialer};
+use crdb_server::DialError;
 use crdb_shell::render::Format;
 use crdb_shell::{ConnectionArgs, Target, TargetError, process_environment};
+use crdb_tls::HandshakeError;
 use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use super::admin_channel;
 use super::failure::Failure;
 use super::output::print_error;
 
@@ -24,9 +26,6 @@ const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interval between retries.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
-
-/// The timeout for one call, unless the connect timeout is longer.
-const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
@@ -55,6 +54,14 @@ pub(crate) fn target(args: &ConnectionArgs) -> Result<Target, Failure> {
     })
 }
 
+/// The error for a failed attempt to connect to the admin service.
+enum ConnectError {
+    /// The node may not be listening yet.
+    Unreachable(Failure),
+    /// The settings or certificates are wrong, so a retry cannot help.
+    Refused(Failure),
+}
+
 /// A connection to the admin service of one node.
 pub(crate) struct Admin {
     pub(crate) client: AdminClient<Channel>,
@@ -66,13 +73,16 @@ impl Admin {
     /// Like [`Self::connect`], but retries while the node is not listening yet, as `init` is often
     /// run immediately after `start`.
     pub(crate) async fn connect_with_retry(args: &ConnectionArgs) -> Result<Self, Failure> {
+        let target = target(args)?;
         let deadline = Instant::now() + LISTEN_TIMEOUT;
         let mut warned = false;
         loop {
-            match Self::connect(args).await {
-                // Retrying cannot fix an invalid flag.
-                Err(failure) if !failure.is_bad_flag() && Instant::now() < deadline => {}
-                outcome => return outcome,
+            match Self::attempt(&target).await {
+                Ok(admin) => return Ok(admin),
+                Err(ConnectError::Unreachable(_)) if Instant::now() < deadline => {}
+                Err(ConnectError::Unreachable(failure) | ConnectError::Refused(failure)) => {
+                    return Err(failure);
+                }
             }
             if !std::mem::replace(&mut warned, true) {
                 print_error("warning: the node is not listening yet; waiting for it\n");
@@ -84,35 +94,39 @@ impl Admin {
     /// Connects to the node that the flags name, and checks that it responds within the connect
     /// timeout.
     pub(crate) async fn connect(args: &ConnectionArgs) -> Result<Self, Failure> {
-        let target = target(args)?;
-        let (address, timeout) = (target.address(), target.connect_timeout);
-        let opened = tokio::time::timeout(timeout, Self::open(&address, timeout)).await;
-        opened.unwrap_or_else(|_| Err(connect_timed_out(&address, timeout)))
+        Self::attempt(&target(args)?).await.map_err(
+            |(ConnectError::Unreachable(failure) | ConnectError::Refused(failure))| failure,
+        )
     }
 
-    async fn open(address: &str, connect_timeout: Duration) -> Result<Self, Failure> {
-        let dialer = Dialer::for_client(connect_timeout, CALL_TIMEOUT.max(connect_timeout));
-        let channel = dialer.channel(address).await.map_err(|error| match error {
-            DialError::InvalidAddress(_) => {
-                Failure::new(format!("invalid address {address:?}: {error}"))
+    async fn attempt(target: &Target) -> Result<Self, ConnectError> {
+        let opened = tokio::time::timeout(target.connect_timeout, Box::pin(Self::open(target)));
+        opened.await.unwrap_or_else(|_| Err(connect_timed_out(target)))
+    }
+
+    async fn open(target: &Target) -> Result<Self, ConnectError> {
+        let tls = admin_channel::tls_client(target).await.map_err(ConnectError::Refused)?;
+        let channel = match admin_channel::open(target, tls.clone()).await {
+            Ok(channel) => channel,
+            Err(error) => {
+                check_security(target, tls.as_ref()).await?;
+                return Err(cannot_connect(target, &error));
             }
-            DialError::TimedOut => connect_timed_out(address, connect_timeout),
-            DialError::Stream(_) | DialError::Channel(_) => {
-                let text = format!("cannot connect to {address}: {}", root_cause(&error));
-                Failure::new(text).hint(
-                    "is a node running there? --host names its RPC address, localhost:26257 by default.",
-                )
-            }
-        })?;
+        };
         // The keys of thousands of ranges may be long.
         let mut client = AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
         // A frozen process still accepts connections, so probe it with a call that is served from
         // memory. Any other error will recur in the command's own call.
-        let response = client.cluster_status(ClusterStatusRequest {}).await;
-        if response.is_err_and(|status| status.code() == Code::Cancelled) {
-            return Err(connect_timed_out(address, connect_timeout));
+        if let Err(status) = client.cluster_status(ClusterStatusRequest {}).await {
+            // Only the errors of the transport have a source.
+            if status.source().is_some() {
+                check_security(target, tls.as_ref()).await?;
+            }
+            if status.code() == Code::Cancelled {
+                return Err(connect_timed_out(target));
+            }
         }
-        Ok(Self { client, address: address.to_owned() })
+        Ok(Self { client, address: target.address() })
     }
 
     /// Returns the cluster status, waiting for the node to be initialized if necessary.
@@ -154,13 +168,54 @@ impl Admin {
     }
 }
 
-fn connect_timed_out(address: &str, timeout: Duration) -> Failure {
-    Failure::new(format!("cannot connect to {address}: no answer within {timeout:?}"))
-        .hint("the node may be frozen or overloaded; try another one.")
+/// Checks, after a connection has failed, whether TLS or the lack of it was the cause.
+async fn check_security(
+    target: &Target,
+    tls: Option<&crdb_tls::Client>,
+) -> Result<(), ConnectError> {
+    let address = target.address();
+    let failure = match tls {
+        Some(tls) => admin_channel::refusal(target, tls)
+            .await
+            .map(|reason| Failure::new(format!("cannot connect to {address}: {reason}"))),
+        None => admin_channel::offers_tls(target).await.then(|| {
+            Failure::new(format!("the node at {address} runs in secure mode and requires TLS"))
+                .hint("replace --insecure or sslmode=disable by --certs-dir.")
+        }),
+    };
+    failure.map_or(Ok(()), |failure| Err(ConnectError::Refused(failure)))
+}
+
+fn cannot_connect(target: &Target, error: &DialError) -> ConnectError {
+    let address = target.address();
+    match error {
+        DialError::InvalidAddress(_) => {
+            ConnectError::Refused(Failure::new(format!("invalid address {address:?}: {error}")))
+        }
+        DialError::TimedOut => connect_timed_out(target),
+        DialError::Stream(_) | DialError::Channel(_) => {
+            let text = format!("cannot connect to {address}: {}", root_cause(error));
+            ConnectError::Unreachable(Failure::new(text).hint(
+                "is a node running there? --host names its RPC address, localhost:26257 by default.",
+            ))
+        }
+    }
+}
+
+fn connect_timed_out(target: &Target) -> ConnectError {
+    let (address, timeout) = (target.address(), target.connect_timeout);
+    let failure =
+        Failure::new(format!("cannot connect to {address}: no answer within {timeout:?}"));
+    ConnectError::Unreachable(
+        failure.hint("the node may be frozen or overloaded; try another one."),
+    )
 }
 
 /// Formats the root cause of an error; the outer errors add no information.
 fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
+    if let Some(reason) = HandshakeError::explain(error) {
+        return reason;
+    }
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;

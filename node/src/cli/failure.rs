@@ -34,11 +34,6 @@ impl Failure {
         self
     }
 
-    /// Whether an invalid flag caused the error, so that a retry cannot help.
-    pub(crate) fn is_bad_flag(&self) -> bool {
-        self.code == EXIT_BAD_FLAGS
-    }
-
     /// Prints the error on stderr and returns the exit code.
     pub(crate) fn report(&self, command: &str) -> ExitCode {
         let mut text = format!("ERROR: {}\n", self.message);
@@ -49,5 +44,11 @@ impl Failure {
         // A failed write to stderr cannot be reported.
         drop(std::io::stderr().write_all(text.as_bytes()));
         ExitCode::from(self.code)
+    }
+}
+
+impl From<crdb_tls::Error> for Failure {
+    fn from(error: crdb_tls::Error) -> Self {
+        Self::new(error.to_string())
     }
 }

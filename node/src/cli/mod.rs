@@ -1,6 +1,8 @@
 //! The command line: parses the arguments and dispatches to a command.
 
+mod admin_channel;
 mod background;
+mod cert;
 mod client;
 mod debug;
 mod debug_keys;
@@ -48,6 +50,9 @@ enum Command {
     StartSingleNode(Box<start::NodeArgs>),
     /// Initialize a new cluster from nodes that have been started
     Init(init::InitArgs),
+    /// Create and list the certificates of a secure cluster
+    #[command(subcommand, after_help = cert::EXAMPLES)]
+    Cert(cert::CertCommand),
     /// List, inspect, drain, decommission or recommission nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
@@ -91,6 +96,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Start(args) => ("start", start::run_start(*args)),
         Command::StartSingleNode(args) => ("start-single-node", start::run_single(*args)),
         Command::Init(args) => ("init", init::run(&args)),
+        Command::Cert(command) => (command.name(), cert::run(&command)),
         Command::Node(command) => (command.name(), node::run(&command)),
         Command::Zone(command) => (command.name(), zone::run(&command)),
         Command::Debug(command) => (command.name(), debug::run(&command)),
@@ -115,7 +121,7 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     let mut words = std::env::args().skip(1).take_while(|word| !word.starts_with('-'));
     let command = match words.next() {
         // These commands have subcommands.
-        Some(group) if matches!(group.as_str(), "node" | "zone" | "debug" | "gen") => {
+        Some(group) if matches!(group.as_str(), "cert" | "node" | "zone" | "debug" | "gen") => {
             words.next().map_or_else(|| group.clone(), |word| format!("{group} {word}"))
         }
         Some(command) => command,
