@@ -25,6 +25,7 @@ mod pgbench;
 mod placement;
 mod residency;
 mod schema;
+mod secure;
 mod service;
 mod transactions;
 mod upgrade;

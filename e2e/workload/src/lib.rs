@@ -35,6 +35,7 @@ pub mod process;
 pub mod progress;
 pub mod report;
 pub mod run;
+pub mod security;
 pub mod session;
 pub mod target;
 pub mod verdict;

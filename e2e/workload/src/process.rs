@@ -9,11 +9,16 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{ClusterStatusRequest, ClusterStatusResponse};
 use crdb_testkit::Timeout;
+use crdb_tls::Protocol;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio_postgres::{Client, NoTls};
+use tonic::transport::Channel;
 
 use crate::ports::reserve_port;
+use crate::security::{Credentials, TestCa};
 
 /// Returns the binary under test: `CRDB_BIN`, or the `crdb` in the target directory.
 pub fn binary() -> Result<PathBuf> {
@@ -38,6 +43,8 @@ pub struct Node {
     pub http_port: u16,
     /// The store's directory.
     pub store: PathBuf,
+    /// The directory of the certificates of a secure node.
+    certs: Option<PathBuf>,
     log: PathBuf,
     program: PathBuf,
     args: Vec<String>,
@@ -66,6 +73,7 @@ impl Node {
             port,
             http_port,
             store,
+            certs: None,
             log,
             program,
             args: all,
@@ -84,6 +92,41 @@ impl Node {
     /// Adds an argument for the next start.
     pub fn push_arg(&mut self, arg: String) {
         self.args.push(arg);
+    }
+
+    /// Removes an argument for the next start.
+    pub fn remove_arg(&mut self, arg: &str) {
+        self.args.retain(|known| known != arg);
+    }
+
+    /// Makes the node secure from its next start, with the certificates in `dir`. The clients of
+    /// this type use root's certificate from there.
+    pub fn use_certs(&mut self, dir: &Path) {
+        self.remove_arg(&self.security_flag());
+        self.certs = Some(dir.to_owned());
+        self.push_arg(self.security_flag());
+    }
+
+    /// Like [`Self::use_certs`], with new certificates of `ca` in a directory beside the store.
+    pub fn secure(&mut self, ca: &TestCa) -> Result<()> {
+        let dir = self.store.with_extension("certs");
+        self.use_certs(&dir);
+        ca.write_dir(&dir)
+    }
+
+    /// The directory of the node's certificates.
+    pub fn certs(&self) -> Result<&Path> {
+        self.certs.as_deref().context("the node is insecure")
+    }
+
+    /// The credentials of root for a secure node.
+    pub fn root(&self) -> Result<Credentials> {
+        Credentials::root(self.certs()?)
+    }
+
+    fn security_flag(&self) -> String {
+        let secure = self.certs.as_ref().map(|dir| format!("--certs-dir={}", dir.display()));
+        secure.unwrap_or_else(|| "--insecure".to_owned())
     }
 
     /// Adds an environment variable for the next start.
@@ -182,7 +225,10 @@ impl Node {
 
     /// Makes one attempt to open a SQL connection.
     pub async fn try_connect(&self) -> Result<Client> {
-        connect(self.port).await
+        match self.certs {
+            Some(_) => self.root()?.connect(self.port).await,
+            None => connect(self.port).await,
+        }
     }
 
     /// Opens a SQL connection, retrying until the node serves.
@@ -214,21 +260,26 @@ impl Node {
     ///
     /// The request fails.
     pub async fn status(&self) -> Result<ClusterStatusResponse> {
-        let mut client = AdminClient::connect(format!("http://{}", self.address())).await?;
-        Ok(client.cluster_status(ClusterStatusRequest {}).await?.into_inner())
+        Ok(self.admin().await?.cluster_status(ClusterStatusRequest {}).await?.into_inner())
+    }
+
+    /// Connects to the node's admin API as root.
+    pub async fn admin(&self) -> Result<AdminClient<Channel>> {
+        Ok(match self.certs {
+            Some(_) => AdminClient::new(self.root()?.channel(self.port).await?),
+            None => AdminClient::connect(format!("http://{}", self.address())).await?,
+        })
     }
 
     /// Sends `GET path` to the HTTP port, and returns the status code and the body.
     pub async fn http_get(&self, path: &str) -> Result<(u16, String)> {
-        use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-        let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", self.http_port)).await?;
-        let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
-        stream.write_all(request.as_bytes()).await?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).await?;
-        let (head, body) = answer.split_once("\r\n\r\n").context("malformed HTTP response")?;
-        let code = head.split(' ').nth(1).context("no status")?.parse()?;
-        Ok((code, body.to_owned()))
+        match self.certs {
+            Some(_) => {
+                let stream = self.root()?.stream(self.http_port, Protocol::Http).await?;
+                http_get(Box::new(stream), path).await
+            }
+            None => http_get(TcpStream::connect(("127.0.0.1", self.http_port)).await?, path).await,
+        }
     }
 
     /// Returns the sum of the metrics whose name and labels begin with `prefix`.
@@ -267,7 +318,7 @@ impl Node {
     /// The command times out or fails.
     pub async fn command(&self, args: &[&str], timeout: Duration) -> Result<String> {
         let mut command = tokio::process::Command::new(&self.program);
-        command.args(args).arg("--insecure").arg(format!("--host={}", self.address()));
+        command.args(args).arg(self.security_flag()).arg(format!("--host={}", self.address()));
         let ended = tokio::time::timeout(timeout, command.kill_on_drop(true).output());
         let output =
             ended.await.with_context(|| format!("{args:?} timed out after {timeout:?}"))??;
@@ -276,13 +327,18 @@ impl Node {
         Ok(said)
     }
 
+    /// Returns the node's whole output and log.
+    #[must_use]
+    pub fn log(&self) -> String {
+        let own = fs::read_to_string(&self.log).unwrap_or_default();
+        let log = fs::read_to_string(self.store.join("logs/crdb.log")).unwrap_or_default();
+        format!("{own}\n{log}")
+    }
+
     /// Returns the first line of the node's output or log that contains `word`.
     #[must_use]
     pub fn log_line_with(&self, word: &str) -> Option<String> {
-        let own = fs::read_to_string(&self.log).unwrap_or_default();
-        let log = fs::read_to_string(self.store.join("logs/crdb.log")).unwrap_or_default();
-        let mut lines = own.lines().chain(log.lines());
-        lines.find(|line| line.contains(word)).map(str::to_owned)
+        self.log().lines().find(|line| line.contains(word)).map(str::to_owned)
     }
 
     /// Returns the last lines of the node's output and log, for failure messages.
@@ -301,6 +357,21 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.kill();
     }
+}
+
+/// Sends `GET path` on a stream, and returns the status code and the body.
+pub async fn http_get(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
+    path: &str,
+) -> Result<(u16, String)> {
+    let request = format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n");
+    stream.write_all(request.as_bytes()).await?;
+    stream.flush().await?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).await?;
+    let (head, body) = answer.split_once("\r\n\r\n").context("malformed HTTP response")?;
+    let code = head.split(' ').nth(1).context("no status")?.parse()?;
+    Ok((code, body.to_owned()))
 }
 
 /// Opens a SQL connection to a local port.
@@ -341,6 +412,25 @@ impl TestCluster {
 
     /// Like [`Self::start`], with overrides of the nodes' limits as `crate.name=number,...`.
     pub async fn start_with(size: usize, limits: Option<&str>) -> Result<Self> {
+        Self::start_configured(size, |node| {
+            if let Some(limits) = limits {
+                node.push_env("CRDB_LIMITS", limits.to_owned());
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Like [`Self::start`], with secure nodes that each have their own certificates of `ca`.
+    pub async fn start_secure(size: usize, ca: &TestCa) -> Result<Self> {
+        Self::start_configured(size, |node| node.secure(ca)).await
+    }
+
+    /// Like [`Self::start`], and calls `configure` on each node before it starts.
+    pub async fn start_configured(
+        size: usize,
+        mut configure: impl FnMut(&mut Node) -> Result<()>,
+    ) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let mut nodes = Vec::new();
         for n in 1..=size {
@@ -350,9 +440,7 @@ impl TestCluster {
         let join = format!("--join={}", join.join(","));
         for node in &mut nodes {
             node.push_arg(join.clone());
-            if let Some(limits) = limits {
-                node.push_env("CRDB_LIMITS", limits.to_owned());
-            }
+            configure(node)?;
             node.start()?;
         }
         let cluster = Self { nodes, dir };

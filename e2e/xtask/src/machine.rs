@@ -75,6 +75,10 @@ const FOR_LAB: &[Package] = &[
     Package { name: "iproute2", marker: Marker::Program("ip") },
     Package { name: "util-linux", marker: Marker::Program("nsenter") },
 ];
+const FOR_PROCESSES: &[Package] = &[
+    Package { name: "bsdutils", marker: Marker::Program("script") },
+    Package { name: "postgresql-client", marker: Marker::Program("psql") },
+];
 const FOR_FROZEN_STORES: &[Package] = &[
     Package { name: "iproute2", marker: Marker::Program("ip") },
     Package { name: "xz-utils", marker: Marker::Program("xz") },
@@ -111,6 +115,11 @@ pub(crate) fn ready_for_lab(progress: &Progress) -> Result<()> {
 /// Installs the packages for packing frozen stores and running them in a network namespace.
 pub(crate) fn ready_for_frozen_stores(progress: &Progress) -> Result<()> {
     install(FOR_FROZEN_STORES.iter(), progress)
+}
+
+/// Installs the packages for the `process` tier.
+pub(crate) fn ready_for_processes(progress: &Progress) -> Result<()> {
+    install(FOR_PROCESSES.iter().chain(FOR_FROZEN_STORES), progress)
 }
 
 /// Checks and installs the toolchains of the drivers in the `clients` tier.

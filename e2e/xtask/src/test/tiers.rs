@@ -93,7 +93,7 @@ impl Tier {
         match self {
             Tier::Check | Tier::Unit | Tier::Sim => {}
             Tier::Process => {
-                machine::ready_for_frozen_stores(progress)?;
+                machine::ready_for_processes(progress)?;
                 set("PATH", proxies::search_path(workspace)?);
             }
             Tier::Lab => machine::ready_for_lab(progress)?,
