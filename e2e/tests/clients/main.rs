@@ -1,22 +1,25 @@
-//! Tests of real drivers and ORMs: each connects to a node and creates, reads, updates and deletes
-//! rows.
+//! Tests of real drivers and ORMs: each verifies a node's certificate, logs in with a password, and
+//! creates, reads, updates and deletes rows.
 //!
 //! Each directory here holds the programs of one tool chain and pins their dependencies. It is
-//! copied into the cache and installed there once. Each program gets its own node with the empty
-//! table `item`, checks its own results, and reports through its exit status. [`apps`]
-//! tests whole applications.
+//! copied into the cache and installed there once. Each program gets its own secure node and a user
+//! that owns the empty table `item`, checks its own results, and reports through its exit status.
+//! [`apps`] tests whole applications on insecure nodes.
 
 mod apps;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crdb_kind::cache::{Cache, Key};
 use crdb_kind::{Cmd, Progress};
 use crdb_testkit::Timeout;
 use crdb_workload::process::TestCluster;
+use crdb_workload::security::{TestCa, write_file};
 
+const USER: &str = "app";
+const PASSWORD: &str = "pencil";
 const ITEM: &str = "CREATE TABLE IF NOT EXISTS item (id INT8 PRIMARY KEY, name TEXT, \
                     price NUMERIC(6, 2), at TIMESTAMPTZ(3), tags TEXT[], doc JSONB)";
 
@@ -89,18 +92,36 @@ impl ToolChain {
     }
 }
 
-/// Starts a node with the table `item`. Also returns the environment that points clients to it.
+/// Starts a node with the table `item`. Also returns the environment that points clients to it. The
+/// node refuses a client that ignores the settings for TLS.
 async fn database() -> Result<(TestCluster, Vec<(String, String)>)> {
-    let mut cluster = TestCluster::start(1).await?;
+    let mut cluster = TestCluster::start_secure(1, &TestCa::new()?).await?;
     let node = cluster.node(1)?;
-    node.execute_retrying(ITEM).await?;
-    let (port, url) =
-        (node.port.to_string(), format!("postgresql://root@{}/defaultdb", node.address()));
+    for statement in [
+        ITEM,
+        &format!("CREATE USER IF NOT EXISTS {USER} PASSWORD '{PASSWORD}'"),
+        &format!("GRANT CREATE ON SCHEMA public TO {USER}"),
+        &format!("ALTER TABLE item OWNER TO {USER}"),
+    ] {
+        node.execute_retrying(statement).await?;
+    }
+    let (certs, root) = (node.certs()?, node.root()?.identity.context("root has a certificate")?);
+    write_file(&certs.join("client.root.key.pk8"), root.key_pkcs8_der()?)?;
+    let (port, ca) = (node.port.to_string(), certs.join("ca.crt").display().to_string());
+    let url = format!("postgresql://{USER}:{PASSWORD}@localhost:{port}/defaultdb");
     let env = [
-        ("PGHOST", "127.0.0.1"),
+        ("PGHOST", "localhost"),
         ("PGPORT", &port),
-        ("PGUSER", "root"),
+        ("PGUSER", USER),
+        ("PGPASSWORD", PASSWORD),
         ("PGDATABASE", "defaultdb"),
+        ("PGSSLMODE", "verify-full"),
+        ("PGSSLROOTCERT", &ca),
+        ("PGCHANNELBINDING", "require"),
+        // The name of the mode in postgres.js.
+        ("PGSSL", "verify-full"),
+        ("NODE_EXTRA_CA_CERTS", &ca),
+        ("CERTS_DIR", &certs.display().to_string()),
         ("DATABASE_URL", &url),
     ];
     Ok((cluster, env.map(|(name, value)| (name.to_owned(), value.to_owned())).into()))
@@ -170,7 +191,8 @@ async fn psql() -> Result<()> {
 #[tokio::test]
 async fn tokio_postgres() -> Result<()> {
     let (mut cluster, _) = database().await?;
-    let mut client = cluster.node(1)?.connect().await?;
+    let node = cluster.node(1)?;
+    let mut client = node.root()?.with_password(USER, PASSWORD).connect(node.port).await?;
     let txn = client.transaction().await?;
     txn.execute("INSERT INTO item (id, tags) VALUES ($1, $2)", &[&1i64, &vec!["a"]]).await?;
     txn.execute("UPDATE item SET name = $1", &[&"b"]).await?;

@@ -1,4 +1,4 @@
-// The JDBC driver against the node at PGHOST:PGPORT: statements, and the calls of DatabaseMetaData.
+// The JDBC driver against the node at PGHOST:PGPORT: logins, statements, and the calls of DatabaseMetaData.
 
 import java.math.BigDecimal;
 import java.sql.*;
@@ -57,9 +57,16 @@ class Client {
 
   public static void main(String[] args) throws SQLException {
     var url = "jdbc:postgresql://" + System.getenv("PGHOST") + ":" + System.getenv("PGPORT") + "/defaultdb";
-    try (var db = DriverManager.getConnection(url, "root", "")) {
+    url += "?sslmode=verify-full&sslrootcert=" + System.getenv("PGSSLROOTCERT");
+    var bound = url + "&channelBinding=require";
+    try (var db = DriverManager.getConnection(bound, System.getenv("PGUSER"), System.getenv("PGPASSWORD"))) {
       statements(db);
       metadata(db.getMetaData());
+    }
+    var files = System.getenv("CERTS_DIR") + "/client.root";
+    var certified = url + "&sslcert=" + files + ".crt&sslkey=" + files + ".key.pk8";
+    try (var db = DriverManager.getConnection(certified, "root", null)) {
+      same(column(db.createStatement().executeQuery("SELECT current_user AS name"), "name"), List.of("root"));
     }
   }
 }
