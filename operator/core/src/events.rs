@@ -90,11 +90,24 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
         let follows = condition.type_ == conditions::DEGRADED
             && condition.status != "True"
             && !(was_ready && conditions::is_true(&new.conditions, conditions::READY));
-        if flipped && !(follows && before.is_some()) {
+        if flipped && !(follows && before.is_some()) && !is_redundant(condition, before, new) {
             events.extend(condition_event(condition, before.is_none()));
         }
     }
     events
+}
+
+/// Whether a change of CertificatesValid only repeats Degraded, or ends the brief silence of a
+/// restarting node.
+fn is_redundant(
+    condition: &Condition,
+    before: Option<&Condition>,
+    new: &CrdbClusterStatus,
+) -> bool {
+    let degraded = conditions::find(&new.conditions, conditions::DEGRADED);
+    let repeats = degraded.is_some_and(|it| it.status == "True" && it.reason == condition.reason);
+    let resumes = condition.status == "True" && before.is_some_and(|it| it.status == "Unknown");
+    condition.type_ == conditions::CERTIFICATES_VALID && (repeats || resumes)
 }
 
 /// Returns the event for a node that stopped being live, unless the operator is restarting it.
@@ -189,8 +202,8 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
         conditions::CERTIFICATES_VALID => match condition.reason.as_str() {
             "Disabled" => (true, first),
             "Migrating" | "Pending" | "Valid" => (false, true),
-            // Degraded and the phases of a rotation have their own events.
-            reason => (true, ["CertificateExpiring", "PlaintextClients"].contains(&reason)),
+            // The phases of a rotation have their own events.
+            _ => (true, condition.status == "False"),
         },
         conditions::STORAGE_READY => {
             (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)

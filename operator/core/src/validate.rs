@@ -14,7 +14,6 @@ use crdb_api::v1alpha1::{
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
-use crate::certificates::is_dns_name;
 use crate::node_pod::{CERTS_VOLUME, GRACE_PERIOD_SECONDS};
 use crate::pod_template;
 
@@ -313,4 +312,20 @@ fn is_dns_label(name: &str) -> bool {
     name.starts_with(|c: char| c.is_ascii_lowercase())
         && name.chars().all(allowed)
         && !name.ends_with('-')
+}
+
+/// Whether a name can be put into a certificate: DNS labels, of which the first may be `*`. A last
+/// label of digits would be read as an IP address.
+pub(crate) fn is_dns_name(name: &str) -> bool {
+    let is_label = |label: &str| {
+        let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+        (1..=63).contains(&label.len())
+            && label.chars().all(allowed)
+            && !label.starts_with('-')
+            && !label.ends_with('-')
+    };
+    let last = name.rsplit('.').next().unwrap_or_default();
+    name.len() <= 253
+        && name.strip_prefix("*.").unwrap_or(name).split('.').all(is_label)
+        && !last.chars().all(|c| c.is_ascii_digit())
 }

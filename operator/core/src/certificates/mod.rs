@@ -27,7 +27,6 @@ mod progress;
 mod source;
 mod writes;
 
-pub(crate) use self::policy::is_dns_name;
 pub use self::policy::{Policy, validity};
 pub(crate) use self::progress::{overlap_end, pending_slots};
 pub use self::progress::{refreshes, requeue_after};

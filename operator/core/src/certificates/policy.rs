@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::Limits;
 use crate::observed::{Holder, Observed, Validity};
 use crate::plan::Zone;
+use crate::validate::is_dns_name;
 
 /// The certificates that a cluster should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,20 +102,4 @@ pub fn validity(lifetime: u32, ca: Option<Validity>, now: i64, limits: &Limits) 
     let not_after = (now + i64::from(lifetime)).min(ca.map_or(i64::MAX, |ca| ca.not_after));
     let skew = i64::try_from(limits.certificate_backdate.as_secs()).unwrap_or(i64::MAX);
     Validity { not_before: now - skew.min((not_after - now) / 10), not_after }
-}
-
-/// Whether a name can be put into a certificate: DNS labels, of which the first may be `*`. A last
-/// label of digits would be read as an IP address.
-pub(crate) fn is_dns_name(name: &str) -> bool {
-    let is_label = |label: &str| {
-        let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
-        (1..=63).contains(&label.len())
-            && label.chars().all(allowed)
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-    };
-    let last = name.rsplit('.').next().unwrap_or_default();
-    name.len() <= 253
-        && name.strip_prefix("*.").unwrap_or(name).split('.').all(is_label)
-        && !last.chars().all(|c| c.is_ascii_digit())
 }

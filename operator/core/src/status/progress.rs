@@ -72,6 +72,12 @@ impl StatusInputs<'_> {
             );
             return update(State::False, Reason::DrainRefused, text);
         }
+        self.idle(ready, wanted)
+    }
+
+    /// Computes the Progressing condition when the operator has no step under way.
+    fn idle(&self, ready: u32, wanted: u32) -> ConditionUpdate {
+        let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
         let outdated: Vec<String> = self.outdated_pods();
         if !outdated.is_empty() {
             return update(

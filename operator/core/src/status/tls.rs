@@ -11,7 +11,8 @@ use super::inputs::ConditionUpdate;
 use super::rows::NODE_ROWS_MAX;
 use crate::certificates::{Policy, overlap_end, pending_slots};
 use crate::observed::{
-    Certificate, Holder, NodeSecurity, Observed, TlsProblemKind, TlsSecrets, Validity, time_of,
+    Certificate, Holder, NodeResponse, NodeSecurity, Observed, TlsProblemKind, TlsSecrets,
+    Validity, time_of,
 };
 use crate::plan::Plan;
 use crate::reason::Reason;
@@ -153,19 +154,37 @@ impl<'a> TlsInputs<'a> {
     }
 
     pub(super) fn condition(&self, status: &TlsStatus) -> ConditionUpdate {
-        let (state, reason, text) = match self.shortcoming(status) {
-            Some((reason, text)) => (State::False, reason, text),
-            None if self.observed.certificates.is_empty() => {
-                (State::Unknown, Reason::Unknown, "no node reports its certificates".to_owned())
+        let rotation = status.rotation.as_ref();
+        let rotation = rotation.map(|it| format!("{}: {}", it.phase.as_str(), it.message));
+        let (state, reason, text) = match (self.shortcoming(status), self.silence(), rotation) {
+            (Some((reason, text)), ..) => (State::False, reason, text),
+            (None, Some(text), rotation) => {
+                let rotation = rotation.map(|it| format!("; {it}")).unwrap_or_default();
+                (State::Unknown, Reason::Unknown, format!("{text}{rotation}"))
             }
-            None => match &status.rotation {
-                Some(RotationStatus { phase, message }) => {
-                    (State::True, Reason::RotatingCA, format!("{}: {message}", phase.as_str()))
-                }
-                None => (State::True, Reason::Valid, "all connections use TLS".to_owned()),
-            },
+            (None, None, Some(text)) => (State::True, Reason::RotatingCA, text),
+            (None, None, None) => {
+                (State::True, Reason::Valid, "all connections use TLS".to_owned())
+            }
         };
         (conditions::CERTIFICATES_VALID, state, reason, text)
+    }
+
+    /// Describes a node that runs and does not report. Its certificate may be the cause.
+    fn silence(&self) -> Option<String> {
+        let Observed { slots, certificates, responses, .. } = self.observed;
+        let silent = pending_slots(self.secrets, self.observed).into_iter().find(|slot| {
+            let pod = slots.get(slot).and_then(|view| view.pod.as_ref());
+            pod.is_some_and(|it| it.running && !it.terminating) && !certificates.contains_key(slot)
+        });
+        let Some(slot) = silent else {
+            return certificates.is_empty().then(|| "no node is running".to_owned());
+        };
+        let text = format!("{slot} does not report its certificates");
+        match responses.get(slot) {
+            Some(NodeResponse::Unreachable(error)) => Some(format!("{text}: {error}")),
+            _ => Some(text),
+        }
     }
 
     /// Returns the most urgent reason why connections are not protected by valid certificates.

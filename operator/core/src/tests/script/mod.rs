@@ -34,8 +34,7 @@ use std::time::Duration;
 use crdb_api::keys::LABEL_TOPOLOGY_ZONE;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbCluster, CrdbClusterStatus, Liveness, Membership, PeerSecurity, Pool, RemovalStatus,
-    RemovalVerdict,
+    CrdbCluster, CrdbClusterStatus, Liveness, Membership, Pool, RemovalStatus, RemovalVerdict,
 };
 use goldenscript::Command;
 use serde_json::{Value, json};
@@ -47,8 +46,8 @@ use crate::build::{self, Object};
 use crate::events::events;
 use crate::observed::{
     ClaimTemplate, ClusterView, DecommissionProgress, JointPreflight, Kind, MemberView,
-    NodeResponse, NodeSecurity, Observed, PodFailure, PodFailureKind, PodView, Preflight,
-    RangeCounts, RestrictedEgress, SlotView, VolumeMark, VolumeView,
+    NodeResponse, Observed, PodFailure, PodFailureKind, PodView, Preflight, RangeCounts,
+    RestrictedEgress, SlotView, VolumeMark, VolumeView,
 };
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -234,12 +233,7 @@ impl Scenario {
         }
         let desired = self.desired()?;
         let before = self.observed.slots.get(&slot).cloned();
-        // A new slot has the flags of the others, or those of a new cluster.
-        let is_secure = desired.spec.tls.is_enabled();
-        let peers = if is_secure { PeerSecurity::Tls } else { PeerSecurity::Plaintext };
-        let known = before.as_ref().or(self.observed.slots.values().next());
-        let new = NodeSecurity { peers, authenticates_clients: is_secure };
-        let security = known.map_or(new, |view| view.security);
+        let security = self.security_of(&slot, &desired);
         let current =
             desired.pool(&slot.pool).map(|pool| build::revision(&desired, pool, security));
         let kept = before.as_ref().map(|view| view.revision.clone());

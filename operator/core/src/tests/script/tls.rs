@@ -14,15 +14,20 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
 
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::PeerSecurity;
+
 use super::Scenario;
 use crate::certificates::{
     Policy, check_external, check_imported, next_write, refreshes, requeue_after,
 };
 use crate::observed::{
-    Holder, LoadedCertificates, Source, TlsProblem, TlsProblemKind, TlsSecrets, Validity,
+    Holder, LoadedCertificates, NodeSecurity, Source, TlsProblem, TlsProblemKind, TlsSecrets,
+    Validity,
 };
 use crate::plan::Step;
 use crate::tests::issuer::{authority, loaded};
+use crate::validate::Desired;
 
 type Keys = BTreeMap<String, String>;
 type Output = Result<String, Box<dyn Error>>;
@@ -30,6 +35,14 @@ type Output = Result<String, Box<dyn Error>>;
 impl Scenario {
     pub(super) fn policy(&self) -> Result<Option<Policy>, Box<dyn Error>> {
         Ok(Policy::of(&self.cluster()?, &self.observed))
+    }
+
+    /// Returns the flags of a slot. A new one has those of the others, or of a new cluster.
+    pub(super) fn security_of(&self, slot: &SlotName, desired: &Desired) -> NodeSecurity {
+        let is_secure = desired.spec.tls.is_enabled();
+        let peers = if is_secure { PeerSecurity::Tls } else { PeerSecurity::Plaintext };
+        let known = self.observed.slots.get(slot).or(self.observed.slots.values().next());
+        known.map_or(NodeSecurity { peers, authenticates_clients: is_secure }, |it| it.security)
     }
 
     fn secrets(&mut self) -> &mut TlsSecrets {
