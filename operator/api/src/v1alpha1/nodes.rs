@@ -135,7 +135,7 @@ impl Default for DataVolume {
 pub const FREE_FLAGS: [&str; 4] = ["cache", "max-sql-memory", "max-offset", "logtostderr"];
 
 /// The flags of `crdb start` that only the operator may set, without dashes. Flags that begin with
-/// `advertise-` are also reserved.
+/// `accept-`, `advertise-` or `http-` are also reserved.
 pub const RESERVED_FLAGS: [&str; 18] = [
     "insecure",
     "host",
@@ -160,7 +160,8 @@ pub const RESERVED_FLAGS: [&str; 18] = [
 /// Whether a flag of `crdb start`, with or without a value, is reserved for the operator.
 pub fn is_reserved_flag(flag: &str) -> bool {
     let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
-    RESERVED_FLAGS.contains(&name) || name.starts_with("advertise-")
+    let prefixes = ["accept-", "advertise-", "http-"];
+    RESERVED_FLAGS.contains(&name) || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
 /// Changes to the flags of `crdb start`.

@@ -278,7 +278,13 @@ fn extra_flags_are_those_that_are_free() {
         create(unset, json!([format!("--{name}")])).unwrap();
         assert!(!is_reserved_flag(name), "{name}");
     }
-    let names = RESERVED_FLAGS.iter().copied().chain(["advertise-addr", "nosuch", "cach"]);
+    let names = RESERVED_FLAGS.iter().copied().chain([
+        "advertise-addr",
+        "accept-insecure-sql",
+        "http-public",
+        "nosuch",
+        "cach",
+    ]);
     for name in names {
         for flag in [format!("--{name}"), format!("--{name}=1")] {
             refused(create(set, json!([flag])), "or do not exist");
