@@ -11,21 +11,24 @@ use std::sync::Arc;
 
 use clap::Args;
 use crdb_api::names;
-use crdb_shell::{ShellArgs, ShellExit, Target};
+use crdb_api::v1alpha1::PeerSecurity;
+use crdb_shell::{Password, Security, ShellArgs, ShellExit, SslMode, Target};
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
-use crate::cluster;
+use crate::cluster::{self, ClusterHandle};
+use crate::credentials;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
+use crate::output::note;
 use crate::tunnel::{Backend, forward, listen};
 
 /// Flags of `sql`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct SqlArgs {
-    /// User to log in as
+    /// User to log in as; with TLS, by a certificate from the cluster's Secrets, or by $PGPASSWORD
     #[arg(short = 'u', long, default_value = "root")]
     pub(crate) user: String,
     /// Database to use
@@ -64,10 +67,41 @@ pub(crate) async fn run(global: &GlobalFlags, args: &SqlArgs) -> Result<ExitCode
     };
     let port = pod_port(&service, first);
     let names = ready.iter().map(|pod| pod.name_any()).collect();
-    shell(Backend { pods, names, port }, &name, args).await
+    let security = security(&handle, &args.user).await?;
+    shell(Backend { pods, names, port }, &name, security, args).await
 }
 
-async fn shell(backend: Backend, cluster: &str, args: &SqlArgs) -> Result<ExitCode, Failure> {
+/// Returns the means with which `user` logs in: a certificate if the caller can get one, or else
+/// a password.
+async fn security(handle: &ClusterHandle, user: &str) -> Result<Security, Failure> {
+    let peers = credentials::peers(handle);
+    if peers == PeerSecurity::Plaintext {
+        return Ok(Security::default());
+    }
+    let password = std::env::var_os("PGPASSWORD").map(|text| Password(text.into_encoded_bytes()));
+    let (ca, identity) = if password.is_some() {
+        (credentials::ca_bundle(handle).await?, None)
+    } else if user == "root" {
+        credentials::root(handle).await.map(|root| (root.ca, Some(root.identity)))?
+    } else {
+        let issued = credentials::issue(handle, user, None).await;
+        let issued = issued.inspect_err(|why| note(&format!("{user} needs a password: {why}")));
+        (credentials::ca_bundle(handle).await?, issued.ok())
+    };
+    // Every node's certificate has this name, in every mode.
+    let peers_service = names::peers_service(&handle.cluster.name_any());
+    let host = format!("{peers_service}.{}.svc", handle.namespace);
+    // While the nodes are being restarted with certificates, some have none.
+    let ssl_mode = if peers == PeerSecurity::Tls { SslMode::VerifyFull } else { SslMode::Prefer };
+    Ok(Security { ssl_mode, password, ..Security::in_memory(ca, identity, host) })
+}
+
+async fn shell(
+    backend: Backend,
+    cluster: &str,
+    security: Security,
+    args: &SqlArgs,
+) -> Result<ExitCode, Failure> {
     let (listener, address) = listen().await?;
     let target = Target {
         host: address.ip().to_string(),
@@ -77,7 +111,7 @@ async fn shell(backend: Backend, cluster: &str, args: &SqlArgs) -> Result<ExitCo
         application_name: "$ kubectl crdb sql".to_owned(),
         options: None,
         connect_timeout: crdb_shell::DEFAULT_CONNECT_TIMEOUT,
-        security: crdb_shell::Security::default(),
+        security,
     };
     let mut shell = args.shell.clone();
     name_cluster_in_prompt(&mut shell, cluster);
