@@ -106,6 +106,11 @@ pub(crate) fn runtime() -> Result<&'static Runtime> {
     Ok(&connection()?.runtime)
 }
 
+/// Returns the shared client, for tasks on the shared runtime.
+pub(crate) fn api_client() -> Result<Client> {
+    Ok(connection()?.client.clone())
+}
+
 /// Lists the objects of a kind in a namespace that match the label selector.
 pub(crate) fn list<K>(namespace: &str, selector: &str) -> Result<Vec<K>>
 where

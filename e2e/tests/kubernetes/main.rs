@@ -30,5 +30,6 @@ mod refusals;
 mod scaling;
 mod schedule;
 mod sql;
+mod tls;
 mod views;
 mod zones;

@@ -9,10 +9,16 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
+use crdb_api::{keys, names};
+use crdb_tls::{KeyPair, Protocol, Verification};
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
-use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
+use tokio_postgres::{Client, Config, NoTls, SimpleQueryMessage};
 
-use crate::fixture::{eventually, note, runtime};
+use crate::fixture::{api_client, eventually, note, runtime};
 
 /// The SQLSTATE with which a node asks a client to connect again.
 pub(crate) const ADMIN_SHUTDOWN: &str = "57P01";
@@ -20,6 +26,9 @@ pub(crate) const ADMIN_SHUTDOWN: &str = "57P01";
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause between a writer's inserts, which keeps the load low.
 const INSERT_INTERVAL: Duration = Duration::from_millis(10);
+
+/// PostgreSQL's SSLRequest.
+const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
 /// The address of a SQL endpoint.
 #[derive(Clone, Debug)]
@@ -66,6 +75,31 @@ impl Address {
         let (client, connection) = within(tokio_postgres::connect(&target, NoTls)).await?;
         let connection = runtime()?.spawn(connection);
         Ok(Session { client, connection })
+    }
+
+    /// Connects with the present certificate of root, and verifies the name of the SQL Service.
+    pub(crate) async fn connect_tls(&self, namespace: &str, cluster: &str) -> Result<Session> {
+        let secrets: Api<Secret> = Api::namespaced(api_client()?, namespace);
+        let data = secrets.get(&names::root_secret(cluster)).await?.data.unwrap_or_default();
+        let entry = |key: &str| -> Result<String> {
+            Ok(String::from_utf8(data.get(key).context("an entry is missing")?.0.clone())?)
+        };
+        let (ca, key_pem) = (entry(keys::SECRET_CA)?, entry(keys::SECRET_KEY)?);
+        let root = KeyPair { certificate_pem: entry(keys::SECRET_CERTIFICATE)?, key_pem };
+        let tls = crdb_tls::Client::new(Verification::Full(&ca), Some(&root), Protocol::Postgres)?;
+        let login = async {
+            let mut socket = TcpStream::connect((self.host.as_str(), self.port)).await?;
+            socket.write_all(&SSL_REQUEST).await?;
+            ensure!(socket.read_u8().await? == b'S', "the node does not offer TLS");
+            let name = format!("{}.{namespace}.svc", names::sql_service(cluster));
+            let stream = Box::new(tls.connect(&name, socket).await?);
+            // The stream has TLS already, so the driver must not ask for it.
+            let config: Config = "user=root dbname=defaultdb sslmode=disable".parse()?;
+            Ok(config.connect_raw(stream, NoTls).await?)
+        };
+        let (client, connection) =
+            tokio::time::timeout(RESPONSE_TIMEOUT, Box::pin(login)).await??;
+        Ok(Session { client, connection: runtime()?.spawn(connection) })
     }
 
     /// Retries idempotent statements until they succeed, and returns the first column of their

@@ -15,8 +15,8 @@ use crate::workspace::{Profile, Workspace, run_interactive};
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
     /// Run the whole `clients` tier or only its applications instead, also those too slow for
-    /// `make test`
-    #[arg(value_parser = ["clients", "apps"])]
+    /// `make test`; or, with `tls`, the migration, renewal and CA rotation on kind
+    #[arg(value_parser = ["clients", "apps", "tls"])]
     suite: Option<String>,
     /// Minutes per workload and nemesis [default: 1, or unlimited with --transactions]
     #[arg(long, value_name = "N", value_parser = minutes)]
@@ -75,11 +75,15 @@ const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-appen
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     if let Some(suite) = &soak.suite {
         // A name also selects ignored tests, and the empty name selects every test.
-        let name = if suite == "apps" { "apps::" } else { "" };
+        let (tier, name) = match suite.as_str() {
+            "tls" => (Tier::E2e, "tls::"),
+            "apps" => (Tier::Clients, "apps::"),
+            _ => (Tier::Clients, ""),
+        };
         let (name, seed) = (Some(name.to_owned()), Some(soak.seed.unwrap_or_else(fresh_seed)));
         return test::run(
             workspace,
-            &test::Options { name, seed, ..test::Options::for_tier(Tier::Clients) },
+            &test::Options { name, seed, ..test::Options::for_tier(tier) },
         );
     }
     if soak.sim {
