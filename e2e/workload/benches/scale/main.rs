@@ -14,6 +14,7 @@ mod large;
 mod membership;
 mod neighbours;
 mod tables;
+mod tls;
 mod traffic;
 
 use anyhow::Result;
@@ -60,6 +61,8 @@ enum Suite {
     Index,
     /// Three nodes: CREATE TABLE and the catalog queries of ORMs, with up to 2,000 tables
     Tables,
+    /// Three insecure and three secure nodes: pgbench in turns, and the rate of logins
+    Tls,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -76,5 +79,6 @@ async fn main() -> Result<()> {
         Suite::Garbage => garbage::run(rows, &args.garbage).await,
         Suite::Index => index::run(args.rows).await,
         Suite::Tables => tables::run().await,
+        Suite::Tls => tls::run().await,
     }
 }

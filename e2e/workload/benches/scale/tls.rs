@@ -1,0 +1,96 @@
+//! The CPU cost of TLS in pgbench, and the rate of logins.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_workload::process::TestCluster;
+use crdb_workload::security::{Credentials, TestCa, current};
+use futures::future::try_join_all;
+use tokio::process::Command;
+use tokio::time::Instant;
+
+/// The duration of one run.
+const SECONDS: u64 = 8;
+/// The runs of each load. The two clusters take turns, so that both see the same noise.
+const ROUNDS: usize = 3;
+const CLIENTS: usize = 8;
+const PASSWORD: &str = "benchmark";
+
+pub(crate) async fn run() -> Result<()> {
+    let ca = TestCa::new()?;
+    let mut plain = TestCluster::start(3).await?;
+    let mut secure = TestCluster::start_secure(3, &ca).await?;
+    plain.wait_replicated(3).await?;
+    secure.wait_replicated(3).await?;
+    let root = secure.node(1)?.connect().await?;
+    root.batch_execute(&format!("CREATE USER bench PASSWORD '{PASSWORD}'")).await?;
+    root.batch_execute("GRANT ALL ON DATABASE defaultdb TO bench").await?;
+    for cluster in [&plain, &secure] {
+        pgbench(cluster, "--initialize --init-steps=dtGp --scale=4").await?;
+    }
+    println!("{:<14} {:>14} {:>14} {:>6}", "load", "insecure CPU-us", "secure CPU-us", "ratio");
+    for script in ["select-only", "simple-update", "tpcb-like"] {
+        let (mut without, mut with) = (Vec::new(), Vec::new());
+        for _ in 0..ROUNDS {
+            without.push(cpu_per_transaction(&plain, script).await?);
+            with.push(cpu_per_transaction(&secure, script).await?);
+        }
+        let (without, with) = (median(without), median(with));
+        println!("{script:<14} {without:>14.0} {with:>14.0} {:>6.2}", with / without);
+    }
+    drop(plain);
+    let root = secure.node(1)?.root()?;
+    let certificate = root.with_identity("bench", Some(ca.client("bench", current())?));
+    logins(&secure, "certificate", &certificate).await?;
+    logins(&secure, "password", &root.with_password("bench", PASSWORD)).await
+}
+
+/// Runs pgbench on the first node, and returns its report.
+async fn pgbench(cluster: &TestCluster, args: &str) -> Result<String> {
+    let node = cluster.node(1)?;
+    let mut command = Command::new("pgbench");
+    command.args(args.split(' ')).args(["--host=127.0.0.1", "--username=bench", "defaultdb"]);
+    command.env("PGPORT", node.port.to_string()).env("PGPASSWORD", PASSWORD);
+    command.env("PGSSLMODE", if node.certs().is_ok() { "require" } else { "disable" });
+    command.env("PGOPTIONS", "-c default_transaction_isolation=read\\ committed");
+    let output = command.output().await.context("cannot run pgbench")?;
+    ensure!(output.status.success(), "pgbench: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Returns the CPU time of all nodes per transaction, in microseconds.
+async fn cpu_per_transaction(cluster: &TestCluster, script: &str) -> Result<f64> {
+    let args = format!(
+        "--builtin={script} --protocol=prepared --no-vacuum --client={CLIENTS} --time={SECONDS}"
+    );
+    let before = cluster.cpu()?;
+    let report = pgbench(cluster, &args).await?;
+    let used = cluster.cpu()? - before;
+    let count = report.split("actually processed: ").nth(1).and_then(|it| it.lines().next());
+    let count: f64 = count.context("pgbench reported no count")?.parse()?;
+    Ok(used.as_secs_f64() * 1e6 / count)
+}
+
+fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values.get(values.len() / 2).copied().unwrap_or_default()
+}
+
+/// Opens and closes sessions as fast as possible, and prints their rate and their cost.
+async fn logins(cluster: &TestCluster, method: &str, credentials: &Credentials) -> Result<()> {
+    let (port, before) = (cluster.node(1)?.port, cluster.cpu()?);
+    let end = Instant::now() + Duration::from_secs(SECONDS);
+    let client = async |_| {
+        let mut count = 0_u32;
+        while Instant::now() < end {
+            credentials.connect(port).await?;
+            count += 1;
+        }
+        anyhow::Ok(count)
+    };
+    let count: u32 = try_join_all((0..CLIENTS).map(client)).await?.into_iter().sum();
+    let cost = (cluster.cpu()? - before).checked_div(count).context("no login succeeded")?;
+    let rate = u64::from(count) / SECONDS;
+    println!("{method}: {rate} logins a second, {} CPU-us each on the nodes", cost.as_micros());
+    Ok(())
+}
