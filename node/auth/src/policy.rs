@@ -88,11 +88,7 @@ impl Policy {
             (Some(Method::CertificateOrPassword), _)
                 if self.accept_insecure && !has_credentials =>
             {
-                if account.is_some() {
-                    admit(Decision::Insecure)
-                } else {
-                    Decision::Insecure
-                }
+                Decision::Insecure
             }
             (Some(Method::Trust), _) => admit(Decision::Trusted),
             (Some(Method::Password), _) | (Some(Method::CertificateOrPassword), None) => {
@@ -135,7 +131,7 @@ mod tests {
         insecure cert-password bare   tls    Insecure
         insecure cert-password app    tls    Password
         insecure cert-password bare   bare   Certificate
-        insecure cert-password group  plain  Refuse(CannotLogIn)
+        insecure cert-password group  plain  Insecure
         insecure password      app    plain  Password
         insecure reject        app    plain  Refuse(Rule)";
 
