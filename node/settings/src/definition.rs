@@ -22,11 +22,12 @@ pub struct Definition {
 }
 
 impl Definition {
-    /// Whether the setting decides who can log in as whom, so that only an admin may change it. A
-    /// trusted proxy chooses the client address that the rules match.
+    /// Whether only an admin may change the setting: it decides who can log in as whom, or cannot
+    /// be undone. A trusted proxy chooses the client address that the login rules match.
     #[must_use]
     pub fn requires_admin(&self) -> bool {
-        matches!(self.kind, Kind::Rules) || self.name == "server.proxy_protocol.trusted_cidrs"
+        matches!(self.kind, Kind::Rules | Kind::Version)
+            || self.name == "server.proxy_protocol.trusted_cidrs"
     }
 
     /// The default value as bits.

@@ -15,8 +15,6 @@ use crate::catalog::{
 };
 use crate::context::SessionInfo;
 
-/// The prefix of the settings that decide who can log in, and as whom.
-const AUTHENTICATION_SETTINGS: &str = "server.host_based_authentication.";
 const VIEW_CLUSTER: Need = Need::system(SystemPrivilege::ViewClusterMetadata);
 const VIEW_SETTINGS: Need = Need::system(SystemPrivilege::ViewClusterSetting);
 
@@ -227,16 +225,12 @@ impl Names<'_> {
             S::Scatter(scatter) => self.owner(&scatter.of.table),
             S::Relocate(_) => system(SystemPrivilege::RepairCluster),
             S::ConfigureZone(_) => system(SystemPrivilege::ModifyZoneConfig),
-            S::SetClusterSetting { name, .. } => {
-                match crdb_settings::find(name).map(|it| it.name) {
-                    Some(name)
-                        if name == "version" || name.starts_with(AUTHENTICATION_SETTINGS) =>
-                    {
-                        vec![Need::Admin("change this setting")]
-                    }
-                    _ => system(SystemPrivilege::ModifyClusterSetting),
+            S::SetClusterSetting { name, .. } => match crdb_settings::find(name) {
+                Some(setting) if setting.requires_admin() => {
+                    vec![Need::Admin("change this setting")]
                 }
-            }
+                _ => system(SystemPrivilege::ModifyClusterSetting),
+            },
             S::Copy(copy) => match &copy.target {
                 ast::CopyTarget::Table(name, _) if copy.from => {
                     Vec::from_iter(self.found(name).map(|id| Need::relation(id, INSERT)))
