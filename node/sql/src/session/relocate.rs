@@ -103,7 +103,9 @@ impl Session {
             done?;
         }
         drop(rebalanced);
-        Ok(starts.iter().map(|key| vec![bytes(key), Datum::text(pretty(key))]).collect())
+        // The first range may start inside another table.
+        let starts = starts.iter().map(|key| self.info.env.rights.visible_key(key));
+        Ok(starts.map(|key| vec![bytes(key), Datum::text(pretty(key))]).collect())
     }
 
     /// Evaluates a store id, which equals the id of its node.

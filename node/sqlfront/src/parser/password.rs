@@ -13,17 +13,18 @@ fn has_role_statement<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
     })
 }
 
-/// Whether a text has a statement that can set a password, outside strings and comments.
+/// Whether a text may have a statement that sets a password. Strings are searched too: the body of
+/// a DO is one, and a stray quote can put a whole statement into one.
 pub(super) fn can_set_password(text: &str) -> bool {
+    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|it| !it.is_empty());
     let tokens = token_ranges(text).filter_map(|range| text.get(range));
-    has_role_statement(tokens.filter(|it| !it.starts_with("--") && !it.starts_with("/*")))
+    has_role_statement(words)
+        || has_role_statement(tokens.filter(|it| !it.starts_with("--") && !it.starts_with("/*")))
 }
 
-/// Removes all quotations of `text` from its error if it may contain a password. A stray quote can
-/// put a whole statement into a string, so strings are searched too.
+/// Removes all quotations of `text` from its error if it may contain a password.
 pub(super) fn without_password(text: &str, mut error: ParseError) -> ParseError {
-    let words = text.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|it| !it.is_empty());
-    if !can_set_password(text) && !has_role_statement(words) {
+    if !can_set_password(text) {
         return error;
     }
     let quotation =
@@ -47,6 +48,7 @@ mod tests {
             "ALTER USER u PASSWORD E'hunter2\\n'",
             "EXPLAIN ALTER USER u PASSWORD 'hunter2'",
             "CREATE USER u SUPERUSER PASSWORD 'hunter2'",
+            "DO $$ BEGIN CREATE ROLE u PASSWORD 'hunter2'; END $$",
             "CREATE GROUP g PASSWORD 'hunter2'",
             "CREATE USER MAPPING FOR u SERVER s OPTIONS (password 'hunter2')",
             "CREATE USER u PASSWORD hunter2",
