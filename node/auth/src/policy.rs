@@ -46,7 +46,7 @@ pub enum Refusal {
     #[error("this node requires TLS; connect with sslmode=verify-full")]
     Plaintext,
     /// No rule matches, or one rejects the client.
-    #[error("the host-based authentication rules do not allow this user, database and address")]
+    #[error("the host-based authentication rules do not allow this user from this address")]
     Rule,
     /// A rule requires a certificate.
     #[error("a client certificate is required")]
@@ -146,7 +146,7 @@ mod tests {
             };
             let rules = Rules::parse(&format!("host all all all {method}")).unwrap();
             let (address, tls) = ([10, 0, 0, 1].into(), client != "plain");
-            let attempt = Attempt { user, database: "db", address, tls };
+            let attempt = Attempt { user, address, tls };
             let certificate = Some(client).filter(|client| !["plain", "tls"].contains(client));
             let account = Account { can_login: user != "group", has_password: user == "app" };
             let account = ["app", "bare", "root", "group"].contains(&user).then_some(account);

@@ -29,8 +29,6 @@ pub enum Method {
 pub struct Attempt<'a> {
     /// The requested user.
     pub user: &'a str,
-    /// The requested database.
-    pub database: &'a str,
     /// The client's address.
     pub address: IpAddr,
     /// Whether the connection uses TLS.
@@ -56,7 +54,6 @@ pub struct RulesError {
 struct Rule {
     /// Whether the connection must use TLS, or must not.
     tls: Option<bool>,
-    databases: Names,
     users: Names,
     network: Option<IpNet>,
     method: Method,
@@ -94,8 +91,8 @@ impl Rules {
     /// Returns rules that reject everybody, as a substitute for `text`, which does not parse.
     #[must_use]
     pub fn rejecting(text: &str) -> Self {
-        let (databases, users, method) = (Names::All, Names::All, Method::Reject);
-        let rule = Rule { tls: None, databases, users, network: None, method };
+        let (users, method) = (Names::All, Method::Reject);
+        let rule = Rule { tls: None, users, network: None, method };
         Self { text: text.to_owned(), rules: vec![rule] }
     }
 
@@ -115,7 +112,6 @@ impl Rules {
         let address = attempt.address.to_canonical();
         let matches = |rule: &&Rule| {
             rule.tls.is_none_or(|tls| tls == attempt.tls)
-                && rule.databases.contains(attempt.database)
                 && rule.users.contains(attempt.user)
                 && rule.network.is_none_or(|network| network.contains(&address))
         };
@@ -209,13 +205,19 @@ fn parse_rule(fields: &[Vec<Word>]) -> Result<Option<Rule>, String> {
             ));
         }
     };
-    Ok(Some(Rule { tls, databases: Names::parse(databases)?, users, network, method }))
+    // A session can change its database, so a rule for one would hold only at login.
+    if Names::parse(databases)? != Names::All {
+        return Err(
+            "DATABASE must be all; restrict databases with the CONNECT privilege".to_owned()
+        );
+    }
+    Ok(Some(Rule { tls, users, network, method }))
 }
 
 fn single(field: &[Word]) -> Result<&str, String> {
     match field {
         [word] => Ok(&word.text),
-        _ => Err("only DATABASE and USER can be lists".to_owned()),
+        _ => Err("only USER can be a list".to_owned()),
     }
 }
 
@@ -234,22 +236,21 @@ mod tests {
     const RULES: &str = "# TYPE DATABASE USER ADDRESS METHOD\n\
         local all all trust\n\
         hostnossl all all all reject # comment\n\
-        host shop,  \"a b\" app,\"all\",\"x\"\"#\" 10.0.0.0/8 password\n\
+        host all app,  \"all\",\"x\"\"#\" 10.0.0.0/8 password\n\
         hostssl all ops fd00::1 cert\n";
 
     #[test]
     fn the_first_matching_rule_decides() {
         let rules = Rules::parse(RULES).unwrap();
-        for (user, database, address, tls, expected) in [
-            ("app", "shop", "10.1.2.3", true, Some(Method::Password)),
-            ("x\"#", "a b", "::ffff:10.1.2.3", true, Some(Method::Password)),
-            ("app", "shop", "10.1.2.3", false, Some(Method::Reject)),
-            ("ops", "other", "fd00::1", true, Some(Method::Certificate)),
-            ("ops", "shop", "10.1.2.3", true, None),
-            ("app", "other", "10.1.2.3", true, None),
-            ("app", "shop", "11.1.2.3", true, None),
+        for (user, address, tls, expected) in [
+            ("app", "10.1.2.3", true, Some(Method::Password)),
+            ("x\"#", "::ffff:10.1.2.3", true, Some(Method::Password)),
+            ("app", "10.1.2.3", false, Some(Method::Reject)),
+            ("ops", "fd00::1", true, Some(Method::Certificate)),
+            ("ops", "10.1.2.3", true, None),
+            ("app", "11.1.2.3", true, None),
         ] {
-            let attempt = Attempt { user, database, address: address.parse().unwrap(), tls };
+            let attempt = Attempt { user, address: address.parse().unwrap(), tls };
             assert_eq!(rules.method(&attempt), expected, "{attempt:?}");
             assert_eq!(Rules::default().method(&attempt), Some(Method::CertificateOrPassword));
         }
@@ -270,7 +271,8 @@ mod tests {
             ("host all +admins all cert", "\"+admins\" is not supported"),
             ("host all \"app all cert", "not closed"),
             ("host all a,,b all cert", "is empty"),
-            ("host all all ::1,::2 cert", "can be lists"),
+            ("host all all ::1,::2 cert", "can be a list"),
+            ("host shop all all cert", "DATABASE must be all"),
         ] {
             let message = Rules::parse(&format!("\n{line}")).unwrap_err().to_string();
             assert!(message.starts_with("line 2: ") && message.contains(expected), "{message}");

@@ -54,12 +54,6 @@ impl PendingSession {
         &self.startup.user
     }
 
-    /// The requested database; empty for the default.
-    #[must_use]
-    pub fn database(&self) -> &str {
-        &self.startup.database
-    }
-
     /// Runs SCRAM up to the client's proof. `end_point` is the channel binding data, if any.
     pub async fn request_password<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,

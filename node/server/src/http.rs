@@ -61,8 +61,8 @@ pub(crate) struct BasicCredentials {
 #[derive(Debug)]
 pub(crate) enum HttpRefusal {
     Plaintext,
-    /// The node cannot check logins yet.
-    Starting,
+    /// The node is starting or has lost contact with its cluster.
+    Unavailable,
     Unauthenticated,
     Throttled(Duration),
     Forbidden,
@@ -74,8 +74,9 @@ impl IntoResponse for HttpRefusal {
             Self::Plaintext => {
                 (StatusCode::FORBIDDEN, "this route requires HTTPS\n").into_response()
             }
-            Self::Starting => {
-                (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response()
+            Self::Unavailable => {
+                (StatusCode::SERVICE_UNAVAILABLE, "the node cannot check logins now\n")
+                    .into_response()
             }
             Self::Unauthenticated => {
                 let challenge = [(header::WWW_AUTHENTICATE, "Basic realm=\"crdb\"")];

@@ -187,7 +187,7 @@ mod tests {
         let stored = ("server.host_based_authentication.configuration", "host all all all ldap");
         assert_eq!(settings.load([stored]).len(), 1);
         let address = [10, 0, 0, 1].into();
-        let attempt = crdb_auth::Attempt { user: "app", database: "db", address, tls: true };
+        let attempt = crdb_auth::Attempt { user: "app", address, tls: true };
         assert_eq!(
             settings.authentication_rules().method(&attempt),
             Some(crdb_auth::Method::Reject)

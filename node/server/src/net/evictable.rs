@@ -83,11 +83,12 @@ impl AsyncWrite for Evictable {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        // With TLS, a client that does not read blocks the flush instead of the write.
+        self.poll_io(cx, |stream, cx| stream.poll_flush(cx))
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        self.poll_io(cx, |stream, cx| stream.poll_shutdown(cx))
     }
 }
 
@@ -130,5 +131,37 @@ where
             let _busy = busy;
             response.await
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_testkit::Timeout;
+    use futures::FutureExt as _;
+    use tokio::io::AsyncWriteExt as _;
+
+    use super::*;
+    use crate::limits::Limits;
+    use crate::net::slots::Slots;
+    use crate::net::stream::pair;
+    use crate::security::fixture::TestCredentials;
+
+    #[tokio::test]
+    async fn a_tls_client_that_does_not_read_is_evicted_during_a_flush() {
+        let (limits, address) = (Limits::default(), ([127, 0, 0, 1], 1).into());
+        let (secure, slots) = (TestCredentials::new(limits), Slots::new(1, &limits));
+        let (_client, server) = pair(Some(&secure.credentials)).await;
+        let mut server = Evictable::new(server, slots.acquire().await, address);
+        while server.write(&[0; 1 << 16]).now_or_never().is_some() {}
+        let respond = async move {
+            loop {
+                server.flush().await?;
+                server.write_all(&[0; 1 << 10]).await?;
+            }
+        };
+        let both = async { tokio::join!(respond, slots.acquire()).0 };
+        let ended: io::Result<()> =
+            tokio::time::timeout(Timeout::Short.duration(), both).await.unwrap();
+        assert_eq!(ended.unwrap_err().kind(), io::ErrorKind::ConnectionAborted);
     }
 }

@@ -28,20 +28,21 @@ impl TrustCheck {
         Self { credentials, chain, next_check, was_invalid: false }
     }
 
-    /// Fails if the certificate was invalid at two checks in a row. Call it before each read: a
-    /// client that sends nothing does no harm.
+    /// Fails if the certificate is invalid, unless it was valid at the last check and that was
+    /// recent. Call it before each read: a client that sends nothing does no harm.
     pub(super) fn check(&mut self) -> io::Result<()> {
         let now = elapsed();
         if now < self.next_check {
             return Ok(());
         }
         let is_invalid = !self.credentials.current().trusts(&self.chain, system_time());
-        if is_invalid && self.was_invalid {
+        let grace = self.credentials.limits.certificate_grace;
+        if is_invalid && (self.was_invalid || now > self.next_check + grace) {
             let why = "the connection's certificate has expired, or its CA was removed";
             return Err(io::Error::new(io::ErrorKind::PermissionDenied, why));
         }
         self.was_invalid = is_invalid;
-        self.next_check = now + self.credentials.limits.certificate_grace;
+        self.next_check = now + grace;
         Ok(())
     }
 }

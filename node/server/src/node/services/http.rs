@@ -43,7 +43,7 @@ impl HttpSource for NodeHttpSource {
         Box::pin(async move {
             let member = self.slot.member().filter(|_| self.process.lifecycle.is_serving());
             let authenticator = member.and_then(|member| member.authenticator.as_ref());
-            authenticator.ok_or(HttpRefusal::Starting)?.log_in_http(caller, password).await
+            authenticator.ok_or(HttpRefusal::Unavailable)?.log_in_http(caller, password).await
         })
     }
 

@@ -7,6 +7,8 @@
 //!    exchange as a wrong password, and get the same error.
 //! 2. A password is checked only if the throttle allows it, and the outcome is recorded before the
 //!    next check. Parallel connections therefore get no more guesses.
+//! 3. A node that is not live may have missed a change of a password or rule. It accepts only
+//!    root's certificate, which no change can revoke.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -26,8 +28,8 @@ use crate::net::stream::NetStream;
 use crate::node::audit::{Audit, AuditKind};
 use crate::security::Credentials;
 
-/// The database of a client that names none, and the one that rules match for HTTP logins.
-const DEFAULT_DATABASE: &str = "defaultdb";
+/// The check of whether this node has a valid liveness record.
+pub(crate) type IsLive = Box<dyn Fn() -> bool + Send + Sync>;
 
 /// The error for a SQL client that gets no session.
 pub(crate) enum LoginError {
@@ -51,6 +53,8 @@ enum Failure {
     Exchange(ScramError),
     #[error("the password exchange timed out")]
     TimedOut,
+    #[error("the node has lost contact with its cluster, and cannot check logins")]
+    NotLive,
 }
 
 /// The state and the policy of a secure node's logins.
@@ -63,9 +67,10 @@ pub(crate) struct Authenticator {
     settings: Arc<Settings>,
     audit: Arc<Audit>,
     failures: Counter,
+    is_live: IsLive,
     throttle: Mutex<Throttle>,
     /// Held while an HTTP password is hashed, which takes milliseconds of this node's CPU.
-    hashing: tokio::sync::Mutex<()>,
+    hashing: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl Authenticator {
@@ -76,6 +81,7 @@ impl Authenticator {
         settings: Arc<Settings>,
         audit: Arc<Audit>,
         failures: Counter,
+        is_live: IsLive,
     ) -> Self {
         let (config, limits) = (&credentials.config, &credentials.limits);
         let rate = |burst, interval| FailureRate { burst, interval };
@@ -97,8 +103,9 @@ impl Authenticator {
             settings,
             audit,
             failures,
+            is_live,
             throttle: Mutex::new(throttle),
-            hashing: tokio::sync::Mutex::default(),
+            hashing: Arc::default(),
         }
     }
 
@@ -110,9 +117,7 @@ impl Authenticator {
         address: SocketAddr,
     ) -> Result<bool, LoginError> {
         let (user, tls) = (pending.user().to_owned(), stream.tls().cloned());
-        let database = Some(pending.database()).filter(|name| !name.is_empty());
-        let database = database.unwrap_or(DEFAULT_DATABASE);
-        let attempt = Attempt { user: &user, database, address: address.ip(), tls: tls.is_some() };
+        let attempt = Attempt { user: &user, address: address.ip(), tls: tls.is_some() };
         let tls = tls.unwrap_or_default();
         let decision = self.decide(self.policy, &attempt, tls.client_name.as_deref());
         let outcome = match decision {
@@ -134,6 +139,7 @@ impl Authenticator {
             }
             Decision::Certificate | Decision::Trusted | Decision::Insecure => Ok(()),
         };
+        let outcome = outcome.and_then(|()| self.check_current(&user, decision));
         self.record("SQL", &user, address, decision, &outcome);
         outcome.map_err(|failure| LoginError::Refused(sql_error(&failure, &user)))?;
         Ok(decision != Decision::Insecure)
@@ -153,7 +159,7 @@ impl Authenticator {
         let user = basic.as_ref().map(|basic| basic.user.as_str()).or(certificate);
         let user = user.ok_or(HttpRefusal::Unauthenticated)?.to_owned();
         let (address, tls) = (caller.address.ip(), caller.principal != Principal::Plaintext);
-        let attempt = Attempt { user: &user, database: DEFAULT_DATABASE, address, tls };
+        let attempt = Attempt { user: &user, address, tls };
         let decision = self.decide(Policy::default(), &attempt, certificate);
         let outcome = match (decision, basic) {
             (Decision::Refuse(refusal), _) => Err(Failure::Refused(refusal)),
@@ -161,6 +167,7 @@ impl Authenticator {
             (Decision::Password, Some(basic)) => self.check_basic(caller.address, basic).await,
             (Decision::Password | Decision::Insecure, _) => Err(Failure::Password("no password")),
         };
+        let outcome = outcome.and_then(|()| self.check_current(&user, decision));
         self.record("HTTP", &user, caller.address, decision, &outcome);
         match outcome {
             Ok(())
@@ -170,19 +177,21 @@ impl Authenticator {
             }
             Ok(()) => Err(HttpRefusal::Forbidden),
             Err(Failure::Throttled(wait)) => Err(HttpRefusal::Throttled(wait)),
+            Err(Failure::NotLive) => Err(HttpRefusal::Unavailable),
             Err(_) => Err(HttpRefusal::Unauthenticated),
         }
     }
 
     async fn check_basic(&self, from: SocketAddr, basic: BasicCredentials) -> Result<(), Failure> {
         let BasicCredentials { user, password } = basic;
-        let _turn = self.hashing.lock().await;
+        let turn = Arc::clone(&self.hashing).lock_owned().await;
         // Checked before the hash too, so that a throttled client costs no CPU.
         let wait = self.throttle.lock().wait(from.ip(), &user, elapsed());
         wait.map_or(Ok(()), |wait| Err(Failure::Throttled(wait)))?;
         let (verifier, mismatch) = self.verifier(&user);
-        let matches = tokio::task::spawn_blocking(move || verifier.matches(&password)).await;
-        let matches = matches.unwrap_or(false);
+        // The hash keeps the turn, because it continues if the client disconnects.
+        let hashed = tokio::task::spawn_blocking(move || (verifier.matches(&password), turn)).await;
+        let matches = hashed.as_ref().is_ok_and(|(matches, _turn)| *matches);
         self.throttled(from, &user, || matches.then_some(()).ok_or(Failure::Password(mismatch)))
     }
 
@@ -192,6 +201,13 @@ impl Authenticator {
             has_password: login.verifier.is_some(),
         });
         policy.decide(&self.settings.authentication_rules(), attempt, certificate, account)
+    }
+
+    /// Fails if an accepted login rests on a catalog that may be outdated.
+    fn check_current(&self, user: &str, decision: Decision) -> Result<(), Failure> {
+        let needs_no_catalog =
+            matches!((user, decision), ("root", Decision::Certificate) | (_, Decision::Insecure));
+        if needs_no_catalog || (self.is_live)() { Ok(()) } else { Err(Failure::NotLive) }
     }
 
     /// Returns the verifier to check a password against, and the true reason for a mismatch.
@@ -260,6 +276,7 @@ fn sql_error(failure: &Failure, user: &str) -> SqlError {
             ("28000", format!("login of user \"{user}\" refused: {failure}"))
         }
         Failure::Exchange(_) => ("08P01", failure.to_string()),
+        Failure::NotLive => ("57P03", failure.to_string()),
         Failure::TimedOut => ("08006", failure.to_string()),
     };
     SqlError::new(SqlState(code), message)

@@ -144,7 +144,7 @@ pub(super) fn member(
     });
     let member = Member {
         process: Arc::clone(process),
-        authenticator: authenticator(process, &identity, &sql),
+        authenticator: authenticator(process, &identity, &sql, &liveness),
         identity,
         store,
         inbox,
@@ -261,7 +261,13 @@ fn sql_layer(
 }
 
 /// Builds the authenticator of a secure node.
-fn authenticator(process: &Process, own: &Identity, sql: &Arc<SqlNode>) -> Option<Authenticator> {
+fn authenticator(
+    process: &Process,
+    own: &Identity,
+    sql: &Arc<SqlNode>,
+    liveness: &Arc<OwnLiveness>,
+) -> Option<Authenticator> {
+    let (liveness, clock) = (Arc::clone(liveness), process.clock.clone());
     Some(Authenticator::new(
         process.credentials.as_ref()?,
         own.cluster_id.clone(),
@@ -269,6 +275,7 @@ fn authenticator(process: &Process, own: &Identity, sql: &Arc<SqlNode>) -> Optio
         Arc::clone(&process.settings),
         Arc::clone(&process.audit),
         process.metrics.logins_failed.clone(),
+        Box::new(move || liveness.is_live(&clock)),
     ))
 }
 
