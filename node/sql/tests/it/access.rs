@@ -188,6 +188,12 @@ fn sessions_jobs_locks_and_keys_are_shown_only_to_those_who_may_see_them() {
         );
         assert_eq!(hidden.len(), shown.len());
     }
+    // The range of a new table starts inside the previous one.
+    must(&mut admin, "CREATE TABLE u (k INT PRIMARY KEY); ALTER TABLE u SPLIT AT VALUES (4713)");
+    must(&mut admin, "CREATE TABLE own (k INT PRIMARY KEY); ALTER TABLE own OWNER TO bob");
+    let scatter = "ALTER TABLE own SCATTER";
+    assert!(must(&mut admin, scatter).concat().contains("/4713"));
+    assert!(!must(&mut bob, scatter).concat().contains("/4713"));
     let id = must(&mut admin, "SHOW session_id").concat();
     assert_eq!(code(&mut bob, &format!("CANCEL SESSION '{id}'")), "42501");
 }
