@@ -49,7 +49,9 @@ impl Policy {
         let mut node_hosts = peer_hosts.clone();
         for service in services {
             let domains = ["", ".svc", ".svc.cluster.local"];
-            node_hosts.extend(domains.map(|domain| format!("{service}.{namespace}{domain}")));
+            let names = domains.map(|domain| format!("{service}.{namespace}{domain}"));
+            // A name cannot end with a namespace that consists of digits.
+            node_hosts.extend(names.into_iter().filter(|name| is_dns_name(name)));
             node_hosts.insert(service);
         }
         // For forwarded ports.

@@ -166,9 +166,13 @@ impl State<'_> {
         let (current, tls, now) = (&self.trust.current, &self.policy.tls, self.now);
         let held = self.secrets.of(holder);
         let certificate = held.and_then(Credentials::certificate);
+        // Only nodes verify root, so its loss must not cut the clients' overlap short.
+        let may_lead = holder == Holder::Root && held.and_then(|it| it.usable(now)).is_none();
         if let Source::External { node, root } = &self.secrets.source
             && let Some(offered) = if holder == Holder::Node { &node.pair } else { &root.pair }
-            && offered.certificate.is_signed_by(&current.certificates, now)
+            && (offered.certificate.is_signed_by(&current.certificates, now)
+                || (may_lead
+                    && offered.certificate.is_signed_by(&self.trust.next.certificates, now)))
         {
             let is_new = certificate != Some(&offered.certificate);
             return is_new.then(|| NewCertificate::Existing(offered.clone()));
