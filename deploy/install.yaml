@@ -1012,7 +1012,9 @@ spec:
               profile:
                 default: Production
                 description: Production, or Dev for clusters whose data may be lost.
-                  Only Dev is accepted until secure mode exists.
+                  Production needs TLS, a CPU request, a memory limit, volumes, and
+                  three nodes in different zones or on different machines. It refuses
+                  a decommission that would leave ranges with too few replicas.
                 enum:
                 - Production
                 - Dev
@@ -1475,10 +1477,34 @@ spec:
             - version
             type: object
             x-kubernetes-validations:
-            - fieldPath: .profile
-              message: 'only profile Dev is accepted: Production needs secure mode,
-                which comes with a later version'
-              rule: self.profile == 'Dev'
+            - fieldPath: .tls.mode
+              message: 'profile Production needs TLS: choose another tls.mode, or
+                profile Dev'
+              rule: self.profile != 'Production' || self.tls.mode != 'Disabled'
+            - message: 'profile Production needs authenticated clients: tls.plaintextClients
+                cannot be Accept'
+              rule: self.profile != 'Production' || !has(self.tls.plaintextClients)
+                || self.tls.plaintextClients == 'Refuse'
+            - message: profile Production needs requests.cpu and limits.memory, in
+                a pool's resources or else in nodeDefaults.resources
+              rule: 'self.profile != ''Production'' || self.pools.all(p, p.nodes ==
+                0 || (has(p.resources) ? has(p.resources.requests) && ''cpu'' in p.resources.requests
+                && has(p.resources.limits) && ''memory'' in p.resources.limits : has(self.nodeDefaults.resources)
+                && has(self.nodeDefaults.resources.requests) && ''cpu'' in self.nodeDefaults.resources.requests
+                && has(self.nodeDefaults.resources.limits) && ''memory'' in self.nodeDefaults.resources.limits))'
+            - message: 'profile Production needs volumes: storage.ephemeral must be
+                false'
+              rule: 'self.profile != ''Production'' || self.pools.all(p, p.nodes ==
+                0 || !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
+            - message: profile Production needs at least three nodes
+              rule: self.profile != 'Production' || self.pools.map(p, p.nodes).sum()
+                >= 3
+            - message: profile Production needs nodes in three zones, or nodeDefaults.hostAntiAffinity
+                Required
+              rule: self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity)
+                || self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology)
+                && self.topology.regions.map(r, size(r.zones.filter(z, self.pools.exists(p,
+                p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)
             - message: every pool's region must be listed in topology.regions
               rule: '!has(self.topology) ? self.pools.all(p, !has(p.region)) : self.pools.all(p,
                 !has(p.region) || self.topology.regions.exists(r, r.name == p.region))'
@@ -2225,6 +2251,12 @@ spec:
           rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled'
             || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls)
             || oldSelf.status.tls.peers == 'Plaintext'
+        - message: 'profile Production needs authenticated clients, and this cluster
+            accepts others: set tls.plaintextClients to Refuse'
+          rule: self.spec.profile != 'Production' || oldSelf.spec.profile == 'Production'
+            || has(self.spec.tls.plaintextClients) || !has(oldSelf.status) || !has(oldSelf.status.clusterID)
+            || (has(oldSelf.status.tls) && oldSelf.status.tls.plaintextClients ==
+            'Refuse')
         - message: 'a pool can be removed once its nodes is 0: set that first'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o,
             o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'

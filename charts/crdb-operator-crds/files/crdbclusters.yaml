@@ -850,7 +850,7 @@ spec:
                 x-kubernetes-list-type: map
               profile:
                 default: Production
-                description: Production, or Dev for clusters whose data may be lost. Only Dev is accepted until secure mode exists.
+                description: Production, or Dev for clusters whose data may be lost. Production needs TLS, a CPU request, a memory limit, volumes, and three nodes in different zones or on different machines. It refuses a decommission that would leave ranges with too few replicas.
                 enum:
                 - Production
                 - Dev
@@ -1246,9 +1246,19 @@ spec:
             - version
             type: object
             x-kubernetes-validations:
-            - fieldPath: .profile
-              message: 'only profile Dev is accepted: Production needs secure mode, which comes with a later version'
-              rule: self.profile == 'Dev'
+            - fieldPath: .tls.mode
+              message: 'profile Production needs TLS: choose another tls.mode, or profile Dev'
+              rule: self.profile != 'Production' || self.tls.mode != 'Disabled'
+            - message: 'profile Production needs authenticated clients: tls.plaintextClients cannot be Accept'
+              rule: self.profile != 'Production' || !has(self.tls.plaintextClients) || self.tls.plaintextClients == 'Refuse'
+            - message: profile Production needs requests.cpu and limits.memory, in a pool's resources or else in nodeDefaults.resources
+              rule: 'self.profile != ''Production'' || self.pools.all(p, p.nodes == 0 || (has(p.resources) ? has(p.resources.requests) && ''cpu'' in p.resources.requests && has(p.resources.limits) && ''memory'' in p.resources.limits : has(self.nodeDefaults.resources) && has(self.nodeDefaults.resources.requests) && ''cpu'' in self.nodeDefaults.resources.requests && has(self.nodeDefaults.resources.limits) && ''memory'' in self.nodeDefaults.resources.limits))'
+            - message: 'profile Production needs volumes: storage.ephemeral must be false'
+              rule: 'self.profile != ''Production'' || self.pools.all(p, p.nodes == 0 || !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
+            - message: profile Production needs at least three nodes
+              rule: self.profile != 'Production' || self.pools.map(p, p.nodes).sum() >= 3
+            - message: profile Production needs nodes in three zones, or nodeDefaults.hostAntiAffinity Required
+              rule: self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity) || self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology) && self.topology.regions.map(r, size(r.zones.filter(z, self.pools.exists(p, p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)
             - message: every pool's region must be listed in topology.regions
               rule: '!has(self.topology) ? self.pools.all(p, !has(p.region)) : self.pools.all(p, !has(p.region) || self.topology.regions.exists(r, r.name == p.region))'
             - message: every pool's zone must be listed in the zones of its region in topology.regions
@@ -1913,6 +1923,8 @@ spec:
           rule: (has(self.spec.image.digest) == has(oldSelf.spec.image.digest) && (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest)) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
         - message: 'tls.mode cannot return to Disabled once nodes run with certificates: to let clients in without TLS, set tls.plaintextClients to Accept'
           rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled' || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls) || oldSelf.status.tls.peers == 'Plaintext'
+        - message: 'profile Production needs authenticated clients, and this cluster accepts others: set tls.plaintextClients to Refuse'
+          rule: self.spec.profile != 'Production' || oldSelf.spec.profile == 'Production' || has(self.spec.tls.plaintextClients) || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || (has(oldSelf.status.tls) && oldSelf.status.tls.plaintextClients == 'Refuse')
         - message: 'a pool can be removed once its nodes is 0: set that first'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
         - message: 'region and zone of a pool are immutable: make a new pool'

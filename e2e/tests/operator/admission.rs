@@ -46,7 +46,7 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     unlisted["topology"] = json!({"regions": [{"name": "r1", "zones": ["r1-a"]}]});
     let cases = [
         (unlisted, "every pool's region must be listed"),
-        (spec_with("profile", json!("Production")), "only profile Dev is accepted"),
+        (spec_with("profile", json!("Production")), "profile Production needs TLS"),
         (spec_with("tls", json!({"mode": "CertManager"})), "tls.issuerRef belongs to mode"),
         (spec_with("tls", json!({"mode": "UserProvided"})), "which requires both"),
         (spec_with("tls", json!({})), "spec.tls.mode: Required value"),
@@ -92,10 +92,13 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
         assert_refused(fixture.create("c", spec).await, text);
     }
     assert_refused(fixture.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
-    // The default profile is Production, which is rejected too.
+    // The default profile is Production.
     let mut silent = spec(&[("a", 1)]);
     silent.as_object_mut().expect("an object").remove("profile");
-    assert_refused(fixture.create("c", silent).await, "only profile Dev is accepted");
+    assert_refused(
+        fixture.create("c", silent).await,
+        "profile Production needs at least three nodes",
+    );
     assert_eq!(fixture.names::<CrdbCluster>().await?, [""; 0]);
     fixture.create("c", spec(&[("a", 1)])).await?;
     Ok(())

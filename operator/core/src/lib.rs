@@ -44,6 +44,7 @@ pub mod plan;
 pub mod planner;
 mod pod_template;
 pub mod preconditions;
+mod production;
 pub mod quantity;
 mod reason;
 pub mod status;

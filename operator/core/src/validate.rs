@@ -8,14 +8,14 @@ use std::net::IpAddr;
 use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
     CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
-    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, PlaintextClients, Pool, Profile, ServiceType,
-    SqlService, Tls, TlsMode, is_reserved_flag,
+    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, PlaintextClients, Pool, ServiceType, SqlService,
+    Tls, TlsMode, is_reserved_flag,
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use crate::node_pod::{CERTS_VOLUME, GRACE_PERIOD_SECONDS};
-use crate::pod_template;
+use crate::{pod_template, production};
 
 /// A validated cluster spec, with the identity of its object.
 #[derive(Clone, Debug)]
@@ -54,9 +54,7 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
             "metadata.name: `{name}` must be a DNS label of at most {CLUSTER_NAME_MAX} characters"
         ));
     }
-    if spec.profile != Profile::Dev {
-        violations.push("spec.profile: only Dev is accepted until secure mode exists".to_owned());
-    }
+    violations.extend(production::violations(spec));
     check_tls(&spec.tls, &mut violations);
     check_balancer(&spec.load_balancer, &mut violations);
     check_service(&spec.load_balancer.service, &spec.tls, &mut violations);

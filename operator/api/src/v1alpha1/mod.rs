@@ -114,6 +114,13 @@ pub const POOL_NAME_MAX: usize = 20;
          oldSelf.status.tls.peers == 'Plaintext'",
         "tls.mode cannot return to Disabled once nodes run with certificates: to let clients in without TLS, set tls.plaintextClients to Accept"
     ),
+    validation = (
+        "self.spec.profile != 'Production' || oldSelf.spec.profile == 'Production' || \
+         has(self.spec.tls.plaintextClients) || !has(oldSelf.status) || \
+         !has(oldSelf.status.clusterID) || \
+         (has(oldSelf.status.tls) && oldSelf.status.tls.plaintextClients == 'Refuse')",
+        "profile Production needs authenticated clients, and this cluster accepts others: set tls.plaintextClients to Refuse"
+    ),
     // The id is recorded just before the bootstrap, and so earlier than the condition.
     validation = (
         "!has(oldSelf.status) || !has(oldSelf.status.clusterID) || \
@@ -137,10 +144,41 @@ pub const POOL_NAME_MAX: usize = 20;
     )
 )]
 #[serde(rename_all = "camelCase")]
-// The profile rule is on the spec because a field's default must satisfy the field's own rules.
+// The profile's rules are on the spec because a field's default must satisfy the field's own rules.
 #[x_kube(
-    validation = Rule::new("self.profile == 'Dev'").field_path(".profile").message(
-        "only profile Dev is accepted: Production needs secure mode, which comes with a later version"
+    validation = Rule::new("self.profile != 'Production' || self.tls.mode != 'Disabled'")
+        .field_path(".tls.mode")
+        .message("profile Production needs TLS: choose another tls.mode, or profile Dev"),
+    validation = (
+        "self.profile != 'Production' || !has(self.tls.plaintextClients) || \
+         self.tls.plaintextClients == 'Refuse'",
+        "profile Production needs authenticated clients: tls.plaintextClients cannot be Accept"
+    ),
+    validation = (
+        "self.profile != 'Production' || self.pools.all(p, p.nodes == 0 || (has(p.resources) ? \
+         has(p.resources.requests) && 'cpu' in p.resources.requests && \
+         has(p.resources.limits) && 'memory' in p.resources.limits : \
+         has(self.nodeDefaults.resources) && has(self.nodeDefaults.resources.requests) && \
+         'cpu' in self.nodeDefaults.resources.requests && \
+         has(self.nodeDefaults.resources.limits) && \
+         'memory' in self.nodeDefaults.resources.limits))",
+        "profile Production needs requests.cpu and limits.memory, in a pool's resources or else in nodeDefaults.resources"
+    ),
+    validation = (
+        "self.profile != 'Production' || self.pools.all(p, p.nodes == 0 || \
+         !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))",
+        "profile Production needs volumes: storage.ephemeral must be false"
+    ),
+    validation = (
+        "self.profile != 'Production' || self.pools.map(p, p.nodes).sum() >= 3",
+        "profile Production needs at least three nodes"
+    ),
+    validation = (
+        "self.profile != 'Production' || !has(self.nodeDefaults.hostAntiAffinity) || \
+         self.nodeDefaults.hostAntiAffinity == 'Required' || (has(self.topology) && \
+         self.topology.regions.map(r, size(r.zones.filter(z, \
+         self.pools.exists(p, p.nodes > 0 && has(p.zone) && p.zone == z)))).sum() >= 3)",
+        "profile Production needs nodes in three zones, or nodeDefaults.hostAntiAffinity Required"
     ),
     validation = (
         "!has(self.topology) ? self.pools.all(p, !has(p.region)) : \
@@ -176,8 +214,9 @@ pub struct CrdbClusterSpec {
     /// The container image of the nodes.
     #[serde(default)]
     pub image: Image,
-    /// Production, or Dev for clusters whose data may be lost. Only Dev is accepted until secure
-    /// mode exists.
+    /// Production, or Dev for clusters whose data may be lost. Production needs TLS, a CPU request,
+    /// a memory limit, volumes, and three nodes in different zones or on different machines. It
+    /// refuses a decommission that would leave ranges with too few replicas.
     #[serde(default)]
     pub profile: Profile,
     /// TLS settings. Required, with no default.
@@ -272,7 +311,7 @@ fn yes() -> bool {
 /// The strictness of a cluster's defaults and checks.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Profile {
-    /// No check is relaxed.
+    /// The cluster must be secure and survive the loss of a machine.
     #[default]
     Production,
     /// Data may be lost: nodes may share a machine, storage may be ephemeral.

@@ -87,10 +87,63 @@ fn names_are_short_and_dns_labels() {
     refused(create("/metadata/name", json!("prod-")), "start with a letter");
 }
 
+/// The base object in the profile Production.
+fn production() -> Value {
+    let mut object = base();
+    let resources = json!({"requests": {"cpu": "2"}, "limits": {"memory": "8Gi"}});
+    put(&mut object, "/spec/profile", json!("Production"));
+    put(&mut object, "/spec/tls/mode", json!("OperatorCA"));
+    put(&mut object, "/spec/nodeDefaults/resources", resources);
+    object
+}
+
 #[test]
-fn only_profile_dev() {
-    create("/spec/profile", json!("Dev")).unwrap();
-    refused(create("/spec/profile", json!("Production")), "only profile Dev");
+fn production_needs_tls_resources_and_volumes() {
+    let check = |pointer, value| validate_cel(&with(production(), pointer, value));
+    check("/spec/pools/-", json!({"name": "old", "nodes": 0, "resources": {}})).unwrap();
+    refused(check("/spec/tls/mode", json!("Disabled")), "Production needs TLS");
+    refused(check("/spec/tls/plaintextClients", json!("Accept")), "cannot be Accept");
+    for pointer in [
+        "/spec/nodeDefaults/resources",
+        "/spec/nodeDefaults/resources/requests",
+        "/spec/nodeDefaults/resources/limits",
+        "/spec/pools/1/resources",
+    ] {
+        refused(check(pointer, json!({})), "requests.cpu and limits.memory");
+    }
+    for pointer in ["/spec/nodeDefaults/storage/ephemeral", "/spec/pools/0/storage/ephemeral"] {
+        refused(check(pointer, json!(true)), "needs volumes");
+    }
+}
+
+#[test]
+fn a_change_to_production_cuts_off_no_clients_by_surprise() {
+    let mut stored = production();
+    put(&mut stored, "/spec/profile", json!("Dev"));
+    let change = |stored: &Value| update(stored.clone(), "/spec/profile", json!("Production"));
+    change(&stored).unwrap();
+    let tls = json!({"mode": "OperatorCA", "peers": "TLS", "plaintextClients": "Refuse"});
+    put(&mut stored, "/status", json!({"clusterID": "id", "tls": tls}));
+    change(&stored).unwrap();
+    put(&mut stored, "/status/tls/plaintextClients", json!("Accept"));
+    refused(change(&stored), "this cluster accepts others");
+    put(&mut stored, "/spec/tls/plaintextClients", json!("Refuse"));
+    change(&stored).unwrap();
+}
+
+#[test]
+fn production_needs_three_zones_or_machines() {
+    let mut object = production();
+    refused(validate_cel(&with(object.clone(), "/spec/pools/0/nodes", json!(1))), "three nodes");
+    put(&mut object, "/spec/nodeDefaults/hostAntiAffinity", json!("Preferred"));
+    put(&mut object, "/spec/topology/regions/0/zones/-", json!("r1-c"));
+    let add_pool = |zone: &str, nodes: u32| {
+        let pool = json!({"name": "third", "region": "r1", "zone": zone, "nodes": nodes});
+        validate_cel(&with(object.clone(), "/spec/pools/-", pool))
+    };
+    add_pool("r1-c", 1).unwrap();
+    refused(add_pool("r1-c", 0), "three zones");
+    refused(add_pool("r1-a", 1), "three zones");
 }
 
 #[test]

@@ -11,6 +11,7 @@ const HARMLESS_RULES: &[&str] = &[
     "a pool can be removed once",
     "region and zone of a pool",
     "needs loadBalancerSourceRanges",
+    "profile Production needs",
     // Rules about new fields and modes.
     "tls.",
     "loadBalancerClass belong to",

@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
     CrdbClusterStatus, DecommissionState as State, DepartureSource, Finalization, Liveness,
-    Membership, OperationType, RemovalVerdict, VolumePolicy,
+    Membership, OperationType, Profile, RemovalStatus, RemovalVerdict, VolumePolicy,
 };
 
 use crate::observed::{MemberView, NodeResponse, Observed};
@@ -54,6 +54,7 @@ pub(super) fn plan_decommissions(
             observed,
             plan,
             leaving: &leaving,
+            strict: desired.spec.profile == Profile::Production,
             busy: busy.as_deref(),
         };
         let (state, message, step) = planner.next_action(decommission);
@@ -166,6 +167,8 @@ struct DecommissionPlanner<'a> {
     plan: &'a Plan,
     /// The slots whose nodes are to be decommissioned.
     leaving: &'a BTreeSet<SlotName>,
+    /// Whether a decommission that leaves ranges under-replicated is refused.
+    strict: bool,
     /// The name of the node whose decommission must finish first.
     busy: Option<&'a str>,
 }
@@ -260,7 +263,6 @@ impl DecommissionPlanner<'_> {
         let Some(preflight) = self.observed.preflights.get(&node_id) else {
             return wait("waiting for the result of the preflight check".to_owned());
         };
-        let reasons = preflight.status.messages.join("; ");
         // Only live nodes wait: repairing the ranges of a down node may require its decommission.
         if preflight.in_repair > 0 && member.liveness == Liveness::Live {
             let text = format!(
@@ -269,16 +271,30 @@ impl DecommissionPlanner<'_> {
             );
             return wait(text);
         }
-        if preflight.status.verdict == RemovalVerdict::Refused {
+        if let Some(reasons) = self.refusal(&preflight.status) {
             return (State::Blocked, format!("nothing is changed: {reasons}"), None);
         }
         if let Some(action) = self.joint_blocker(node_id) {
             return action;
         }
+        let reasons = preflight.status.messages.join("; ");
         let reasons =
             if reasons.is_empty() { "the preflight check passed".to_owned() } else { reasons };
         let (slot, generation) = (decommission.slot.clone(), preflight.generation);
         (State::Preflight, reasons, Some(Step::StartDecommission { slot, node_id, generation }))
+    }
+
+    /// Returns the reasons for refusing a removal, if the preflight check's verdict forbids it.
+    fn refusal(&self, status: &RemovalStatus) -> Option<String> {
+        let reasons = status.messages.join("; ");
+        match status.verdict {
+            RemovalVerdict::Refused => Some(reasons),
+            // The database refuses this too, but only while nobody has changed its setting.
+            RemovalVerdict::Degraded if self.strict => {
+                Some(format!("profile Production keeps all replicas: {reasons}"))
+            }
+            RemovalVerdict::Degraded | RemovalVerdict::Ready => None,
+        }
     }
 
     /// Holds a node back if it is one of several that cannot all leave.
@@ -289,9 +305,7 @@ impl DecommissionPlanner<'_> {
         let Some(status) = &joint.status else {
             return wait("waiting for the result of the preflight check".to_owned());
         };
-        if status.verdict != RemovalVerdict::Refused {
-            return None;
-        }
+        let reasons = self.refusal(status)?;
         let mut slots = self.plan.slots.iter().map(|planned| &planned.slot);
         let is_new = |slot: &&SlotName| {
             !self.leaving.contains(*slot) && self.observed.member(slot).is_none()
@@ -300,7 +314,7 @@ impl DecommissionPlanner<'_> {
             return wait(format!("waiting until {new} has joined"));
         }
         let names: Vec<String> = joint.nodes.iter().map(|id| format!("n{id}")).collect();
-        let (names, reasons) = (names.join(", "), status.messages.join("; "));
+        let names = names.join(", ");
         let text = format!("nothing is changed, because {names} cannot all be removed: {reasons}");
         Some((State::Blocked, text, None))
     }

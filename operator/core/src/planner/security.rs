@@ -9,7 +9,7 @@
 //! 2. The templates of a running cluster ask for certificates only once those exist.
 //! 3. No template of a bootstrapped cluster returns to Plaintext.
 
-use crdb_api::v1alpha1::{CrdbClusterStatus, PeerSecurity, PlaintextClients, ServiceType};
+use crdb_api::v1alpha1::{CrdbClusterStatus, PeerSecurity, PlaintextClients, Profile, ServiceType};
 
 use crate::observed::{Holder, NodeSecurity, Observed, TlsProblemKind};
 use crate::plan::Plan;
@@ -55,6 +55,7 @@ pub(super) fn plan_security(
     if plan.migration_blocker.is_none() {
         let authenticates_clients = match tls.plaintext_clients {
             Some(declared) => declared == PlaintextClients::Refuse,
+            None if desired.spec.profile == Profile::Production => true,
             None if observed.slots.is_empty() => status
                 .tls
                 .as_ref()

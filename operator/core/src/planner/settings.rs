@@ -1,4 +1,4 @@
-//! Plans the cluster settings that a load balancer depends on.
+//! Plans the cluster settings that a load balancer or the profile depends on.
 //!
 //! Users can change these settings too. The operator only ever raises the initial wait. In the list
 //! of trusted proxies it owns the bare addresses and leaves entries in CIDR notation alone.
@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crdb_api::v1alpha1::LoadBalancerType;
+use crdb_api::v1alpha1::{CrdbClusterSpec, LoadBalancerType, Profile};
 use jiff::SignedDuration;
 
 use crate::node_pod::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
@@ -14,6 +14,7 @@ use crate::observed::BalancerView;
 
 const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
 const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
+const ALLOW_DEGRADED: &str = "kv.allocator.decommission.allow_degraded";
 /// The settings that limit the phases of a node's drain.
 const DRAIN_WAITS: [&str; 4] = [
     INITIAL_WAIT,
@@ -22,9 +23,9 @@ const DRAIN_WAITS: [&str; 4] = [
     "server.shutdown.lease_transfer_iteration.timeout",
 ];
 
-/// Returns the settings that differ from what the load balancer needs, with their new values.
+/// Returns the settings that differ from what the spec needs, with their new values.
 pub(super) fn changes(
-    wanted: LoadBalancerType,
+    spec: &CrdbClusterSpec,
     view: &BalancerView,
     members: usize,
 ) -> Vec<(&'static str, String)> {
@@ -35,7 +36,12 @@ pub(super) fn changes(
             changes.push((TRUSTED_CIDRS, trusted));
         }
     }
-    let needed = match wanted {
+    // This also holds `crdb node decommission` to the profile.
+    let allows_degraded = view.settings.get(ALLOW_DEGRADED).is_some_and(|value| value != "false");
+    if spec.profile == Profile::Production && allows_degraded {
+        changes.push((ALLOW_DEGRADED, "false".to_owned()));
+    }
+    let needed = match spec.load_balancer.type_ {
         // The time for the readiness probes to fail, plus a second for kube-proxy.
         LoadBalancerType::Service => {
             Duration::from_secs(u64::from(READINESS_FAILURES * READINESS_PERIOD_SECONDS) + 1)
