@@ -67,16 +67,36 @@ spec:
             description: Desired state of a database cluster.
             properties:
               databases:
-                description: Regions of databases and partitions, a short form of
-                  replication.zoneConfigs.
+                description: Databases to create, and the regions of databases and
+                  partitions as a short form of replication.zoneConfigs.
                 items:
-                  description: The regions of a database and of its partitions.
+                  description: A database, and the regions of its data.
                   properties:
+                    create:
+                      description: Creates the database unless it exists. Otherwise
+                        the operator waits until it does.
+                      type: boolean
+                    dialect:
+                      description: 'The dialect of new sessions in the database: cockroachdb
+                        or postgresql. If omitted, it is left as it is.'
+                      enum:
+                      - cockroachdb
+                      - postgresql
+                      nullable: true
+                      type: string
                     name:
-                      description: Exact name of the database. The operator waits
-                        until it exists; it neither creates nor drops it.
+                      description: Exact name of the database. The operator never
+                        drops it.
                       maxLength: 128
                       minLength: 1
+                      type: string
+                    owner:
+                      description: Exact name of the user or role that owns the database,
+                        once that exists. If omitted, the owner is left as it is,
+                        which is root for a new database.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
                       type: string
                     partitions:
                       description: Partitions that have regions of their own.
@@ -118,6 +138,10 @@ spec:
                   required:
                   - name
                   type: object
+                  x-kubernetes-validations:
+                  - message: 'owner and dialect of a database need create: true'
+                    rule: (has(self.create) && self.create) || (!has(self.owner) &&
+                      !has(self.dialect))
                 maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
@@ -1581,6 +1605,43 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              databases:
+                description: State of each database that the operator creates.
+                items:
+                  description: The status of a database that the operator creates.
+                  properties:
+                    dialect:
+                      description: 'The dialect of new sessions in the database: cockroachdb
+                        or postgresql. If omitted, it is left as it is.'
+                      enum:
+                      - cockroachdb
+                      - postgresql
+                      nullable: true
+                      type: string
+                    message:
+                      description: The reason why the state is not Applied.
+                      type: string
+                    name:
+                      description: Name of the database.
+                      type: string
+                    owner:
+                      description: The declared owner that the state refers to.
+                      nullable: true
+                      type: string
+                    state:
+                      description: Rejected, OwnerMissing, Pending or Applied.
+                      enum:
+                      - Rejected
+                      - OwnerMissing
+                      - Pending
+                      - Applied
+                      type: string
+                  required:
+                  - name
+                  - state
+                  type: object
+                maxItems: 32
+                type: array
               endpoints:
                 description: The addresses for clients.
                 nullable: true

@@ -6,6 +6,7 @@
 //! the intended node responds.
 
 mod certificates;
+mod databases;
 mod settings;
 mod transport;
 mod zones;
@@ -28,6 +29,7 @@ use crdb_proto::admin::{
 };
 use tonic::transport::{Channel, Endpoint};
 
+pub(crate) use self::databases::apply_database;
 use self::transport::Transport;
 
 /// The maximum number of messages kept per node.
@@ -381,6 +383,21 @@ fn verify_responder(
 fn call_failed(call: &'static str, address: &str, status: &tonic::Status) -> CallError {
     let message = format!("{:?}: {}", status.code(), status.message());
     CallError { call, address: address.to_owned(), message }
+}
+
+/// Whether a node has refused a change of a user or database, which then had no effect.
+pub(crate) fn is_refusal(status: &tonic::Status) -> bool {
+    use tonic::Code::{FailedPrecondition, InvalidArgument, PermissionDenied, Unimplemented};
+    matches!(status.code(), InvalidArgument | FailedPrecondition | PermissionDenied | Unimplemented)
+}
+
+/// Formats a node's error for a condition.
+pub(crate) fn describe_status(status: &tonic::Status) -> String {
+    match (status.code(), status.message()) {
+        (tonic::Code::Unimplemented, _) => "the version of the nodes is too old".to_owned(),
+        (code, "") => code.to_string(),
+        (_, message) => message.to_owned(),
+    }
 }
 
 /// Formats an error with its chain of sources, which holds the useful part.

@@ -30,8 +30,10 @@ pub const CERTIFICATES_VALID: &str = "CertificatesValid";
 pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
 /// The PodDisruptionBudget allows a pod to be evicted, for example by `kubectl drain`.
 pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
+/// The databases that the operator creates are as declared. Absent if it creates none.
+pub const DATABASES_READY: &str = "DatabasesReady";
 
-/// All condition types that the operator reports.
+/// The condition types that every cluster has.
 pub const ALL: [&str; 12] = [
     READY,
     AVAILABLE,

@@ -198,6 +198,10 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             (failing, failing || condition.reason == "Switching")
         }
         conditions::CONSTRAINTS_SATISFIED => (true, condition.reason == "Unsatisfiable"),
+        conditions::DATABASES_READY => {
+            let rejected = condition.reason == "DatabaseRejected";
+            (rejected, rejected || condition.reason == "OwnerMissing")
+        }
         conditions::EVICTION_ALLOWED => (true, condition.reason == "EvictionBlocked"),
         conditions::CERTIFICATES_VALID => match condition.reason.as_str() {
             "Disabled" => (true, first),

@@ -35,6 +35,7 @@
 
 pub mod build;
 pub mod certificates;
+pub mod databases;
 pub mod events;
 mod limits;
 pub mod node_pod;

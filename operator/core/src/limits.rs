@@ -45,7 +45,7 @@ crdb_settings::limits! {
 
         // Caching.
         /// The interval at which unchanged objects are applied again, because some kinds are not
-        /// watched.
+        /// watched. Also that of users and databases, which SQL can change.
         pub reapply_interval: Duration = Duration::from_secs(300), min MIN;
         /// The lifetime of cached preflight results for nodes that are not being decommissioned.
         pub preflight_cache_ttl: Duration = Duration::from_secs(20), min MIN;

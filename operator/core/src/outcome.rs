@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdb_api::v1alpha1::ZoneState;
+use crdb_api::v1alpha1::{DatabaseStatus, ZoneState};
 use crdb_api::zones::ZoneTarget;
 
 use crate::observed::ZoneConfigsView;
@@ -16,6 +16,8 @@ pub struct Outcome {
     pub step_error: Option<String>,
     /// The API server's message, if a disruption budget refused the step's eviction.
     pub refused_eviction: Option<String>,
+    /// The states of the databases that were applied.
+    pub databases: Vec<DatabaseStatus>,
     /// The result of changing the zone configurations.
     pub zone_configs: ZoneConfigOutcome,
 }

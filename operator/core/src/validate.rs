@@ -64,6 +64,11 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     }
     check_flags(spec, &mut violations);
     check_pools(spec, &mut violations);
+    for (index, it) in spec.databases.iter().enumerate() {
+        if !it.create && (it.owner.is_some() || it.dialect.is_some()) {
+            violations.push(format!("spec.databases[{index}]: owner and dialect need create"));
+        }
+    }
     if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds
         && seconds < GRACE_PERIOD_SECONDS
     {

@@ -202,6 +202,7 @@ fn severity(condition: &Condition) -> Severity {
         | ("Ready", "False", "Initializing" | "Paused" | "PoweredOff")
         | ("Initialized", "False", "WaitingForFirstNode")
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")
+        | ("DatabasesReady", "False", "Pending")
         | ("LoadBalancerReady", _, "Switching" | "ReducedCapacity")
         | (_, "Unknown", _) => Severity::Note,
         // A decommission that makes progress is not a problem.

@@ -84,6 +84,8 @@ pub(super) struct ClusterState {
     pub(super) preflights: Option<CachedPreflights>,
     /// The labels of machines, each with the time at which they were read.
     pub(super) machines: BTreeMap<String, (Instant, MachineLabels)>,
+    /// The time at which all declared databases were last applied.
+    pub(super) databases_applied_at: Option<Instant>,
     pub(super) last_apply: Option<Arc<LastApply>>,
     pub(super) last_reconcile: Option<LastReconcile>,
 }

@@ -7,6 +7,7 @@
 #![expect(unreachable_pub, reason = "the derive of KubeSchema makes hidden copies of the types")]
 
 mod balancer;
+mod database;
 mod departure;
 mod nodes;
 mod replication;
@@ -15,6 +16,7 @@ mod status;
 mod tls;
 
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
+pub use database::{DatabaseState, DatabaseStatus, Dialect};
 pub use departure::{
     AutoReplace, DecommissionPolicy, DepartureSource, Finalization, NodeDecommission, NodeLoss,
     NodeMaintenance, VictimRule,
@@ -252,7 +254,8 @@ pub struct CrdbClusterSpec {
     /// configurations declared here, and ignores all others.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replication: Option<Replication>,
-    /// Regions of databases and partitions, a short form of replication.zoneConfigs.
+    /// Databases to create, and the regions of databases and partitions as a short form of
+    /// replication.zoneConfigs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

@@ -7,6 +7,8 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::database::Dialect;
+
 /// The limit on entries in `status.zoneConfigs`.
 pub const ZONE_ROWS_MAX: usize = 256;
 
@@ -95,13 +97,27 @@ pub struct ConstraintSet {
     pub replicas: Option<u32>,
 }
 
-/// The regions of a database and of its partitions.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+/// A database, and the regions of its data.
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[x_kube(validation = (
+    "(has(self.create) && self.create) || (!has(self.owner) && !has(self.dialect))",
+    "owner and dialect of a database need create: true"
+))]
 pub struct Database {
-    /// Exact name of the database. The operator waits until it exists; it neither creates nor drops
-    /// it.
+    /// Exact name of the database. The operator never drops it.
     #[schemars(length(min = 1, max = 128))]
     pub name: String,
+    /// Creates the database unless it exists. Otherwise the operator waits until it does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub create: bool,
+    /// Exact name of the user or role that owns the database, once that exists. If omitted, the
+    /// owner is left as it is, which is root for a new database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub owner: Option<String>,
+    /// The schema shows the doc comment of [`Dialect`] instead of this one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dialect: Option<Dialect>,
     /// The only regions that may hold its data. Leases prefer the first one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 16))]

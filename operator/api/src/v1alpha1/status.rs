@@ -65,6 +65,10 @@ pub struct CrdbClusterStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub zone_configs: Vec<ZoneStatus>,
+    /// State of each database that the operator creates.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    pub databases: Vec<super::DatabaseStatus>,
     /// The cluster's conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

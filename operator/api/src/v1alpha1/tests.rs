@@ -192,6 +192,14 @@ fn a_load_balancer_may_be_open_if_clients_are_authenticated() {
 }
 
 #[test]
+fn only_a_created_database_has_an_owner_or_a_dialect() {
+    for (field, value) in [("owner", "app"), ("dialect", "postgresql")] {
+        create("/spec/databases", json!([{"name": "d", "create": true, field: value}])).unwrap();
+        refused(create("/spec/databases", json!([{"name": "d", field: value}])), "need create");
+    }
+}
+
+#[test]
 fn zone_replicas_exclude_default_constraints() {
     let mut replication = json!({"zoneReplicas": {"r1-a": 2}, "default": {"numReplicas": 3}});
     create("/spec/replication", replication.clone()).unwrap();

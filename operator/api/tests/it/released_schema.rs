@@ -15,6 +15,7 @@ const HARMLESS_RULES: &[&str] = &[
     // Rules about new fields and modes.
     "tls.",
     "loadBalancerClass belong to",
+    "owner and dialect of a database",
 ];
 
 #[test]

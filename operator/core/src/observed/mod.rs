@@ -90,6 +90,8 @@ pub struct Observed {
     pub restricted_egress: RestrictedEgress,
     /// The state of the load balancer.
     pub balancer: BalancerView,
+    /// Whether all declared databases were applied within `Limits::reapply_interval`.
+    pub databases_applied_recently: bool,
     /// The zone configurations, or `None` if they could not be read.
     pub zone_configs: Option<ZoneConfigsView>,
     /// The results of the decommission preflight check, by node id.

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::Database;
 use crdb_api::v1alpha1::ZoneSettings;
 use crdb_api::zones::ZoneTarget;
 
@@ -75,6 +76,8 @@ pub struct Plan {
     pub restricted_egress: RestrictedEgress,
     /// The planned load balancer.
     pub balancer: BalancerPlan,
+    /// The databases to create, or to give their owner and dialect.
+    pub databases: Vec<Database>,
     /// The changes to zone configurations.
     pub zone_configs: ZoneConfigPlan,
     /// The delay until the next reconcile, unless the outcome calls for an earlier one.

@@ -18,6 +18,7 @@
 //! restart       restart the next pod of a rolling restart
 //! eviction      close the disruption budget while the cluster cannot spare a node
 //! balancer      choose the target of the SQL Service, and configure the proxies
+//! databases     create databases
 //! zone_configs  write and discard zone configurations
 //! ```
 //!
@@ -55,10 +56,10 @@ use crdb_api::v1alpha1::{
 pub(crate) use self::identity::is_initialized;
 pub use self::queries::DecommissionQueries;
 pub use self::zone_configs::can_read_zone_configs;
-use crate::Limits;
 use crate::observed::{ClusterView, NEVER_JOINED, NodeResponse, Observed, VolumeMark};
 use crate::plan::{Halt, HaltReason, Plan, PlannedDecommission, Step};
 use crate::validate::Desired;
+use crate::{Limits, databases};
 
 /// Plans one reconcile. `fresh_id` is a random UUID, used if the cluster has no id yet.
 pub fn plan(
@@ -91,6 +92,10 @@ pub fn plan(
     plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
     plan.restricted_egress = observed.restricted_egress;
+    // The calls would hang whenever those about zone configurations would.
+    if can_read_zone_configs(observed, limits) {
+        plan.databases = databases::due(&desired.spec, status, observed.databases_applied_recently);
+    }
     plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
     plan.requeue_after = requeue_after(desired, observed, &plan, limits);
     match desired.spec.reconcile {

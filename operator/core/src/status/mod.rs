@@ -21,8 +21,8 @@ use std::time::Duration;
 use crdb_api::conditions::{self, State, condition, set_condition};
 use crdb_api::names::{self, HTTP_PORT};
 use crdb_api::v1alpha1::{
-    CrdbCluster, CrdbClusterStatus, EndpointsStatus, Liveness, NodeCounts, NodeRow, PoolStatus,
-    RangeStatus, Reconcile, VersionStatus, ZoneState,
+    CrdbCluster, CrdbClusterStatus, DatabaseState, EndpointsStatus, Liveness, NodeCounts, NodeRow,
+    PoolStatus, RangeStatus, Reconcile, VersionStatus, ZoneState,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -33,13 +33,13 @@ use self::rows::NODE_ROWS_MAX;
 use self::tls::TlsInputs;
 #[cfg(test)]
 pub(crate) use self::zone_configs::zone_config_rows;
-use crate::Limits;
 use crate::certificates::Policy;
 use crate::observed::{ClusterView, Observed};
 use crate::outcome::Outcome;
 use crate::plan::{HaltReason, Plan};
 use crate::planner::is_initialized;
 use crate::reason::Reason;
+use crate::{Limits, databases};
 
 /// Returns the status for an invalid spec. Availability and certificates are still reported; other
 /// fields keep their values.
@@ -127,6 +127,7 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         operation: inputs.operation(now),
         pools: inputs.pools(&rows),
         zone_configs: inputs.zone_configs(),
+        databases: databases::rows(&desired.spec, &before.databases, &inputs.outcome.databases),
         conditions: before.conditions.clone(),
         node_rows: rows,
     };
@@ -139,7 +140,12 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         status.operation.clone_from(&before.operation);
         rows::keep_decommissions(&mut status.node_rows, &before.node_rows);
     }
-    for (type_, state, reason, message) in inputs.conditions(&status, now) {
+    let of_databases = databases::condition(&status.databases);
+    status
+        .conditions
+        .retain(|it| it.type_ != conditions::DATABASES_READY || of_databases.is_some());
+    let updates = inputs.conditions(&status, now).into_iter().chain(of_databases);
+    for (type_, state, reason, message) in updates {
         let new = condition(type_, state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);
     }
@@ -147,8 +153,8 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     status
 }
 
-/// Returns the delay until the next reconcile: the plan's, adjusted for name conflicts and for zone
-/// configurations that are not in effect yet according to the new `status`.
+/// Returns the delay until the next reconcile: the plan's, adjusted for name conflicts, and for
+/// databases and zone configurations that are not in effect yet according to the new `status`.
 pub fn requeue_after(
     plan: &Plan,
     outcome: &Outcome,
@@ -163,7 +169,8 @@ pub fn requeue_after(
         _ if row.state < ZoneState::Applied => Some(limits.requeue_blocked),
         _ => None,
     });
-    zones.fold(planned, Duration::min)
+    let open = status.databases.iter().filter(|row| row.state != DatabaseState::Applied);
+    zones.chain(open.map(|_| limits.requeue_blocked)).fold(planned, Duration::min)
 }
 
 /// Whether to write a computed status. Changes to volatile counters alone are rate-limited; any

@@ -2,13 +2,14 @@
 //!
 //! ```text
 //! apply the objects -> mark volumes and pods -> renew drains -> update the load balancer
-//!   -> record and execute the step -> write zone configurations
+//!   -> record and execute the step -> create databases -> write zone configurations
 //! ```
 //!
-//! A name conflict skips everything except the zone configurations, which involve no objects.
+//! A name conflict skips everything except the last two, which involve no objects.
 
 mod apply;
 mod balancer;
+mod databases;
 mod step;
 mod zone_configs;
 
@@ -62,10 +63,11 @@ pub(super) async fn act(
         Some(StepError::EvictionRefused(message)) => (None, Some(message)),
         error => (error, None),
     };
+    let databases = Box::pin(databases::apply(ctx, object.key, observed, &plan.databases)).await;
     let zone_configs = zone_configs::write(ctx, desired, observed, &plan.zone_configs).await;
     let persistent = ctx.clusters.with(object.key, |state| state.is_failing_persistently());
     let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
-    Ok((Outcome { applied, step_error, refused_eviction, zone_configs }, error))
+    Ok((Outcome { applied, step_error, refused_eviction, databases, zone_configs }, error))
 }
 
 /// Releases or protects the claims of a cluster that is otherwise left alone, because it is paused,

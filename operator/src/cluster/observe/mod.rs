@@ -62,6 +62,9 @@ pub(super) async fn observe_database(
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
     let Some(desired) = desired else { return observed };
 
+    let applied_at = ctx.clusters.with(key, |state| state.databases_applied_at);
+    observed.databases_applied_recently =
+        applied_at.is_some_and(|at| at.elapsed() < ctx.limits.reapply_interval);
     observed.machines = machines::read(ctx, key, desired, &observed).await;
     let queries = DecommissionQueries::select(desired, &object.status(), &observed);
     let together = queries.as_ref().map(|queries| queries.together.clone()).unwrap_or_default();

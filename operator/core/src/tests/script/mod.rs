@@ -20,6 +20,7 @@
 //! written before a step).
 
 mod balancer;
+mod databases;
 mod print;
 mod show;
 mod tls;
@@ -131,6 +132,7 @@ impl goldenscript::Runner for Scenario {
             ("progress", [node]) => self.progress(node, &keys)?,
             ("lb", words) => return self.balancer(words, &keys),
             ("tls", words) => return self.tls(words, &keys),
+            ("database", words) => return self.database(words, &keys),
             ("zone", [target]) => self.zone(target, &keys)?,
             ("dropped-zone", []) => {
                 let view = self.observed.zone_configs.get_or_insert_default();

@@ -1,0 +1,58 @@
+//! The dialect and the status of the databases that the operator creates.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The dialect of new sessions in the database: cockroachdb or postgresql. If omitted, it is left
+/// as it is.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum Dialect {
+    /// Sessions follow CockroachDB where it differs from PostgreSQL.
+    CockroachDb,
+    /// Sessions follow PostgreSQL.
+    PostgreSql,
+}
+
+impl Dialect {
+    /// Returns the value of the session variable `dialect`.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Dialect::CockroachDb => "cockroachdb",
+            Dialect::PostgreSql => "postgresql",
+        }
+    }
+}
+
+/// The status of a database that the operator creates.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+pub struct DatabaseStatus {
+    /// Name of the database.
+    pub name: String,
+    /// Rejected, OwnerMissing, Pending or Applied.
+    pub state: DatabaseState,
+    /// The reason why the state is not Applied.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// The declared owner that the state refers to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The declared dialect that the state refers to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dialect: Option<Dialect>,
+}
+
+/// Whether a database is as declared. The worst state comes first.
+#[derive(
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+)]
+pub enum DatabaseState {
+    /// The cluster refuses the declaration.
+    Rejected,
+    /// The database exists, but its declared owner does not.
+    OwnerMissing,
+    /// The operator has not applied the declaration yet.
+    Pending,
+    /// The database exists, with its owner and dialect.
+    Applied,
+}
