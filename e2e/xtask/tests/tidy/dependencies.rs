@@ -58,7 +58,15 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-workload", &["crdb-proto", "crdb-testkit", "crdb-tls"]),
     (
         "crdb-e2e",
-        &["crdb-api", "crdb-proto", "crdb-kind", "crdb-testkit", "crdb-tls", "crdb-workload"],
+        &[
+            "crdb-api",
+            "crdb-auth",
+            "crdb-proto",
+            "crdb-kind",
+            "crdb-testkit",
+            "crdb-tls",
+            "crdb-workload",
+        ],
     ),
 ];
 /// The crates outside the layers that the `crdb` binary may depend on.
