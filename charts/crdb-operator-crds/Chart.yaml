@@ -13,3 +13,8 @@ annotations:
       name: crdbclusters.crdb.dev
       displayName: Database cluster
       description: A replicated SQL database cluster
+    - kind: CrdbUser
+      version: v1alpha1
+      name: crdbusers.crdb.dev
+      displayName: Database user
+      description: A SQL user, with a Secret from which applications connect

@@ -16,6 +16,7 @@ mod proxy;
 mod run;
 mod smoke_test;
 mod telemetry;
+mod user;
 
 use std::process::ExitCode;
 

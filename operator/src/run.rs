@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use anyhow::Context as _;
 use crdb_operator_core::Limits;
 use crdb_operator_core::build::OperatorIdentity;
-use futures::future::join_all;
+use futures::future::{join, join_all};
 use kube::runtime::events::Reporter;
 use kube::{Client, Config};
 use tokio::signal::unix::{SignalKind, signal};
@@ -20,6 +20,7 @@ use crate::fault::FaultPoints;
 use crate::http::{self, HttpState};
 use crate::leader::Election;
 use crate::telemetry::Metrics;
+use crate::user;
 
 /// Runs until a signal arrives or one of the parts fails.
 pub(crate) async fn run(options: RunOptions, limits: &Limits) -> anyhow::Result<()> {
@@ -76,7 +77,7 @@ async fn lead(
     ready: Arc<AtomicBool>,
     stop: CancellationToken,
 ) -> anyhow::Result<()> {
-    if !wait_for_crds(&client, limits, &stop).await {
+    if !wait_for_crd(&client, "CrdbCluster", limits, &stop).await {
         return Ok(());
     }
     let operator = identity(options, limits, &client).await?;
@@ -109,10 +110,18 @@ async fn lead(
     if scopes.is_empty() {
         scopes.push(None);
     }
-    let controllers =
-        join_all(scopes.into_iter().map(|scope| cluster::run(ctx.clone(), scope, stop.clone())));
+    let clusters =
+        join_all(scopes.iter().map(|scope| cluster::run(ctx.clone(), scope.clone(), stop.clone())));
+    // An installation may have the CRD of clusters alone. They must not wait for that of users.
+    let users = async {
+        if wait_for_crd(&ctx.client, "CrdbUser", limits, &stop).await {
+            let start =
+                |scope: &Option<String>| user::run(ctx.clone(), scope.clone(), stop.clone());
+            join_all(scopes.iter().map(start)).await;
+        }
+    };
     // Boxed: the futures of the controllers are large.
-    let mut controllers = Box::pin(controllers);
+    let mut controllers = Box::pin(join(clusters, users));
     let held = tokio::select! {
         held = election.hold(&stop) => held,
         _ = &mut controllers => {
@@ -158,14 +167,19 @@ async fn identity(
     })
 }
 
-/// Waits until the API server serves the CRDs. Returns false if `stop` is cancelled first.
-async fn wait_for_crds(client: &Client, limits: &Limits, stop: &CancellationToken) -> bool {
+/// Waits until the API server serves a kind. Returns false if `stop` is cancelled first.
+async fn wait_for_crd(
+    client: &Client,
+    kind: &str,
+    limits: &Limits,
+    stop: &CancellationToken,
+) -> bool {
     let group = format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION);
     let mut logged = false;
     loop {
         let request = client.list_api_group_resources(&group);
         match tokio::time::timeout(limits.discovery_timeout, request).await {
-            Ok(Ok(list)) if list.resources.iter().any(|found| found.kind == "CrdbCluster") => {
+            Ok(Ok(list)) if list.resources.iter().any(|found| found.kind == kind) => {
                 return true;
             }
             Ok(Ok(_)) => {}
@@ -175,7 +189,7 @@ async fn wait_for_crds(client: &Client, limits: &Limits, stop: &CancellationToke
             Err(error) => tracing::warn!(%error, "the API server does not answer"),
         }
         if !logged {
-            tracing::info!(group, "waiting for the custom resource definitions");
+            tracing::info!(group, kind, "waiting for the custom resource definitions");
             logged = true;
         }
         tokio::select! {

@@ -42,16 +42,19 @@ fn install_yaml_is_the_rendered_charts() {
 }
 
 #[test]
-fn the_rendered_definition_is_the_generated_one_and_is_kept() {
-    let rendered = template("crdb-operator-crds", &[]).expect("renders");
-    let mut rendered: serde_json::Value = serde_yaml::from_str(&rendered).expect("YAML");
-    let kept = rendered["metadata"]["annotations"]["helm.sh/resource-policy"].take();
-    assert_eq!(kept, "keep");
-    rendered["metadata"].as_object_mut().expect("an object").remove("annotations");
-    let path = root().join("crds/crdbclusters.yaml");
-    let text = std::fs::read_to_string(path).expect("readable");
-    let generated: serde_json::Value = serde_yaml::from_str(&text).expect("YAML");
-    assert!(json_equal(&rendered, &generated), "the chart changes the definition");
+fn the_rendered_definitions_are_the_generated_ones_and_are_kept() {
+    for (file, _) in crdb_api::all_crds() {
+        let rendered =
+            template("crdb-operator-crds", &["--show-only", &format!("templates/{file}")]);
+        let rendered = rendered.expect("renders");
+        let mut rendered: serde_json::Value = serde_yaml::from_str(&rendered).expect("YAML");
+        let kept = rendered["metadata"]["annotations"]["helm.sh/resource-policy"].take();
+        assert_eq!(kept, "keep");
+        rendered["metadata"].as_object_mut().expect("an object").remove("annotations");
+        let text = std::fs::read_to_string(root().join("crds").join(&file)).expect("readable");
+        let generated: serde_json::Value = serde_yaml::from_str(&text).expect("YAML");
+        assert!(json_equal(&rendered, &generated), "the chart changes {file}");
+    }
 }
 
 /// Compares JSON values, treating 1 and 1.0 as equal: helm writes numbers without a decimal point.

@@ -81,6 +81,13 @@ seccompProfile:
 - apiGroups: [crdb.dev]
   resources: [crdbclusters/finalizers]
   verbs: [update]
+# The only patch sets the finalizer of a CrdbUser whose SQL user is dropped with it.
+- apiGroups: [crdb.dev]
+  resources: [crdbusers]
+  verbs: [get, list, watch, patch]
+- apiGroups: [crdb.dev]
+  resources: [crdbusers/status]
+  verbs: [patch]
 # Applying an object that does not exist yet needs create beside patch. The StatefulSet of a node that
 # left the cluster is deleted.
 - apiGroups: [apps]
@@ -124,7 +131,7 @@ seccompProfile:
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# Certificates. Secrets are read by name, never listed or watched, and only for clusters with TLS.
+# Certificates, and the credentials of CrdbUsers. Secrets are read by name, never listed or watched.
 # They are deleted only with the volumes of their cluster.
 - apiGroups: [""]
   resources: [secrets]

@@ -125,7 +125,8 @@ spec:
     parameterNotFoundAction: Allow
   validationActions: [Deny]
 ---
-# Deleting the CRD deletes every cluster without asking the policies above.
+# Deleting a CRD deletes every cluster without asking the policies above, or every CrdbUser with its
+# Secret.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -139,12 +140,13 @@ spec:
       - apiGroups: [apiextensions.k8s.io]
         apiVersions: ["*"]
         resources: [customresourcedefinitions]
-        resourceNames: [crdbclusters.crdb.dev]
+        resourceNames: [crdbclusters.crdb.dev, crdbusers.crdb.dev]
         operations: [DELETE]
   validations:
     - expression: oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
       message: >-
-        deleting this definition stops every database cluster: label it crdb.dev/release=true first
+        deleting this definition stops every database cluster or removes every CrdbUser: label it
+        crdb.dev/release=true first
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -98,9 +98,10 @@ fn clean_up() -> Result<()> {
     delete_definition()
 }
 
-/// Deletes the CRD. Retries, because an uninstalled chart's admission policy lingers briefly.
+/// Deletes the CRDs. Retries, because an uninstalled chart's admission policy lingers briefly.
 fn delete_definition() -> Result<()> {
-    let delete = kubectl("delete crd --ignore-not-found")?.arg(crate::fixture::CRD_NAME);
+    let delete =
+        kubectl("delete crd --ignore-not-found crdbusers.crdb.dev")?.arg(crate::fixture::CRD_NAME);
     eventually("the definition is deleted", || delete.run())
 }
 

@@ -31,5 +31,6 @@ mod scaling;
 mod schedule;
 mod sql;
 mod tls;
+mod users;
 mod views;
 mod zones;

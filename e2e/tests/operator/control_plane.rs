@@ -194,11 +194,13 @@ async fn install(client: &Client) -> Result<()> {
     }
     let served = async || {
         let list = client.list_api_group_resources("crdb.dev/v1alpha1").await?;
-        let found = list.resources.iter().any(|resource| resource.kind == "CrdbCluster");
-        ensure!(found, "its CEL rules may be invalid or too expensive");
+        for kind in ["CrdbCluster", "CrdbUser"] {
+            let found = list.resources.iter().any(|resource| resource.kind == kind);
+            ensure!(found, "the CEL rules of {kind} may be invalid or too expensive");
+        }
         Ok(())
     };
-    Timeout::Short.poll("the CRD is served").until_async(served).await?;
+    Timeout::Short.poll("the CRDs are served").until_async(served).await?;
     // The API server loads admission policies asynchronously.
     let definitions = Api::<CustomResourceDefinition>::all(client.clone());
     let enforced = async || {

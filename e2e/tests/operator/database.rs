@@ -30,6 +30,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
+use crate::accounts::Accounts;
 use crate::membership::Memberships;
 use crate::mounts::Mounts;
 use crate::points::Points;
@@ -54,6 +55,8 @@ pub(crate) struct State {
     cut_off: BTreeSet<String>,
     /// The number of ranges that are reported as under-replicated.
     pub(crate) under_replicated: u64,
+    /// The SQL users and databases.
+    pub(crate) accounts: Accounts,
     /// The membership and decommission state.
     pub(crate) memberships: Memberships,
     servers: JoinSet<Result<(), tonic::transport::Error>>,
@@ -411,23 +414,23 @@ impl Admin for Node {
 
     async fn apply_user(
         &self,
-        _: Request<crdb_proto::admin::ApplyUserRequest>,
+        request: Request<crdb_proto::admin::ApplyUserRequest>,
     ) -> Result<Response<crdb_proto::admin::ApplyUserResponse>, Status> {
-        Err(Status::unimplemented("the fake database does not implement this call"))
+        self.database.state().accounts.apply_user(request.get_ref()).map(Response::new)
     }
 
     async fn drop_user(
         &self,
-        _: Request<crdb_proto::admin::DropUserRequest>,
+        request: Request<crdb_proto::admin::DropUserRequest>,
     ) -> Result<Response<crdb_proto::admin::DropUserResponse>, Status> {
-        Err(Status::unimplemented("the fake database does not implement this call"))
+        self.database.state().accounts.drop_user(request.get_ref()).map(Response::new)
     }
 
     async fn apply_database(
         &self,
-        _: Request<crdb_proto::admin::ApplyDatabaseRequest>,
+        request: Request<crdb_proto::admin::ApplyDatabaseRequest>,
     ) -> Result<Response<crdb_proto::admin::ApplyDatabaseResponse>, Status> {
-        Err(Status::unimplemented("the fake database does not implement this call"))
+        Ok(Response::new(self.database.state().accounts.apply_database(request.into_inner())))
     }
 
     async fn enqueue(

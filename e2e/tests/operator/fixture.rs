@@ -182,7 +182,8 @@ impl Fixture {
         Timeout::Short.poll(condition).until_async(check).await.with_context(|| self.report())
     }
 
-    fn log(&self) -> PathBuf {
+    /// Returns the path of the operator's log.
+    pub(crate) fn log(&self) -> PathBuf {
         self.plane.log(&format!("operator-{}", self.namespace))
     }
 

@@ -8,6 +8,7 @@
 #![expect(clippy::indexing_slicing, reason = "a failed lookup should fail the test")]
 #![expect(clippy::print_stderr, reason = "the harness log is shown when a test fails")]
 
+mod accounts;
 mod admission;
 mod control_plane;
 mod crash;
@@ -32,3 +33,4 @@ mod points;
 mod process;
 mod reapply;
 mod tls;
+mod users;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use crdb_api::CrdbCluster;
+use crdb_api::{CrdbCluster, CrdbUser};
 use kube::api::{Api, ApiResource, DynamicObject, Patch, PatchParams};
 use serde_json::{Value, json};
 
@@ -12,14 +12,17 @@ use crate::fixture::{Fixture, spec};
 
 /// The API server accepts every manifest in `dir`, and drops none of their fields.
 async fn assert_accepted(fixture: &Fixture, dir: &str) -> Result<()> {
-    let resource = ApiResource::erase::<CrdbCluster>(&());
-    let api: Api<DynamicObject> =
-        Api::namespaced_with(fixture.client.clone(), &fixture.namespace, &resource);
     let params = PatchParams::apply("e2e").validation_strict().dry_run();
     for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join(dir))? {
         let path = entry?.path();
         let manifest: Value = serde_yaml::from_str(&std::fs::read_to_string(&path)?)?;
         let name = manifest["metadata"]["name"].as_str().context("a name")?;
+        let resource = match manifest["kind"] == "CrdbUser" {
+            true => ApiResource::erase::<CrdbUser>(&()),
+            false => ApiResource::erase::<CrdbCluster>(&()),
+        };
+        let api: Api<DynamicObject> =
+            Api::namespaced_with(fixture.client.clone(), &fixture.namespace, &resource);
         let applied = api.patch(name, &params, &Patch::Apply(&manifest)).await;
         applied.with_context(|| path.display().to_string())?;
     }

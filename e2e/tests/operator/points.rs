@@ -16,7 +16,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, Response, StatusCode, header};
 use axum::response::IntoResponse as _;
 use kube::Client;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
 /// The maximum size of a proxied request body.
@@ -30,6 +30,8 @@ pub(crate) struct Points(Arc<Mutex<State>>);
 struct State {
     /// Whether requests hang at new points.
     armed: bool,
+    /// Whether the API server seems to lack the CRD of users.
+    users_hidden: bool,
     passed: BTreeSet<String>,
     reached: Option<String>,
 }
@@ -42,6 +44,11 @@ impl Points {
     /// Makes each point stop the operator once from here on.
     pub(crate) fn arm(&self) {
         self.state().armed = true;
+    }
+
+    /// Makes the proxy answer as if the CRD of users were not installed, or ends that.
+    pub(crate) fn hide_users(&self, hidden: bool) {
+        self.state().users_hidden = hidden;
     }
 
     /// Returns the point at which the operator hangs, if it reached one since the last call.
@@ -87,6 +94,11 @@ impl Points {
 
     async fn forward(&self, client: &Client, request: Request<Body>) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
+        if self.state().users_hidden
+            && let Some(response) = without_users(parts.uri.path())
+        {
+            return response;
+        }
         // The client sets its own values for these headers.
         parts.headers.remove(header::HOST);
         parts.headers.remove(header::AUTHORIZATION);
@@ -103,6 +115,19 @@ impl Points {
         };
         response.map_or_else(|error| failed(error.to_string()), |response| response.map(Body::new))
     }
+}
+
+/// Returns the response of an API server without the CRD of users, if it differs.
+fn without_users(path: &str) -> Option<Response<Body>> {
+    if path == "/apis/crdb.dev/v1alpha1" {
+        let clusters = json!({
+            "name": "crdbclusters", "singularName": "crdbcluster", "kind": "CrdbCluster",
+            "namespaced": true, "verbs": [],
+        });
+        let list = json!({"groupVersion": "crdb.dev/v1alpha1", "resources": [clusters]});
+        return Some(list.to_string().into_response());
+    }
+    path.contains("/crdbusers").then(|| StatusCode::NOT_FOUND.into_response())
 }
 
 /// Returns a name that identifies a write, or `None` if the request has no crash points.

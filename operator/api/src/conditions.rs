@@ -1,4 +1,4 @@
-//! The condition types of a cluster, and functions that update a list of conditions.
+//! The condition types of clusters and users, and functions that update a list of conditions.
 //!
 //! Invariants:
 //! 1. A condition's `lastTransitionTime` changes only when its status changes.
@@ -32,6 +32,11 @@ pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
 pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
 /// The databases that the operator creates are as declared. Absent if it creates none.
 pub const DATABASES_READY: &str = "DatabasesReady";
+
+/// The SQL user of a CrdbUser exists, and its Secret is up to date.
+pub const LOGIN_READY: &str = "LoginReady";
+/// The SQL user of a CrdbUser has the declared roles and privileges.
+pub const PRIVILEGES_GRANTED: &str = "PrivilegesGranted";
 
 /// The condition types that every cluster has.
 pub const ALL: [&str; 12] = [

@@ -18,6 +18,8 @@ pub const LABEL_SLOT: &str = "crdb.dev/slot";
 pub const LABEL_ZONE: &str = "crdb.dev/zone";
 /// The proxy implementation of a pod: `envoy` or `haproxy`.
 pub const LABEL_PROXY: &str = "crdb.dev/proxy";
+/// Name of the CrdbUser that a Secret was written for.
+pub const LABEL_USER: &str = "crdb.dev/user";
 /// The label that lifts an object's deletion protection when set to `true`.
 pub const LABEL_RELEASE: &str = "crdb.dev/release";
 
@@ -78,6 +80,17 @@ pub const ANNOTATION_DISPOSAL: &str = "crdb.dev/disposal";
 /// Value of [`ANNOTATION_DISPOSAL`].
 pub const DISPOSAL_DELETE: &str = "Delete";
 
+/// The names of the CrdbUsers that may read their password from a Secret, separated by commas.
+pub const ANNOTATION_PASSWORD_FOR: &str = "crdb.dev/password-for";
+/// Marks the Secret of a CrdbUser whose password the operator generated.
+pub const ANNOTATION_GENERATED: &str = "crdb.dev/generated-password";
+
+/// The entry of a CrdbUser's Secret with the name of the SQL user.
+pub const SECRET_USERNAME: &str = "username";
+/// The entry of a CrdbUser's Secret with the password.
+pub const SECRET_PASSWORD: &str = "password";
+/// The entry of a CrdbUser's Secret with [`SECRET_KEY`] in PKCS #8 DER.
+pub const SECRET_KEY_DER: &str = "tls.pk8";
 /// The entry of a Secret with the trusted CAs.
 pub const SECRET_CA: &str = "ca.crt";
 /// The entry of a Secret with its certificate. In the Secret of the CA, the CA that signs.
@@ -87,6 +100,8 @@ pub const SECRET_KEY: &str = "tls.key";
 
 /// Finalizer of a cluster whose volumes are deleted with it.
 pub const FINALIZER_VOLUMES: &str = "crdb.dev/delete-volumes";
+/// Finalizer of a CrdbUser whose SQL user is dropped with it.
+pub const FINALIZER_USER: &str = "crdb.dev/drop-user";
 
 /// The prefix of the operator's label and annotation keys. Users cannot add keys with it.
 pub const RESERVED_PREFIX: &str = "crdb.dev/";

@@ -20,7 +20,7 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use kube::CustomResourceExt as _;
-pub use v1alpha1::{CrdbCluster, CrdbClusterSpec, CrdbClusterStatus};
+pub use v1alpha1::{CrdbCluster, CrdbClusterSpec, CrdbClusterStatus, CrdbUser};
 
 /// API group of every custom resource of this product.
 pub const GROUP: &str = "crdb.dev";
@@ -38,13 +38,13 @@ impl CrdbCluster {
 
 /// Returns every CRD with its file name under `crds/`.
 pub fn all_crds() -> Vec<(String, CustomResourceDefinition)> {
-    let mut crd = CrdbCluster::crd();
-    for version in &mut crd.spec.versions {
+    let mut crds = [CrdbCluster::crd(), CrdbUser::crd()];
+    for version in crds.iter_mut().flat_map(|crd| &mut crd.spec.versions) {
         if let Some(schema) = version.schema.as_mut().and_then(|s| s.open_api_v3_schema.as_mut()) {
             flow(schema);
         }
     }
-    vec![(format!("{}.yaml", crd.spec.names.plural), crd)]
+    crds.map(|crd| (format!("{}.yaml", crd.spec.names.plural), crd)).into()
 }
 
 /// Joins the lines of each paragraph in the schema's descriptions. `kubectl explain` wraps text

@@ -31,7 +31,7 @@
 //! | [`status::status`], [`events::events`] | the new status, and the events for its changes |
 //!
 //! A new feature adds its inputs to `Observed`, its decisions to `Plan`, and a golden script to
-//! `testscripts/`.
+//! `testscripts/`. [`user`] has the same stages for a CrdbUser.
 
 pub mod build;
 pub mod certificates;
@@ -50,6 +50,7 @@ pub mod quantity;
 mod reason;
 pub mod status;
 pub mod teardown;
+pub mod user;
 pub mod validate;
 
 #[cfg(test)]

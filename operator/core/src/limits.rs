@@ -32,6 +32,8 @@ crdb_settings::limits! {
         pub requeue_invalid: Duration = Duration::from_secs(60), min MIN;
         /// The interval at which one database node is polled between reconciles.
         pub health_poll_interval: Duration = Duration::from_secs(2), min MIN;
+        /// The interval at which the Secrets and the cluster of a ready CrdbUser are read.
+        pub user_poll_interval: Duration = Duration::from_secs(30), min MIN;
         /// The delay after the first failed reconcile. It doubles with each further failure.
         pub backoff_min: Duration = Duration::from_secs(2), min MIN;
         /// The maximum delay after failed reconciles.

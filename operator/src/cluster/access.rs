@@ -1,21 +1,16 @@
 //! Access to a cluster for other controllers: its admin API, and certificates for its users.
 
-#![expect(dead_code, reason = "the controller of users is not written yet")]
-
 use crdb_api::names;
-use crdb_api::v1alpha1::{CrdbCluster, TlsMode};
-use crdb_operator_core::certificates::validity;
-use crdb_operator_core::observed::{TlsSecrets, Validity};
+use crdb_api::v1alpha1::CrdbCluster;
+use crdb_operator_core::observed::{KeyPair, PrivateKey, TlsSecrets, Trust, Validity};
 use crdb_proto::admin::admin_client::AdminClient;
-use crdb_tls::{Authority, CertificateInfo, KeyPair, Subject};
+use crdb_tls::{Authority, CertificateInfo, Subject};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt as _};
 use tonic::transport::Channel;
 
-use super::certificates::{
-    bundle_pem, decode_credentials, decode_trust, is_ours, tls_validity, validity_of,
-};
-use super::context::{Context, now};
+use super::certificates::{certificate, decode_credentials, decode_trust, is_ours, tls_validity};
+use super::context::Context;
 use super::observe::{ClusterRef, read_objects};
 
 /// The error for a cluster that cannot be used at the moment.
@@ -75,56 +70,37 @@ pub(crate) async fn admin_client(
     Err(AccessError::Unavailable(problem))
 }
 
-/// Returns the CAs that clients must trust. The bundle changes twice in a CA rotation, and clients
-/// have `tls.caOverlapSeconds` to get the first change.
-pub(crate) async fn ca_bundle(ctx: &Context, cluster: &CrdbCluster) -> Result<String, AccessError> {
-    Ok(bundle_pem(&decode_credentials(&secret(ctx, cluster, names::bundle_secret).await?).bundle))
+/// Reads the CAs of a cluster, if it has any.
+pub(crate) async fn trust(
+    ctx: &Context,
+    cluster: &CrdbCluster,
+) -> Result<Option<Trust>, kube::Error> {
+    let status = cluster.status.as_ref().and_then(|status| status.tls.as_ref());
+    if !cluster.spec.tls.is_enabled() && status.is_none() {
+        return Ok(None);
+    }
+    match secret(ctx, cluster, names::ca_secret).await {
+        Ok(found) => Ok(Some(decode_trust(&found)).filter(|trust| !trust.bundle().is_empty())),
+        Err(AccessError::Unavailable(_)) => Ok(None),
+        Err(AccessError::Kube(error)) => Err(*error),
+    }
 }
 
-/// The issuer of client certificates, with the CA that all nodes of a cluster trust.
-pub(crate) struct ClientIssuer {
-    authority: Authority,
-    /// The validity of a certificate that is issued now.
+/// Decodes the client certificate of a Secret. Its issuer is sought among the CAs of that Secret.
+pub(crate) fn client_certificate(secret: &Secret) -> Option<KeyPair> {
+    decode_credentials(secret).pair
+}
+
+/// Issues a certificate and a new key for `user`, with the CA that all nodes trust.
+pub(crate) fn issue(
+    trust: Option<&Trust>,
+    user: &str,
     validity: Validity,
-    now: i64,
-}
-
-impl ClientIssuer {
-    /// Reads the CA. Fails unless the mode is OperatorCA.
-    pub(crate) async fn read(
-        ctx: &Context,
-        cluster: &CrdbCluster,
-    ) -> Result<ClientIssuer, AccessError> {
-        let (tls, now) = (&cluster.spec.tls, now().0.as_second());
-        let unavailable = |text: &str| AccessError::Unavailable(text.to_owned());
-        if tls.mode != TlsMode::OperatorCA {
-            return Err(unavailable("client certificates are issued only in tls.mode OperatorCA"));
-        }
-        let current = decode_trust(&secret(ctx, cluster, names::ca_secret).await?).current;
-        let (Some(ca), Some(key)) = (current.signer(now), &current.key) else {
-            return Err(unavailable("the cluster's new CA is not in use yet"));
-        };
-        let validity = validity(tls.certificate_lifetime(), Some(ca.validity), now, &ctx.limits);
-        let authority = Authority::from_pem(&ca.pem, &key.0);
-        let authority = authority.map_err(|error| unavailable(&error.to_string()))?;
-        Ok(ClientIssuer { authority, validity, now })
-    }
-
-    /// Issues a certificate and a new key for `user`.
-    pub(crate) fn issue(&self, user: &str) -> Result<KeyPair, crdb_tls::Error> {
-        let subject = Subject::Client { user: user.to_owned() };
-        self.authority.issue(&subject, tls_validity(self.validity))
-    }
-
-    /// Whether `pair` can stay: it is intact, of `user` and of the current CA, and not due for
-    /// renewal. In a CA rotation the answer changes `tls.caOverlapSeconds` before the nodes refuse
-    /// the certificate.
-    pub(crate) fn is_current(&self, user: &str, pair: &KeyPair) -> bool {
-        let info = pair.check().and_then(|()| CertificateInfo::parse_first(&pair.certificate_pem));
-        info.is_ok_and(|info| {
-            let old = validity_of(&info);
-            let is_due = self.now >= old.renewal_time() && self.validity.not_after > old.not_after;
-            info.common_name == user && info.is_signed_by(self.authority.certificate()) && !is_due
-        })
-    }
+) -> Result<KeyPair, crdb_tls::Error> {
+    let signer = trust.and_then(|it| it.current.certificates.first().zip(it.current.key.as_ref()));
+    let (ca, key) = signer.expect("a certificate is planned only if there is a signer");
+    let subject = Subject::Client { user: user.to_owned() };
+    let pair = Authority::from_pem(&ca.pem, &key.0)?.issue(&subject, tls_validity(validity))?;
+    let certificate = certificate(&CertificateInfo::parse_first(&pair.certificate_pem)?);
+    Ok(KeyPair { certificate, key: PrivateKey(pair.key_pem) })
 }

@@ -37,12 +37,12 @@ impl Context {
     }
 
     /// Reads the Lease, and fails if another process holds it.
-    pub(super) async fn check_leading(&self) -> Result<(), Error> {
+    pub(crate) async fn check_leading(&self) -> Result<(), Error> {
         if self.leadership.is_leader().await? { Ok(()) } else { Err(Error::NotLeading) }
     }
 
     /// Publishes an event, and only logs a failure.
-    pub(super) async fn publish(&self, event: &Event, about: &ObjectReference) {
+    pub(crate) async fn publish(&self, event: &Event, about: &ObjectReference) {
         // A shared recorder would merge events with the same reason and keep the first note, even
         // if they are about different nodes.
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
@@ -53,7 +53,7 @@ impl Context {
 }
 
 /// Returns the current time, truncated to the whole seconds that the API server stores.
-pub(super) fn now() -> Time {
+pub(crate) fn now() -> Time {
     let now = jiff::Timestamp::now();
     Time(jiff::Timestamp::from_second(now.as_second()).unwrap_or(now))
 }

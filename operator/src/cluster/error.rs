@@ -6,8 +6,8 @@ use crate::admin::CallError;
 
 /// The error for a failed reconcile.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
-    /// The stored object is not a valid CrdbCluster.
+pub(crate) enum Error {
+    /// The stored object is not a valid CrdbCluster or CrdbUser.
     #[error("the object cannot be decoded: {0}")]
     Undecodable(String),
     /// An object changed after it was read.
@@ -52,7 +52,7 @@ impl From<kube::Error> for Error {
 
 /// The error for a failed step. The next reconcile plans again.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum StepError {
+pub(crate) enum StepError {
     /// A node refused the call or did not respond.
     #[error(transparent)]
     Node(#[from] CallError),

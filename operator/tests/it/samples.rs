@@ -1,9 +1,9 @@
-//! Checks that the sample clusters decode and satisfy the schema, and that the CRD chart contains
+//! Checks that the samples decode and satisfy the schema, and that the CRD chart contains
 //! exactly the generated CRDs. `UPDATE_EXPECT=1` updates the chart's copy.
 
 use std::path::{Path, PathBuf};
 
-use crdb_api::CrdbCluster;
+use crdb_api::{CrdbCluster, CrdbUser};
 use kube::core::cel::validate_cel;
 
 fn root() -> PathBuf {
@@ -26,12 +26,17 @@ fn samples_are_valid() {
     assert!(samples.len() >= 2, "{samples:?}");
     for (name, path) in samples {
         let text = std::fs::read_to_string(path).expect("readable");
-        let cluster: CrdbCluster =
-            serde_yaml::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
-        validate_cel(&cluster).unwrap_or_else(|error| panic!("{name}: {error}"));
+        let written: serde_json::Value = serde_yaml::from_str(&text).expect(&name);
+        let known = if written["kind"] == "CrdbUser" {
+            let user: CrdbUser = serde_yaml::from_str(&text).expect(&name);
+            validate_cel(&user).expect(&name);
+            serde_json::json!(user)
+        } else {
+            let cluster: CrdbCluster = serde_yaml::from_str(&text).expect(&name);
+            validate_cel(&cluster).expect(&name);
+            serde_json::json!(cluster)
+        };
         // Decoding would silently drop a misspelled field.
-        let written: serde_json::Value = serde_yaml::from_str(&text).expect("just parsed");
-        let known = serde_json::to_value(&cluster).expect("serializes");
         assert_contains(&known, &written, &name);
     }
 }
@@ -83,7 +88,7 @@ fn versions_agree() {
     }
     for (name, path) in files("deploy/samples") {
         let text = std::fs::read_to_string(path).expect("readable");
-        let cluster: CrdbCluster = serde_yaml::from_str(&text).expect("decodes");
-        assert_eq!(cluster.spec.version, version, "{name}");
+        let sample: serde_json::Value = serde_yaml::from_str(&text).expect("YAML");
+        assert!(sample["kind"] == "CrdbUser" || sample["spec"]["version"] == version, "{name}");
     }
 }

@@ -14,6 +14,7 @@ mod replication;
 mod service;
 mod status;
 mod tls;
+mod user;
 
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use database::{DatabaseState, DatabaseStatus, Dialect};
@@ -42,6 +43,10 @@ pub use status::{
 pub use tls::{
     CertificateRole, CertificateStatus, IssuerRef, PeerSecurity, PlaintextClients, RotationPhase,
     RotationStatus, Tls, TlsMode, TlsStatus,
+};
+pub use user::{
+    Authentication, CrdbUser, CrdbUserSpec, CrdbUserStatus, Grant, GrantTarget, PasswordSecret,
+    USER_NAME_MAX, UserDeletionPolicy,
 };
 
 /// The length limit of a cluster name, which keeps derived object names within 63 characters.

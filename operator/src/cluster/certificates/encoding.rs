@@ -83,7 +83,7 @@ pub(crate) fn validity_of(info: &CertificateInfo) -> Validity {
 }
 
 /// Converts a certificate, without its issuers.
-pub(super) fn certificate(info: &CertificateInfo) -> Certificate {
+pub(crate) fn certificate(info: &CertificateInfo) -> Certificate {
     Certificate {
         pem: info.to_pem(),
         fingerprint: info.fingerprint.clone(),

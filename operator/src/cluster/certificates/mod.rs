@@ -23,9 +23,7 @@ use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
 use self::encoding::{Decoder, SecretKind};
-pub(super) use self::encoding::{
-    bundle_pem, decode_credentials, decode_trust, tls_validity, validity_of,
-};
+pub(super) use self::encoding::{certificate, decode_credentials, decode_trust, tls_validity};
 use self::source::SourceSecrets;
 use super::context::{Context, now};
 use super::error::Error;

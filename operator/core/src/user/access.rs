@@ -1,0 +1,63 @@
+//! Sets of roles and privileges, in which two ways of writing a grant compare as equal.
+
+use std::collections::BTreeSet;
+
+use crdb_api::v1alpha1::Grant;
+
+/// The schema of a grant that names none.
+const DEFAULT_SCHEMA: &str = "public";
+
+/// A set of role memberships and privileges.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Access {
+    roles: BTreeSet<String>,
+    /// Each privilege with its object, which is a grant without privileges.
+    privileges: BTreeSet<(Grant, String)>,
+}
+
+impl Access {
+    /// Collects the lists of a spec or a status.
+    pub(super) fn new(roles: &[String], grants: &[Grant]) -> Access {
+        let privileges = grants.iter().flat_map(|grant| {
+            let schema = grant.schema.as_deref().unwrap_or(DEFAULT_SCHEMA);
+            let schema = grant.target.has_schema().then(|| schema.to_owned());
+            let object = Grant { schema, privileges: Vec::new(), ..grant.clone() };
+            grant.privileges.iter().map(move |privilege| (object.clone(), privilege.clone()))
+        });
+        Access { roles: roles.iter().cloned().collect(), privileges: privileges.collect() }
+    }
+
+    pub(super) fn union(&self, other: &Access) -> Access {
+        Access {
+            roles: &self.roles | &other.roles,
+            privileges: &self.privileges | &other.privileges,
+        }
+    }
+
+    pub(super) fn difference(&self, other: &Access) -> Access {
+        Access {
+            roles: &self.roles - &other.roles,
+            privileges: &self.privileges - &other.privileges,
+        }
+    }
+
+    /// Whether there is no role and no privilege.
+    pub fn is_empty(&self) -> bool {
+        self.roles.is_empty() && self.privileges.is_empty()
+    }
+
+    /// Returns the roles, sorted.
+    pub fn roles(&self) -> Vec<String> {
+        self.roles.iter().cloned().collect()
+    }
+
+    /// Returns one grant for each object, sorted.
+    pub fn grants(&self) -> Vec<Grant> {
+        let all: Vec<&(Grant, String)> = self.privileges.iter().collect();
+        let by_object = all.chunk_by(|left, right| left.0 == right.0).filter_map(|chunk| {
+            let privileges = chunk.iter().map(|(_, privilege)| privilege.clone()).collect();
+            Some(Grant { privileges, ..chunk.first()?.0.clone() })
+        });
+        by_object.collect()
+    }
+}

@@ -1,0 +1,34 @@
+//! The decisions for a CrdbUser: one SQL user, and the Secret from which applications connect.
+//!
+//! ```text
+//! observe (I/O) -> plan -> record the grants, ApplyUser, write the Secret (I/O) -> status, events
+//! ```
+//!
+//! Invariants:
+//! 1. A SQL user is changed or dropped only under the UID of the CrdbUser, which the database
+//!    stores with it. Only `takeOver` replaces another marker.
+//! 2. The Secret gets a password only after the database has accepted it, and a certificate only
+//!    while this CrdbUser manages the SQL user.
+//! 3. A role or privilege is recorded in the status before it is granted, and only recorded ones
+//!    are revoked.
+//! 4. A password is read only from a Secret that names the CrdbUser. A Secret is written only if it
+//!    is new or was written for a CrdbUser of this name.
+//! 5. No password or key appears in a status, an event or `Debug` output.
+
+mod access;
+mod credential;
+mod observed;
+mod plan;
+mod problem;
+pub mod secret;
+mod status;
+#[cfg(test)]
+mod tests;
+mod validate;
+
+pub use self::access::Access;
+pub use self::credential::{Credential, Login, Password};
+pub use self::observed::{ClusterAccess, Observed, SourceSecret, StoredSecret};
+pub use self::plan::{Change, Plan, Update, has_finalizer, plan, wants_finalizer};
+pub use self::problem::{Problem, Reason};
+pub use self::status::{Applied, Outcome, events, record, requeue_after, status, waiting};

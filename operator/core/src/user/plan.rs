@@ -1,0 +1,224 @@
+//! Decides what one reconcile of a CrdbUser does.
+
+use crdb_api::conditions;
+use crdb_api::keys::FINALIZER_USER;
+use crdb_api::v1alpha1::{CrdbCluster, CrdbUser, Reconcile, UserDeletionPolicy};
+
+use super::access::Access;
+use super::credential::{self, Credential, Login};
+use super::observed::{ClusterAccess, Observed, StoredSecret};
+use super::problem::{Problem, Reason};
+use super::secret;
+use super::validate::validate;
+use crate::Limits;
+
+/// The finalizer with which the API server marks a deletion with `--cascade=orphan`.
+const FINALIZER_ORPHAN: &str = "orphan";
+
+/// The plan of one reconcile.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Plan {
+    /// Nothing is changed, and the status says why.
+    Wait(Problem),
+    /// The SQL user and the Secret are brought up to date.
+    Update(Box<Update>),
+    /// The SQL user is dropped, and then the finalizer is removed.
+    Drop {
+        /// Whether a failure keeps the finalizer. It does not for a user that was never confirmed.
+        must_succeed: bool,
+    },
+    /// The finalizer is removed and nothing is dropped, for the given reason.
+    Release(String),
+}
+
+/// The changes to a SQL user and its Secret.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Update {
+    /// The id of the cluster.
+    pub cluster_id: String,
+    /// Whether the status says that this CrdbUser manages the SQL user in that cluster.
+    pub is_managed: bool,
+    /// The roles and privileges that this CrdbUser may have granted so far.
+    pub recorded: Access,
+    /// The call to the database, if one is due and possible.
+    pub change: Option<Change>,
+    /// The reason why a change of the spec or of the password cannot be applied.
+    pub unreachable: Option<Problem>,
+    /// The declared credential, or the reason why there is none.
+    pub login: Result<Login, Problem>,
+    /// The credential in the Secret. It stays there until the declared one is in effect.
+    pub stored: Option<Credential>,
+    /// Whether the Secret holds the declared kind of credential, and for a password the same one.
+    pub is_login_applied: bool,
+}
+
+/// The roles and privileges of a call to the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Change {
+    /// Everything that the spec lists.
+    pub grant: Access,
+    /// Everything that is recorded and no longer listed.
+    pub revoke: Access,
+}
+
+/// Whether the CrdbUser has the finalizer that lets the operator drop its SQL user.
+pub fn has_finalizer(user: &CrdbUser) -> bool {
+    user.metadata.finalizers.iter().flatten().any(|name| name == FINALIZER_USER)
+}
+
+/// Whether a CrdbUser that is not being deleted needs that finalizer.
+pub fn wants_finalizer(user: &CrdbUser) -> bool {
+    user.spec.deletion_policy == UserDeletionPolicy::Drop
+}
+
+/// Plans one reconcile. `fresh_password` is random, and is used if one has to be generated.
+pub fn plan(user: &CrdbUser, observed: &Observed, fresh_password: &str, limits: &Limits) -> Plan {
+    if user.metadata.deletion_timestamp.is_some() {
+        return plan_deletion(user, observed);
+    }
+    match plan_update(user, observed, fresh_password, limits) {
+        Ok(update) => Plan::Update(Box::new(update)),
+        Err(problem) => Plan::Wait(problem),
+    }
+}
+
+fn plan_update(
+    user: &CrdbUser,
+    observed: &Observed,
+    fresh_password: &str,
+    limits: &Limits,
+) -> Result<Update, Problem> {
+    validate(user)?;
+    let name = &user.spec.cluster;
+    let Some(cluster) = live_cluster(observed) else {
+        let text = format!("there is no CrdbCluster {name} in this namespace");
+        return Err(Reason::ClusterNotFound.with(text));
+    };
+    let Some(cluster_id) = initialized_id(&cluster.object) else {
+        return Err(Reason::ClusterNotReady.with(format!("cluster {name} is not initialized yet")));
+    };
+    check_rivals(user, observed, cluster_id)?;
+    if secret::serves_tls(cluster) && cluster.trust.is_none() {
+        let text = format!("the CA of cluster {name} is missing; see its CertificatesValid");
+        return Err(Reason::ClusterNotReady.with(text));
+    }
+    let login = match observed.stored {
+        StoredSecret::Foreign => Err(Reason::NameConflict.with(format!(
+            "Secret {} belongs to somebody else: remove it, or create this CrdbUser again with \
+             another spec.secretName",
+            user.secret_name()
+        ))),
+        _ => credential::declared(user, cluster, observed, fresh_password, limits),
+    };
+    let is_managed = manages(user, cluster_id);
+    let unreachable = obstacle(&cluster.object);
+    // A user that exists is kept up as far as possible: a revocation must not wait for a password,
+    // nor a renewal for the database.
+    if !is_managed && let Some(problem) = login.as_ref().err().or(unreachable.as_ref()) {
+        return Err(problem.clone());
+    }
+    let status = user.status.clone().unwrap_or_default();
+    let recorded = match status.cluster_id.as_deref() == Some(cluster_id) {
+        true => Access::new(&status.roles, &status.grants),
+        false => Access::default(),
+    };
+    let stored = credential::stored(user, observed);
+    let is_login_applied = is_managed
+        && match (&login, &stored) {
+            (Ok(Login::Known(declared)), Some(stored)) => declared == stored,
+            (Ok(Login::Issue(_)), Some(Credential::Certificate(_))) => true,
+            _ => false,
+        };
+    let holds = |type_| conditions::is_true(&status.conditions, type_);
+    let is_settled = is_managed
+        && status.observed_generation == user.metadata.generation
+        && holds(conditions::PRIVILEGES_GRANTED)
+        && (login.is_err() || (is_login_applied && holds(conditions::LOGIN_READY)));
+    let is_due = !is_settled || !observed.applied_recently;
+    let change = (is_due && unreachable.is_none()).then(|| {
+        let grant = Access::new(&user.spec.roles, &user.spec.grants);
+        Change { revoke: recorded.difference(&grant), grant }
+    });
+    let (cluster_id, unreachable) = (cluster_id.to_owned(), unreachable.filter(|_| !is_settled));
+    Ok(Update {
+        cluster_id,
+        is_managed,
+        recorded,
+        change,
+        unreachable,
+        login,
+        stored,
+        is_login_applied,
+    })
+}
+
+fn plan_deletion(user: &CrdbUser, observed: &Observed) -> Plan {
+    let release = |why: &str| Plan::Release(why.to_owned());
+    if !wants_finalizer(user) {
+        return release("spec.deletionPolicy is Retain");
+    }
+    if user.metadata.finalizers.iter().flatten().any(|name| name == FINALIZER_ORPHAN) {
+        return release("the CrdbUser was deleted with --cascade=orphan");
+    }
+    let Some(cluster) = live_cluster(observed) else { return release("its cluster is gone") };
+    let Some(id) = initialized_id(&cluster.object) else {
+        return release("its cluster is not initialized");
+    };
+    match obstacle(&cluster.object) {
+        // Even without a record: the operator may have stopped just after creating the user.
+        None => Plan::Drop { must_succeed: manages(user, id) },
+        Some(_) if !manages(user, id) => release("this CrdbUser does not manage it"),
+        Some(Problem { reason, message }) => Plan::Wait(reason.with(format!(
+            "the user cannot be dropped: {message}. To keep it, set spec.deletionPolicy to Retain"
+        ))),
+    }
+}
+
+fn live_cluster(observed: &Observed) -> Option<&ClusterAccess> {
+    observed.cluster.as_ref().filter(|it| it.object.metadata.deletion_timestamp.is_none())
+}
+
+fn initialized_id(cluster: &CrdbCluster) -> Option<&str> {
+    let status = cluster.status.as_ref()?;
+    let is_initialized = conditions::is_true(&status.conditions, conditions::INITIALIZED);
+    status.cluster_id.as_deref().filter(|_| is_initialized)
+}
+
+/// Returns the reason why the database is not called now.
+fn obstacle(cluster: &CrdbCluster) -> Option<Problem> {
+    let name = cluster.metadata.name.as_deref().unwrap_or_default();
+    if cluster.spec.reconcile == Reconcile::Paused {
+        let text = format!("spec.reconcile of cluster {name} is Paused");
+        return Some(Reason::ClusterPaused.with(text));
+    }
+    let list = cluster.status.as_ref().map_or(&[][..], |status| &status.conditions);
+    (!conditions::is_true(list, conditions::AVAILABLE))
+        .then(|| Reason::ClusterNotReady.with(format!("cluster {name} is not Available")))
+}
+
+fn manages(user: &CrdbUser, cluster_id: &str) -> bool {
+    user.status
+        .as_ref()
+        .is_some_and(|it| it.managed && it.cluster_id.as_deref() == Some(cluster_id))
+}
+
+/// Lets only one CrdbUser work on a SQL user: the one that manages it, or else the oldest.
+/// Otherwise two with `takeOver` would take it from each other for ever.
+fn check_rivals(user: &CrdbUser, observed: &Observed, cluster_id: &str) -> Result<(), Problem> {
+    let rank = |it: &CrdbUser| {
+        (!manages(it, cluster_id), it.metadata.creation_timestamp.clone(), it.metadata.name.clone())
+    };
+    let rivals = observed.users.iter().filter(|other| {
+        other.metadata.name != user.metadata.name
+            && other.spec.cluster == user.spec.cluster
+            && other.username() == user.username()
+    });
+    match rivals.filter(|other| rank(other) < rank(user)).min_by_key(|other| rank(other)) {
+        Some(first) => Err(Reason::DuplicateUser.with(format!(
+            "CrdbUser {} already declares the user {:?}: delete one of the two",
+            first.resource_name(),
+            user.username()
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,56 @@
+//! The reasons of a CrdbUser's conditions. Users match on them, so none is renamed or removed.
+
+/// The reason of a condition. `docs/operator-users.md` explains each.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "the manual explains the variants, and a test checks that")]
+pub enum Reason {
+    Applied,
+    CannotIssue,
+    ClusterNotFound,
+    ClusterNotReady,
+    ClusterPaused,
+    DropRefused,
+    DuplicateUser,
+    Insecure,
+    NameConflict,
+    ObjectMissing,
+    PasswordInvalid,
+    PasswordNotAllowed,
+    PasswordNotFound,
+    ReconcileError,
+    Rejected,
+    ReservedName,
+    SpecInvalid,
+    UserExists,
+}
+
+/// An obstacle that a condition reports.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Problem {
+    /// The reason of the condition.
+    pub reason: Reason,
+    /// The details, with the remedy.
+    pub message: String,
+}
+
+impl Reason {
+    /// Returns a problem with this reason.
+    pub fn with(self, message: impl Into<String>) -> Problem {
+        Problem { reason: self, message: message.into() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_explains_exactly_the_reasons_that_exist() {
+        let manual = include_str!("../../../../docs/operator-users.md");
+        let (_, table) = manual.split_once("| reason |").unwrap();
+        let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
+        let mut listed: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
+        listed.sort_unstable();
+        let (_, variants) = include_str!("problem.rs").split_once("pub enum Reason {").unwrap();
+        let (variants, _) = variants.split_once(",\n}").unwrap();
+        assert_eq!(listed, variants.split(',').map(str::trim).collect::<Vec<_>>());
+    }
+}

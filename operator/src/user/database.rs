@@ -1,0 +1,138 @@
+//! The admin calls that apply and drop a SQL user. They carry names as fields, and of a password
+//! only its SCRAM verifier.
+
+use crdb_api::keys;
+use crdb_api::v1alpha1::{CrdbCluster, CrdbUser, Grant, GrantTarget};
+use crdb_auth::Verifier;
+use crdb_operator_core::user::{Access, Applied, Change, Credential, Login, Problem, Reason};
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::{self, ApplyUserRequest, DropUserRequest};
+use kube::ResourceExt as _;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use crate::admin::{describe_status, is_refusal};
+use crate::cluster::{Context, access};
+
+/// A connection to a cluster, for the calls about one user.
+pub(super) struct UserAdmin<'a> {
+    client: AdminClient<Channel>,
+    user: &'a CrdbUser,
+}
+
+impl<'a> UserAdmin<'a> {
+    pub(super) async fn connect(
+        ctx: &Context,
+        cluster: &CrdbCluster,
+        user: &'a CrdbUser,
+    ) -> Result<UserAdmin<'a>, String> {
+        // Boxed: the future is large.
+        let client = Box::pin(access::admin_client(ctx, cluster)).await;
+        Ok(UserAdmin { client: client.map_err(|error| error.to_string())?, user })
+    }
+
+    /// Returns the marker that the database stores with the user.
+    fn marker(&self) -> String {
+        format!("{}/{}", keys::MANAGER, self.user.uid().unwrap_or_default())
+    }
+
+    /// Applies the user. Without a `login`, its password stays as it is. Also returns whether
+    /// somebody else's user was taken over.
+    pub(super) async fn apply(
+        &mut self,
+        login: Option<&Login>,
+        change: &Change,
+    ) -> (Applied, bool) {
+        let mut request = ApplyUserRequest {
+            name: self.user.username().to_owned(),
+            verifier: login.map(|login| verifier(self.user, login)),
+            managed_by: self.marker(),
+            ..ApplyUserRequest::default()
+        };
+        let mut applied = self.apply_with_fallback(&request, change).await;
+        // A second call, so that a takeover can be told from a creation.
+        request.adopt = applied == Applied::Exists && self.user.spec.take_over;
+        if request.adopt {
+            applied = self.apply_with_fallback(&request, change).await;
+        }
+        let is_applied = matches!(applied, Applied::Done(_) | Applied::GrantsRejected(_));
+        (applied, request.adopt && is_applied)
+    }
+
+    /// Applies everything or, if that is refused, the user alone: a misspelled privilege must not
+    /// hold up a new password.
+    async fn apply_with_fallback(&mut self, user: &ApplyUserRequest, change: &Change) -> Applied {
+        let whole = ApplyUserRequest {
+            grant_roles: change.grant.roles(),
+            revoke_roles: change.revoke.roles(),
+            grants: encode(&change.grant),
+            revokes: encode(&change.revoke),
+            ..user.clone()
+        };
+        match self.send(whole).await {
+            Applied::Rejected(why) if !change.grant.is_empty() || !change.revoke.is_empty() => {
+                match self.send(user.clone()).await {
+                    Applied::Done(_) => Applied::GrantsRejected(why),
+                    other => other,
+                }
+            }
+            other => other,
+        }
+    }
+
+    async fn send(&mut self, request: ApplyUserRequest) -> Applied {
+        match self.client.apply_user(request).await {
+            Ok(response) => Applied::Done(response.into_inner().missing),
+            Err(status) if status.code() == Code::AlreadyExists => Applied::Exists,
+            Err(status) if is_refusal(&status) => Applied::Rejected(describe_status(&status)),
+            Err(status) => Applied::Failed(format!("ApplyUser: {}", describe_status(&status))),
+        }
+    }
+
+    /// Drops the user if it carries the marker. Returns whether it did.
+    pub(super) async fn drop_user(&mut self) -> Result<bool, Problem> {
+        let name = self.user.username().to_owned();
+        match self.client.drop_user(DropUserRequest { name, managed_by: self.marker() }).await {
+            Ok(response) => Ok(response.into_inner().changed),
+            Err(status) => drop_failure(&status).map_or(Ok(false), Err),
+        }
+    }
+}
+
+/// Returns the problem behind a failed `DropUser`, or `None` if no such user can exist.
+fn drop_failure(status: &Status) -> Option<Problem> {
+    let reason = match status.code() {
+        Code::InvalidArgument | Code::Unimplemented => return None,
+        Code::FailedPrecondition => Reason::DropRefused,
+        _ => Reason::ReconcileError,
+    };
+    let why = describe_status(status);
+    Some(reason.with(format!(
+        "the user cannot be dropped: {why}. To keep it, set spec.deletionPolicy to Retain"
+    )))
+}
+
+/// Returns the verifier, which is empty for a user without a password. The salt is the object's
+/// random UID, so that applying the same password again changes nothing.
+fn verifier(user: &CrdbUser, login: &Login) -> String {
+    let Login::Known(Credential::Password(password)) = login else { return String::new() };
+    let uid = user.uid().and_then(|uid| uuid::Uuid::parse_str(&uid).ok());
+    Verifier::new(&password.text, uid.unwrap_or_else(uuid::Uuid::new_v4).into_bytes()).to_text()
+}
+
+fn encode(access: &Access) -> Vec<admin::Grant> {
+    let encode = |Grant { target, database, schema, name, privileges }| {
+        let target = match target {
+            GrantTarget::System => admin::GrantTarget::System,
+            GrantTarget::Database => admin::GrantTarget::Database,
+            GrantTarget::Schema => admin::GrantTarget::Schema,
+            GrantTarget::Table => admin::GrantTarget::Table,
+            GrantTarget::Sequence => admin::GrantTarget::Sequence,
+            GrantTarget::AllTables => admin::GrantTarget::AllTables,
+            GrantTarget::AllSequences => admin::GrantTarget::AllSequences,
+        };
+        let [database, schema, name] = [database, schema, name].map(Option::unwrap_or_default);
+        admin::Grant { privileges, target: target.into(), database, schema, name }
+    };
+    access.grants().into_iter().map(encode).collect()
+}
