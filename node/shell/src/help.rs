@@ -29,6 +29,7 @@ Import and export (\h COPY lists the options)
 Informational
   \l                list the databases
   \dt               list the tables
+  \du               list the users and roles
   \d                list the tables
   \d TABLE          list the columns of a table
   \d+ TABLE         show the CREATE statement of a table
@@ -47,6 +48,7 @@ Options
 
 /// Statements and their syntax, sorted.
 const STATEMENTS: &[(&str, &str)] = &[
+    ("ALTER USER", "ALTER {USER | ROLE} name option ...\n    option: as in CREATE USER"),
     (
         "COPY",
         "COPY table [(column, ...)] FROM STDIN [option ...]\nCOPY {table [(column, ...)] | (query)} TO STDOUT [option ...]\n\\copy table [(column, ...)] FROM {'file' | stdin | pstdin} [option ...]\n\\copy {table [(column, ...)] | (query)} TO {'file' | stdout} [option ...]\n    option: CSV | HEADER | DELIMITER 'c' | NULL 'text' | QUOTE 'c' | ESCAPE 'c'\n    or all as WITH (FORMAT csv, HEADER, DELIMITER 'c', ...)",
@@ -56,12 +58,25 @@ const STATEMENTS: &[(&str, &str)] = &[
         "CREATE TABLE",
         "CREATE TABLE [IF NOT EXISTS] name (\n    column type [NOT NULL] [DEFAULT expression] [PRIMARY KEY], ...\n    [, PRIMARY KEY (column, ...)]\n)",
     ),
+    (
+        "CREATE USER",
+        "CREATE {USER | ROLE} [IF NOT EXISTS] name [option ...] [IN ROLE role, ...]\n    option: [NO]LOGIN | PASSWORD {'text' | NULL} | VALID UNTIL 'time'\n        | [NO]CREATEDB | [NO]CREATEROLE",
+    ),
     ("DELETE", "DELETE FROM table [WHERE condition] [RETURNING expression, ...]"),
     ("DROP DATABASE", "DROP DATABASE [IF EXISTS] name [CASCADE | RESTRICT]"),
     ("DROP TABLE", "DROP TABLE [IF EXISTS] name, ..."),
+    ("DROP USER", "DROP {USER | ROLE} [IF EXISTS] name, ..."),
+    (
+        "GRANT",
+        "GRANT {ALL | privilege, ...} ON {DATABASE | SCHEMA | TABLE | SEQUENCE} name, ...\n    TO role, ... [WITH GRANT OPTION]\nGRANT SYSTEM privilege, ... TO role, ... [WITH GRANT OPTION]\nGRANT role, ... TO role, ... [WITH ADMIN OPTION]",
+    ),
     (
         "INSERT",
         "INSERT INTO table [(column, ...)] {VALUES (expression, ...), ... | select}\n    [RETURNING expression, ...]",
+    ),
+    (
+        "REVOKE",
+        "REVOKE {ALL | privilege, ...} ON {DATABASE | SCHEMA | TABLE | SEQUENCE} name, ...\n    FROM role, ... [CASCADE]\nREVOKE SYSTEM privilege, ... FROM role, ...\nREVOKE role, ... FROM role, ...",
     ),
     (
         "SELECT",

@@ -78,6 +78,7 @@ fn parse_command(name: &str, arguments: &str) -> Result<MetaCommand, String> {
         "h" => Ok(MetaCommand::SqlHelp(trimmed.to_owned())),
         "l" => none(MetaCommand::Statement("SHOW DATABASES".to_owned())),
         "dt" => none(MetaCommand::Statement("SHOW TABLES".to_owned())),
+        "du" => none(MetaCommand::Statement("SHOW USERS".to_owned())),
         "d" if trimmed.is_empty() => Ok(MetaCommand::Statement("SHOW TABLES".to_owned())),
         "d" => Ok(MetaCommand::Statement(format!("SHOW COLUMNS FROM {}", table_name(trimmed)?))),
         "d+" => {

@@ -91,6 +91,8 @@ async fn passwords(dir: &Path, port: u16) -> Result<()> {
     for binding in ["require", "prefer", "disable"] {
         run("ann:p%40ss", &format!("channel_binding={binding}")).await?.succeeds_with("\nann\n")?;
     }
+    let users = format!("sql --certs-dir=node.certs --host=127.0.0.1:{port} -e \\du");
+    crdb(dir, &users, &[]).await?.succeeds_with("\nann\t")?;
     run("ann:wrong", "").await?.fails_with("SQLSTATE: 28P01")?;
     run("ann", "").await?.fails_with("asks for a password, but none was given")?;
     run("root", "channel_binding=require").await?.fails_with("does not authenticate with channel")
