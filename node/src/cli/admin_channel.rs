@@ -35,7 +35,7 @@ pub(super) async fn tls_client(target: &Target) -> Result<Option<crdb_tls::Clien
     Ok(Some(target.security.tls_client(&target.user, Protocol::Grpc).map_err(failure)?))
 }
 
-/// Whether the server completes a TLS handshake, or refuses it in the terms of TLS.
+/// Whether the server completes a TLS handshake. In TLS 1.3 that needs no client certificate.
 pub(super) async fn offers_tls(target: &Target) -> bool {
     let Ok(client) = crdb_tls::Client::new(Verification::None, None, Protocol::Grpc) else {
         return false;
@@ -43,7 +43,7 @@ pub(super) async fn offers_tls(target: &Target) -> bool {
     let Ok(socket) = TcpStream::connect((target.host.as_str(), target.port)).await else {
         return false;
     };
-    !client.connect(target.server_name(), socket).await.is_err_and(|error| error.is_not_tls())
+    client.connect(target.server_name(), socket).await.is_ok()
 }
 
 /// Opens a channel, which reconnects by itself.
