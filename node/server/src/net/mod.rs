@@ -8,7 +8,7 @@ mod cipher;
 pub(crate) mod dialer;
 pub(crate) mod evictable;
 pub(crate) mod negotiate;
-mod proxy_protocol;
+pub(crate) mod proxy_protocol;
 pub(crate) mod reject;
 pub(crate) mod slots;
 pub(crate) mod stream;

@@ -29,7 +29,7 @@ const UNIX_STREAM: u8 = 0x31;
 
 /// The meaning of a PROXY header.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Header {
+pub(crate) enum Header {
     /// The bytes of a client follow; `None` if it has no IP address.
     Client(Option<SocketAddr>),
     /// The proxy is about to stop, and nothing follows.
@@ -37,7 +37,7 @@ pub(super) enum Header {
 }
 
 /// Reads a header whose signature the caller has peeked at.
-pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Header> {
+pub(crate) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Header> {
     let mut fixed = [0; 16];
     stream.read_exact(&mut fixed).await?;
     let [.., command, family, high, low] = fixed;

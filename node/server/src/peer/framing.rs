@@ -28,7 +28,7 @@ use bytes::{Buf as _, BufMut, Bytes, BytesMut};
 use crdb_proto::peer::{StreamAnswer, StreamOffer};
 use parking_lot::Mutex;
 use prost::Message;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
@@ -78,7 +78,9 @@ fn checked_length(length: u32, max: usize) -> io::Result<usize> {
 }
 
 /// Reads one handshake message without reading past its end.
-async fn read_handshake<M: Message + Default>(stream: &mut NetStream) -> io::Result<M> {
+async fn read_handshake<M: Message + Default>(
+    stream: &mut (impl AsyncRead + Unpin),
+) -> io::Result<M> {
     let mut message = vec![0; checked_length(stream.read_u32().await?, HANDSHAKE_BYTES_MAX)?];
     stream.read_exact(&mut message).await?;
     M::decode(&*message).map_err(malformed)
@@ -92,7 +94,7 @@ pub(super) async fn offer(stream: &mut NetStream, offer: &StreamOffer) -> io::Re
 }
 
 /// Reads the client's preface and offer.
-pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer> {
+pub(crate) async fn read_offer(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<StreamOffer> {
     let mut preface = [0; PREFACE.len()];
     stream.read_exact(&mut preface).await?;
     if preface != *PREFACE {
@@ -279,31 +281,12 @@ impl FrameReader {
     /// The connection has ended or is silent, or a message is too large or malformed.
     pub(super) async fn next<M: Message + Default>(&mut self) -> io::Result<M> {
         loop {
-            match self.take_frame()? {
+            match take_frame(&mut self.buffer, self.bytes_max)? {
                 Some(message) if message.is_empty() => {}
                 Some(message) => return M::decode(message).map_err(malformed),
                 None => self.read().await?,
             }
         }
-    }
-
-    /// Takes the first message from the buffer, or reserves space for it if it is incomplete.
-    fn take_frame(&mut self) -> io::Result<Option<Bytes>> {
-        let length = self.buffer.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
-        let end = LENGTH_BYTES + checked_length(length, self.bytes_max)?;
-        let Some(message) = self.buffer.get(LENGTH_BYTES..end) else {
-            self.buffer.reserve(end.max(SMALL_BYTES) - self.buffer.len());
-            return Ok(None);
-        };
-        // A decoded message keeps its buffer alive, so it must not share one with other messages.
-        if end <= SMALL_BYTES {
-            let message = Bytes::copy_from_slice(message);
-            self.buffer.advance(end);
-            return Ok(Some(message));
-        }
-        let message = self.buffer.split_to(end).freeze().slice(LENGTH_BYTES..);
-        self.buffer = BytesMut::from(&*self.buffer);
-        Ok(Some(message))
     }
 
     async fn read(&mut self) -> io::Result<()> {
@@ -329,6 +312,25 @@ impl FrameReader {
         }
         Ok(())
     }
+}
+
+/// Takes the first message from the buffer, or reserves space for it if it is incomplete.
+pub(crate) fn take_frame(buffer: &mut BytesMut, bytes_max: usize) -> io::Result<Option<Bytes>> {
+    let length = buffer.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
+    let end = LENGTH_BYTES + checked_length(length, bytes_max)?;
+    let Some(message) = buffer.get(LENGTH_BYTES..end) else {
+        buffer.reserve(end.max(SMALL_BYTES) - buffer.len());
+        return Ok(None);
+    };
+    // A decoded message keeps its buffer alive, so it must not share one with other messages.
+    if end <= SMALL_BYTES {
+        let message = Bytes::copy_from_slice(message);
+        buffer.advance(end);
+        return Ok(Some(message));
+    }
+    let message = buffer.split_to(end).freeze().slice(LENGTH_BYTES..);
+    *buffer = BytesMut::from(&**buffer);
+    Ok(Some(message))
 }
 
 #[cfg(test)]
