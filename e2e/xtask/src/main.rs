@@ -9,6 +9,7 @@
 mod checkout;
 mod dist;
 mod freeze;
+mod fuzz;
 mod images;
 mod machine;
 mod proxies;

@@ -7,18 +7,22 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 
-use crate::machine;
 use crate::test::{self, Tier};
 use crate::workspace::{Profile, Workspace, run_interactive};
+use crate::{fuzz, machine};
 
 /// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
-    /// Run the whole `clients` tier or only its applications instead, also those too slow for
-    /// `make test`; or, with `tls`, the migration, renewal and CA rotation on kind
-    #[arg(value_parser = ["clients", "apps", "tls"])]
+    /// Run something else instead: the whole `clients` tier or only its `apps`, also those too slow
+    /// for `make test`; the `fuzz` targets; or `tls` migration, renewal and CA rotation on kind
+    #[arg(value_parser = ["clients", "apps", "fuzz", "tls"])]
     suite: Option<String>,
-    /// Minutes per workload and nemesis [default: 1, or unlimited with --transactions]
+    /// Fuzz targets, comma-separated [default: all]
+    #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "suite")]
+    target: Vec<String>,
+    /// Minutes per workload and nemesis, or per fuzz target [default: 1, or unlimited with
+    /// --transactions]
     #[arg(long, value_name = "N", value_parser = minutes)]
     minutes: Option<Duration>,
     /// Workloads, comma-separated
@@ -30,8 +34,8 @@ pub(crate) struct Soak {
     /// End a run after this many successful transactions
     #[arg(long, value_name = "N")]
     transactions: Option<u64>,
-    /// Use the `crdb` and `crdb-workload` in this directory instead of building them. Clock nemeses
-    /// need the feature test-clock, and --planted needs planted-bugs
+    /// Use the `crdb`, `crdb-workload` or `crdb-fuzz` in this directory instead of building them.
+    /// Clock nemeses need the feature test-clock, and --planted needs planted-bugs
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
     /// Number of concurrent clients
@@ -40,7 +44,7 @@ pub(crate) struct Soak {
     /// Delay all links of the last node by this many milliseconds, each way
     #[arg(long, value_name = "MS")]
     distance_ms: Option<u64>,
-    /// Seed of the workloads
+    /// Seed of the workloads or the fuzzer
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
     /// Plant each known bug in turn, and fail if one is not detected
@@ -73,6 +77,15 @@ fn minutes(text: &str) -> Result<Duration, String> {
 const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
+    if soak.suite.as_deref() == Some("fuzz") {
+        let options = fuzz::Options {
+            targets: &soak.target,
+            time: soak.minutes.unwrap_or(Duration::from_secs(60)),
+            seed: soak.seed.unwrap_or_else(fresh_seed),
+            programs: soak.programs.as_deref(),
+        };
+        return fuzz::run(workspace, &options);
+    }
     if let Some(suite) = &soak.suite {
         // A name also selects ignored tests, and the empty name selects every test.
         let (tier, name) = match suite.as_str() {

@@ -30,6 +30,8 @@ mod connection;
 mod copy;
 mod extended;
 mod frame;
+#[doc(hidden)]
+pub mod fuzz;
 mod inbox;
 mod interrupt;
 mod latency;

@@ -28,6 +28,8 @@ pub mod cluster_view;
 mod critical_localities;
 mod decommission;
 pub mod formation;
+#[doc(hidden)]
+pub mod fuzz;
 mod http;
 mod limits;
 pub mod metrics;

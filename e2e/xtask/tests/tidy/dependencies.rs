@@ -53,6 +53,10 @@ const BESIDE: &[(&str, &[&str])] = &[
         &["crdb-api", "crdb-auth", "crdb-balancer", "crdb-operator-core", "crdb-proto", "crdb-tls"],
     ),
     ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell", "crdb-tls"]),
+    (
+        "crdb-fuzz",
+        &["crdb-auth", "crdb-pgwire", "crdb-proto", "crdb-server", "crdb-sqlfront", "crdb-value"],
+    ),
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
     ("crdb-workload", &["crdb-proto", "crdb-testkit", "crdb-tls"]),
