@@ -226,6 +226,7 @@ mod tests {
             database: "defaultdb".to_owned(),
             application_name: String::new(),
             options: None,
+            security: crate::Security::default(),
             connect_timeout: crate::DEFAULT_CONNECT_TIMEOUT,
         };
         let mut settings = Settings::new(true, true);
