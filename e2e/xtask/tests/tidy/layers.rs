@@ -64,7 +64,7 @@ const SERVER: Layers = &[
     ],
     &["formation", "metrics", "open_files", "security", "store_keys"],
     &["net", "peer"],
-    &["cluster_view", "http"],
+    &["cluster_view", "fuzz", "http"],
     &["node::config", "node::error", "node::io_runtime", "node::own_batch"],
     &["node::audit", "node::drain_state", "node::forming", "node::planted", "node::span_configs"],
     &["node::lifecycle", "node::listeners", "node::tasks", "node::version"],
