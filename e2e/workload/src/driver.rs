@@ -103,7 +103,7 @@ pub struct Driver<W> {
     stop: AtomicBool,
     processes: AtomicU64,
     succeeded: AtomicU64,
-    /// The kinds of calls made so far, and whether any call of each kind succeeded.
+    /// The kinds of calls started so far, and whether any call of each kind succeeded.
     kinds: Mutex<BTreeMap<String, bool>>,
 }
 
@@ -142,9 +142,16 @@ impl<W: Workload> Driver<W> {
         self.succeeded.load(Ordering::Relaxed)
     }
 
-    /// Whether at least `least` calls succeeded, including one of each kind that was tried.
-    pub fn is_conclusive(&self, least: u64) -> bool {
-        self.succeeded() >= least && self.kinds.lock().values().all(|ok| *ok)
+    /// Stops the clients if at least `least` calls succeeded, including one of each kind that was
+    /// started. Returns whether it did.
+    pub fn stop_if_conclusive(&self, least: u64) -> bool {
+        // Held until the clients are stopped, so that no call of a new kind starts in between.
+        let kinds = self.kinds.lock();
+        let is_conclusive = self.succeeded() >= least && kinds.values().all(|ok| *ok);
+        if is_conclusive {
+            self.stop();
+        }
+        is_conclusive
     }
 
     /// Starts the clients. They run until [`Self::stop`], or until `most` calls have succeeded.
@@ -185,7 +192,7 @@ impl<W: Workload> Driver<W> {
                     }
                 },
             };
-            let op = self.workload.next(&mut rng);
+            let Some(op) = self.next_op(&mut rng) else { break };
             let (call, kept) = self.call(process, node, open, op).await;
             session = kept;
             if call.outcome == Outcome::Info {
@@ -194,6 +201,17 @@ impl<W: Workload> Driver<W> {
             calls.push(call);
         }
         calls
+    }
+
+    /// Draws the next operation and records its kind, unless the clients were stopped.
+    fn next_op(&self, rng: &mut StdRng) -> Option<W::Op> {
+        let mut kinds = self.kinds.lock();
+        if self.stop.load(Ordering::Acquire) {
+            return None;
+        }
+        let op = self.workload.next(rng);
+        kinds.entry(kind(&op)).or_default();
+        Some(op)
     }
 
     /// Makes one call. Also returns the session if it can be reused.
@@ -269,5 +287,30 @@ impl<W: Workload> Driver<W> {
             }
         }
         Ok(calls)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workloads::bank::Bank;
+
+    #[test]
+    fn a_run_does_not_end_during_the_first_call_of_a_kind() {
+        let seed = crdb_testkit::seed();
+        let clients = Clients {
+            ports: Vec::new(),
+            login: String::new(),
+            count: 1,
+            call_timeout: Duration::ZERO,
+            isolation: Isolation::Serializable,
+            seed,
+        };
+        let (driver, mut rng) = (Driver::new(Bank::new(""), clients), StdRng::seed_from_u64(seed));
+        let op = driver.next_op(&mut rng).unwrap();
+        assert!(!driver.stop_if_conclusive(0));
+        driver.kinds.lock().insert(kind(&op), true);
+        assert!(driver.stop_if_conclusive(0));
+        assert!(driver.next_op(&mut rng).is_none());
     }
 }

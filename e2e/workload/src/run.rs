@@ -145,7 +145,7 @@ async fn run_clients<W: Workload>(
     let mut running = driver.start(plan.max_calls);
     let mut calls = Vec::new();
     let mut stopped = false;
-    let over = progress.wait_until_over(|| driver.is_conclusive(plan.min_calls));
+    let over = progress.wait_until_over(|| driver.stop_if_conclusive(plan.min_calls));
     tokio::pin!(over);
     loop {
         tokio::select! {
