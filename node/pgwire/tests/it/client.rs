@@ -592,7 +592,9 @@ async fn a_waiting_query_of_another_session_is_seen_and_cancelled() {
     waiter.batch_execute("SET application_name = 'waiter'").await.unwrap();
     let theirs = "FROM [SHOW CLUSTER QUERIES] WHERE application_name = 'waiter'";
     let cancelled = async {
-        wait_for_rows(&operator, &format!("SELECT query {theirs}"), &["UPDATE t SET b = $1"]).await;
+        // A statement has another id while it is being prepared.
+        let executing = format!("SELECT query {theirs} AND phase = 'executing'");
+        wait_for_rows(&operator, &executing, &["UPDATE t SET b = $1"]).await;
         let id = column(&operator, &format!("SELECT query_id {theirs}")).await.remove(0);
         operator.simple_query(&format!("CANCEL QUERY '{id}'")).await.unwrap();
         id

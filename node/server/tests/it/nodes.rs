@@ -348,7 +348,9 @@ async fn a_query_that_waits_on_one_node_is_cancelled_from_another() {
     waiter.batch_execute("SET application_name = 'waiter'").await.unwrap();
     let theirs = "FROM [SHOW CLUSTER QUERIES] WHERE application_name = 'waiter' AND node_id = 1";
     let cancelled = async {
-        let id = poll_value(&operator, &format!("SELECT query_id {theirs}"), |_| true).await;
+        // A statement has another id while it is being prepared.
+        let executing = format!("SELECT query_id {theirs} AND phase = 'executing'");
+        let id = poll_value(&operator, &executing, |_| true).await;
         let found = column(&operator, &format!("SELECT query {theirs}")).await;
         assert_eq!(found, ["UPDATE t SET v = 3"]);
         assert!(column(&operator, "SELECT query FROM [SHOW LOCAL QUERIES]").await.len() == 1);
