@@ -156,7 +156,11 @@ async fn a_generated_password_lasts_until_its_secret_is_deleted() -> Result<()> 
     fixture.run(&[])?;
     let calls = || fixture.database.state().accounts.requests.len();
     let before = calls();
-    fixture.until("the user is applied twice", async || Ok(ensure!(calls() >= before + 2))).await?;
+    let is_applied_twice = async || {
+        ensure!(calls() >= before + 2);
+        Ok(())
+    };
+    fixture.until("the user is applied twice", is_applied_twice).await?;
     assert_eq!(
         (fixture.account("app"), fixture.versions_of::<Secret>().await?),
         (account, versions)
@@ -289,7 +293,11 @@ async fn a_client_certificate_follows_a_rotation_of_the_ca() -> Result<()> {
     };
     let first = authority().await?;
     fixture.change("c", json!({"spec": {"tls": {"caRotationRequest": "1"}}})).await?;
-    fixture.until("the CA is new", async || Ok(ensure!(authority().await? != first))).await?;
+    let is_new = async || {
+        ensure!(authority().await? != first);
+        Ok(())
+    };
+    fixture.until("the CA is new", is_new).await?;
 
     let damage = Patch::Merge(json!({"stringData": {"tls.key": "damaged"}}));
     fixture.api::<Secret>().patch("app-credentials", &PatchParams::default(), &damage).await?;
