@@ -18,7 +18,7 @@ const PASSWORD: &str = "benchmark";
 
 pub(crate) async fn run() -> Result<()> {
     let ca = TestCa::new()?;
-    let mut plain = TestCluster::start(3).await?;
+    let plain = TestCluster::start(3).await?;
     let mut secure = TestCluster::start_secure(3, &ca).await?;
     plain.wait_replicated(3).await?;
     secure.wait_replicated(3).await?;
@@ -47,7 +47,7 @@ pub(crate) async fn run() -> Result<()> {
 
 /// Runs pgbench on the first node, and returns its report.
 async fn pgbench(cluster: &TestCluster, args: &str) -> Result<String> {
-    let node = cluster.node(1)?;
+    let node = cluster.nodes.first().context("no nodes")?;
     let mut command = Command::new("pgbench");
     command.args(args.split(' ')).args(["--host=127.0.0.1", "--username=bench", "defaultdb"]);
     command.env("PGPORT", node.port.to_string()).env("PGPASSWORD", PASSWORD);
@@ -78,7 +78,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// Opens and closes sessions as fast as possible, and prints their rate and their cost.
 async fn logins(cluster: &TestCluster, method: &str, credentials: &Credentials) -> Result<()> {
-    let (port, before) = (cluster.node(1)?.port, cluster.cpu()?);
+    let (port, before) = (cluster.nodes.first().context("no nodes")?.port, cluster.cpu()?);
     let end = Instant::now() + Duration::from_secs(SECONDS);
     let client = async |_| {
         let mut count = 0_u32;
