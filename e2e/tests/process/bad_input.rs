@@ -107,7 +107,7 @@ async fn bad_flags_exit_4_and_name_the_flag() -> Result<()> {
     let (code, text) = run(&["start", "--insecure"]).await?;
     ensure!(code == Some(1) && text.contains("no --join flags provided"), "{code:?}: {text}");
     let (code, text) = run(&["start", "--join=a"]).await?;
-    ensure!(code == Some(1) && text.contains("secure mode is not supported yet"), "{text}");
+    ensure!(code == Some(1) && text.contains("needs --certs-dir or --insecure"), "{text}");
     Ok(())
 }
 
