@@ -253,7 +253,11 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     let mut user = cluster.login(1, name, "");
     must(&mut user, "SELECT k FROM t; INSERT INTO t VALUES (2); INSERT INTO later VALUES (1)");
     request.revokes = request.grants.drain(..2).collect();
-    assert_eq!(apply(&request, "root"), Ok((true, 1)));
+    let mut misspelled = request.clone();
+    misspelled.revokes[0].privileges.extend(["FLY", "CONNECT"].map(str::to_owned));
+    misspelled.revokes.push(grant(GrantTarget::System, "FLY", ""));
+    assert_eq!(apply(&misspelled, "root"), Ok((true, 1)));
+    assert!(block_on(node.apply_user(&request, &actor("root"))).is_ok_and(|it| !it.changed));
     assert_eq!(code(&mut user, "INSERT INTO later VALUES (1)"), "42501");
     let other =
         |name: &str, adopt| ApplyUserRequest { name: name.to_owned(), adopt, ..request.clone() };

@@ -208,11 +208,12 @@ fn apply_user(
     };
     edits.alter_role(id, change)?;
     edits.edit_role(id, |role| role.managed_by.clone_from(&request.managed_by))?;
+    let revokes = request.revokes.iter().map(without_impossible).collect::<Result<Vec<_>>>()?;
+    let revokes = revokes.into_iter().flatten().collect();
     let mut missing = Vec::new();
-    for (action, roles, grants) in [
-        (REVOKE, &request.revoke_roles, &request.revokes),
-        (GRANT, &request.grant_roles, &request.grants),
-    ] {
+    for (action, roles, grants) in
+        [(REVOKE, &request.revoke_roles, &revokes), (GRANT, &request.grant_roles, &request.grants)]
+    {
         let mut absent = Vec::new();
         for role in roles {
             match edits.roles().find(role).map(|it| it.id) {
@@ -229,6 +230,20 @@ fn apply_user(
         Some(refused) => Err(denied(&refused.message)),
         None => Ok(missing),
     }
+}
+
+/// Removes the privileges that the object of a revocation cannot have. Returns `None` if that
+/// leaves none. A caller that records a grant before making it also revokes a refused one.
+fn without_impossible(revoke: &admin::Grant) -> Result<Option<admin::Grant>> {
+    let kind = target(revoke)?.map(|(_, kind)| kind);
+    let is_possible = |word: &String| match kind {
+        _ if word.eq_ignore_ascii_case("ALL") => true,
+        Some(kind) => Privilege::find(word).is_some_and(|it| kind.mask(&[it]).is_ok()),
+        None => SystemPrivilege::find(word).is_some(),
+    };
+    let mut possible = revoke.clone();
+    possible.privileges.retain(is_possible);
+    Ok((!possible.privileges.is_empty()).then_some(possible))
 }
 
 /// Applies one grant. Returns a message if its object does not exist.
