@@ -44,7 +44,7 @@ impl Accounts {
         request: &ApplyUserRequest,
     ) -> Result<ApplyUserResponse, Status> {
         self.requests.push(request.clone());
-        let mut named = request.grants.iter().chain(&request.revokes).flat_map(|it| &it.privileges);
+        let mut named = request.grants.iter().flat_map(|it| &it.privileges);
         if named.any(|privilege| privilege == UNKNOWN_PRIVILEGE) {
             return Err(Status::invalid_argument(format!("no privilege {UNKNOWN_PRIVILEGE}")));
         }

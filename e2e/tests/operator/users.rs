@@ -195,7 +195,8 @@ async fn only_what_the_resource_granted_is_revoked() -> Result<()> {
     fixture.database.state().accounts.users.get_mut("app").map(by_sql);
     declare(&[], &["SELECT", UNKNOWN_PRIVILEGE]).await?;
     fixture.user_is("app", "Rejected").await?;
-    // A refused grant does not hold up a new password.
+    // A refused grant holds up neither a revocation nor a new password.
+    assert_eq!(fixture.rights("app"), ["DELETE d/t", "SELECT d/t"]);
     let old = fixture.password("app", |_| true).await?;
     fixture.api::<Secret>().delete("app-credentials", &DeleteParams::default()).await?;
     fixture.password("app", |it| it != old).await?;

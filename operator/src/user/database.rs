@@ -59,19 +59,22 @@ impl<'a> UserAdmin<'a> {
         (applied, request.adopt && is_applied)
     }
 
-    /// Applies everything or, if that is refused, the user alone: a misspelled privilege must not
-    /// hold up a new password.
+    /// Applies everything or, if that is refused, everything but the grants: a misspelled
+    /// privilege must not hold up a new password or a revocation.
     async fn apply_with_fallback(&mut self, user: &ApplyUserRequest, change: &Change) -> Applied {
-        let whole = ApplyUserRequest {
-            grant_roles: change.grant.roles(),
+        let without_grants = ApplyUserRequest {
             revoke_roles: change.revoke.roles(),
-            grants: encode(&change.grant),
             revokes: encode(&change.revoke),
             ..user.clone()
         };
+        let whole = ApplyUserRequest {
+            grant_roles: change.grant.roles(),
+            grants: encode(&change.grant),
+            ..without_grants.clone()
+        };
         match self.send(whole).await {
-            Applied::Rejected(why) if !change.grant.is_empty() || !change.revoke.is_empty() => {
-                match self.send(user.clone()).await {
+            Applied::Rejected(why) if !change.grant.is_empty() => {
+                match self.send(without_grants).await {
                     Applied::Done(_) => Applied::GrantsRejected(why),
                     other => other,
                 }

@@ -19,8 +19,8 @@ use crate::events::ClusterEvent;
 pub enum Applied {
     /// Everything was applied, except grants of the roles and objects that these messages name.
     Done(Vec<String>),
-    /// The user and its password were applied. The database refused the roles and privileges, and
-    /// changed none of them.
+    /// The user, its password and the revocations were applied. The database refused the grants,
+    /// and made none of them.
     GrantsRejected(String),
     /// The user exists and is somebody else's. Nothing was changed.
     Exists,
@@ -93,8 +93,9 @@ pub fn status(
     let failure = applied.and_then(|it| failure(user, it)).or_else(|| update.unreachable.clone());
     let mut status = match (applied, &update.change) {
         (Some(Applied::Done(_)), Some(change)) => with_record(user, update, true, &change.grant),
-        // A refused grant leaves the record, because its revocation would be refused too.
-        (Some(Applied::GrantsRejected(_)), _) => with_record(user, update, true, &update.recorded),
+        (Some(Applied::GrantsRejected(_)), Some(change)) => {
+            with_record(user, update, true, &update.recorded.difference(&change.revoke))
+        }
         (Some(Applied::Rejected(_)), _) => {
             with_record(user, update, update.is_managed, &update.recorded)
         }
@@ -115,7 +116,7 @@ pub fn status(
             Some(Reason::ObjectMissing.with(missing.join("; ")))
         }
         Some(Applied::GrantsRejected(why)) => {
-            Some(Reason::Rejected.with(format!("no role or privilege was changed: {why}")))
+            Some(Reason::Rejected.with(format!("no role or privilege was granted: {why}")))
         }
         _ => failure.clone(),
     };
