@@ -4,7 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
 
 use crate::test::{self, Tier};
@@ -86,6 +86,7 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
         };
         return fuzz::run(workspace, &options);
     }
+    ensure!(soak.target.is_empty(), "--target selects fuzz targets: use `soak fuzz --target`");
     if let Some(suite) = &soak.suite {
         // A name also selects ignored tests, and the empty name selects every test.
         let (tier, name) = match suite.as_str() {
