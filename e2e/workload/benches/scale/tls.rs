@@ -10,9 +10,9 @@ use tokio::process::Command;
 use tokio::time::Instant;
 
 /// The duration of one run.
-const SECONDS: u64 = 8;
+const SECONDS: u64 = 3;
 /// The runs of each load. The two clusters take turns, so that both see the same noise.
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 9;
 const CLIENTS: usize = 8;
 const PASSWORD: &str = "benchmark";
 
@@ -28,15 +28,18 @@ pub(crate) async fn run() -> Result<()> {
     for cluster in [&plain, &secure] {
         pgbench(cluster, "--initialize --init-steps=dtGp --scale=4").await?;
     }
-    println!("{:<14} {:>14} {:>14} {:>6}", "load", "insecure CPU-us", "secure CPU-us", "ratio");
+    println!("{:<14} {:>15} {:>14}  ratio (range)", "load", "insecure CPU-us", "secure CPU-us");
     for script in ["select-only", "simple-update", "tpcb-like"] {
         let (mut without, mut with) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
             without.push(cpu_per_transaction(&plain, script).await?);
             with.push(cpu_per_transaction(&secure, script).await?);
         }
-        let (without, with) = (median(without), median(with));
-        println!("{script:<14} {without:>14.0} {with:>14.0} {:>6.2}", with / without);
+        // Of neighbouring runs, because the machine's speed drifts by more than TLS costs.
+        let ratios = with.iter().zip(&without).map(|(with, without)| with / without).collect();
+        let ([_, without, _], [_, with, _]) = (spread(without), spread(with));
+        let [low, ratio, high] = spread(ratios);
+        println!("{script:<14} {without:>15.0} {with:>14.0}  {ratio:.2} ({low:.2} to {high:.2})");
     }
     drop(plain);
     let root = secure.node(1)?.root()?;
@@ -71,9 +74,11 @@ async fn cpu_per_transaction(cluster: &TestCluster, script: &str) -> Result<f64>
     Ok(used.as_secs_f64() * 1e6 / count)
 }
 
-fn median(mut values: Vec<f64>) -> f64 {
+/// Returns the minimum, the median and the maximum.
+fn spread(mut values: Vec<f64>) -> [f64; 3] {
     values.sort_by(f64::total_cmp);
-    values.get(values.len() / 2).copied().unwrap_or_default()
+    [values.first(), values.get(values.len() / 2), values.last()]
+        .map(|value| value.copied().unwrap_or_default())
 }
 
 /// Opens and closes sessions as fast as possible, and prints their rate and their cost.
