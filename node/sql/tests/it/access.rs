@@ -256,7 +256,10 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     let mut misspelled = request.clone();
     misspelled.revokes[0].privileges.extend(["FLY", "CONNECT"].map(str::to_owned));
     misspelled.revokes.push(grant(GrantTarget::System, "FLY", ""));
+    misspelled.revoke_roles.push("public".to_owned());
     assert_eq!(apply(&misspelled, "root"), Ok((true, 1)));
+    misspelled.revokes[0].privileges.clear();
+    assert_eq!(apply(&misspelled, "root"), Err("22023"));
     assert!(block_on(node.apply_user(&request, &actor("root"))).is_ok_and(|it| !it.changed));
     assert_eq!(code(&mut user, "INSERT INTO later VALUES (1)"), "42501");
     let other =

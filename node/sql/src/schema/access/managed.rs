@@ -243,7 +243,8 @@ fn without_impossible(revoke: &admin::Grant) -> Result<Option<admin::Grant>> {
     };
     let mut possible = revoke.clone();
     possible.privileges.retain(is_possible);
-    Ok((!possible.privileges.is_empty()).then_some(possible))
+    // A revocation that names nothing stays, to be refused as malformed.
+    Ok((revoke.privileges.is_empty() || !possible.privileges.is_empty()).then_some(possible))
 }
 
 /// Applies one grant. Returns a message if its object does not exist.
