@@ -253,12 +253,9 @@ impl ClusterView {
         };
         let live = nodes.values().filter(|it| it.is_live(now, mono));
         critical_localities::assign(&mut rows, live.flat_map(|it| &it.stats));
-        let version = rows.iter().filter_map(|row| row.descriptor.as_ref());
-        let active_version = version.map(|d| d.build_tag.clone()).min().unwrap_or_default();
         ClusterStatusResponse {
             nodes: rows,
             ranges: Some(ranges),
-            active_version,
             ..ClusterStatusResponse::default()
         }
     }
@@ -348,6 +345,10 @@ impl KnownNode {
             log_bytes: stats.log_bytes,
             epoch: record.map_or(0, |r| r.epoch),
             critical_localities: Vec::new(),
+            cluster_version: match stats.cluster_version {
+                0 => String::new(),
+                bits => crdb_settings::Version::from_wire(bits).to_string(),
+            },
         })
     }
 }

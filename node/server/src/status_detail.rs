@@ -42,6 +42,8 @@ pub const GENERATION_CHANGED: &str = "GenerationChanged";
 pub const DECOMMISSION_REFUSED: &str = "DecommissionRefused";
 /// The node still holds replicas; the blockers list them.
 pub const REPLICAS_LEFT: &str = "ReplicasLeft";
+/// The state of the cluster allows no finalization, or no hold.
+pub const UPGRADE_REFUSED: &str = "UpgradeRefused";
 /// A value of the request is not valid.
 pub const INVALID_ARGUMENT: &str = "InvalidArgument";
 

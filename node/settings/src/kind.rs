@@ -41,6 +41,8 @@ pub enum Kind {
     Enum(&'static [&'static str]),
     /// A cluster version.
     Version,
+    /// A cluster version, or the empty string.
+    OptionalVersion,
     /// A list of IP networks. Its bits are always zero; the list is stored separately.
     Networks {
         /// The maximum number of entries.
@@ -62,7 +64,7 @@ impl Kind {
             Self::ByteSize { .. } => "z",
             Self::Enum(_) => "e",
             Self::Version => "m",
-            Self::Networks { .. } | Self::Rules => "s",
+            Self::OptionalVersion | Self::Networks { .. } | Self::Rules => "s",
         }
     }
 
@@ -139,7 +141,8 @@ impl Kind {
             }
             Self::Networks { max } => Networks::parse(text, max).map(|_| 0),
             Self::Rules => parse_rules(text).map(|_| 0),
-            Self::Version => {
+            Self::OptionalVersion if text.is_empty() => Ok(0),
+            Self::Version | Self::OptionalVersion => {
                 let version = text.parse::<Version>();
                 version.map(Version::bits).map_err(|error| ParseError(error.to_string()))
             }
@@ -160,7 +163,8 @@ impl Kind {
                 let word = usize::try_from(bits).ok().and_then(|at| words.get(at));
                 word.copied().unwrap_or_default().to_owned()
             }
-            Self::Version => Version::from_bits(bits).to_string(),
+            Self::OptionalVersion if bits == 0 => String::new(),
+            Self::Version | Self::OptionalVersion => Version::from_bits(bits).to_string(),
             Self::Networks { .. } | Self::Rules => String::new(),
         }
     }

@@ -95,6 +95,14 @@ impl Value for Dialect {
 }
 
 settings! {
+    /// The version at which the cluster is held, so that older binaries can still be started.
+    PRESERVE_DOWNGRADE_OPTION: Option<Version> = public(
+        "cluster.preserve_downgrade_option",
+        Kind::OptionalVersion,
+        "",
+        "set to the active cluster version to keep an upgrade from being finalized, so that nodes \
+         can return to the older binary; reset to allow finalization",
+    );
     /// Whether a node may be decommissioned even if that leaves ranges under-replicated.
     DECOMMISSION_ALLOW_DEGRADED: bool = public(
         "kv.allocator.decommission.allow_degraded",

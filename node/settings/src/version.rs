@@ -4,8 +4,8 @@
 //! can run together.
 //!
 //! ```text
-//! new binary on every node ─▶ SET CLUSTER SETTING version ─▶ replicated setting
-//!                                 (or automatically)              │ polled by every node
+//! new binary on every node ─▶ finalization, step by step ─▶ replicated setting
+//!                                                                 │ polled by every node
 //!                      written to the STORE file ◀────────────────┘
 //!                             │ then
 //!                             ▼
@@ -25,9 +25,13 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::value::Value;
+
+/// The newest version of the older release that a test makes this process act as.
+static ACTING_NEWEST: OnceLock<Version> = OnceLock::new();
 
 /// A cluster version, such as `0.1`, or `0.1-3` for the third format change after 0.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -66,8 +70,32 @@ impl Version {
 
     /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
-    /// The newest version that this binary supports. New clusters start at it.
+    /// The newest version that this binary has code for. A node uses [`Self::newest`].
     pub const NEWEST: Self = Self::ACCESS_CONTROL;
+
+    /// The versions that a finalization passes through, in order.
+    const STEPS: &[Self] =
+        &[Self::MEMBERSHIP, Self::PLACEMENT, Self::CLEANUP, Self::INDEXES, Self::ACCESS_CONTROL];
+
+    /// The newest version that this process supports. New clusters start at it.
+    #[must_use]
+    pub fn newest() -> Self {
+        ACTING_NEWEST.get().copied().unwrap_or(Self::NEWEST)
+    }
+
+    /// Makes this process act as the release whose newest version is this one, for tests. Only the
+    /// first call has an effect.
+    pub fn act_as_newest(self) -> Result<(), VersionError> {
+        self.check(Self::OLDEST, Self::NEWEST)?;
+        ACTING_NEWEST.get_or_init(|| self);
+        Ok(())
+    }
+
+    /// Returns the version that follows this one, if this binary knows it.
+    #[must_use]
+    pub fn next(self) -> Option<Self> {
+        Self::STEPS.iter().copied().find(|step| *step > self)
+    }
 
     /// Creates the version `major.minor-step`.
     #[must_use]
@@ -100,7 +128,7 @@ impl Version {
 
     /// Checks that this binary can run at this version.
     pub fn check_own(self) -> Result<(), VersionError> {
-        self.check(Self::OLDEST, Self::NEWEST)
+        self.check(Self::OLDEST, Self::newest())
     }
 }
 
@@ -184,6 +212,12 @@ impl Value for Version {
     }
 }
 
+impl Value for Option<Version> {
+    fn from_bits(bits: u64) -> Self {
+        (bits != 0).then(|| Version::from_bits(bits))
+    }
+}
+
 /// The active cluster version as known to this node. It never decreases.
 #[derive(Debug)]
 pub struct ActiveVersion(AtomicU64);
@@ -244,6 +278,13 @@ mod tests {
         assert!(new.contains("at version 1.1") && new.contains("needs version 1.2"), "{new}");
         assert!(new.contains("stop all nodes"), "{new}");
         assert!(Version::OLDEST <= Version::NEWEST);
+    }
+
+    #[test]
+    fn the_steps_lead_from_the_oldest_version_to_the_newest() {
+        let steps: Vec<_> = std::iter::successors(Some(Version::OLDEST), |it| it.next()).collect();
+        assert_eq!(steps, Version::STEPS);
+        assert_eq!(steps.last(), Some(&Version::NEWEST));
     }
 
     #[test]

@@ -64,6 +64,7 @@ mod jobs;
 mod kv;
 mod limits;
 mod memory;
+mod migration;
 mod node;
 mod plan;
 mod planted;
@@ -73,6 +74,7 @@ mod sequences;
 mod session;
 mod tables;
 mod timer;
+mod upgrade;
 mod yield_budget;
 
 pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
@@ -85,6 +87,7 @@ pub use crdb_value::{
 pub use jobs::{JobCommand, JobInfo};
 pub use limits::Limits;
 pub use memory::HeldMemory;
+pub use migration::Migration;
 pub use node::{SqlNode, SqlNodeConfig};
 pub use plan::{Column, Prepared};
 pub use planted::PlantedSqlBug;
@@ -95,3 +98,4 @@ pub use session::{
     Session, SessionArgs, Severity, TransactionStatus,
 };
 pub use timer::Timer;
+pub use upgrade::Finalization;

@@ -9,7 +9,7 @@ use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Timestamp};
 use crdb_kv::TxnClient;
 use crdb_proto::peer::SqlSession;
-use crdb_settings::Settings;
+use crdb_settings::{Settings, Version};
 use parking_lot::Mutex;
 
 use crate::activity::{CancelTarget, Registry, SqlPeers};
@@ -18,6 +18,7 @@ use crate::expr::{Env, NodeEnv, RandomState, Vars};
 use crate::kv::Kv;
 use crate::limits::Limits;
 use crate::memory::{NodeMemory, SessionMemory, statement_limit};
+use crate::migration::Migration;
 use crate::plan::cache::PlanCache;
 use crate::planted::PlantedSqlBug;
 use crate::timer::Timer;
@@ -53,6 +54,9 @@ pub struct SqlNode {
     pub(crate) limits: Limits,
     memory: Arc<NodeMemory>,
     pub(crate) settings: Arc<Settings>,
+    /// The read timestamp of the values in `settings`.
+    pub(crate) settings_read_at: Mutex<Option<Timestamp>>,
+    migrations: OnceLock<Vec<Box<dyn Migration>>>,
     pub(crate) kv: Kv,
     pub(crate) txns: TxnClient,
     /// The number of automatic retries of statements and transactions.
@@ -100,6 +104,8 @@ impl SqlNode {
             timer: config.timer,
             limits: Limits { memory_bytes, ..config.limits },
             settings: config.settings,
+            settings_read_at: Mutex::default(),
+            migrations: OnceLock::new(),
             kv,
             txns: config.txns,
             auto_retries: AtomicU64::new(0),
@@ -152,6 +158,15 @@ impl SqlNode {
     /// Only the first call has an effect.
     pub fn connect_peers(&self, peers: Arc<dyn SqlPeers>) {
         drop(self.peers.set(peers));
+    }
+
+    /// Registers the migrations of this binary. Only the first call has an effect.
+    pub fn register_migrations(&self, migrations: Vec<Box<dyn Migration>>) {
+        drop(self.migrations.set(migrations));
+    }
+
+    pub(crate) fn migration(&self, version: Version) -> Option<&dyn Migration> {
+        self.migrations.get()?.iter().map(|it| &**it).find(|it| it.version() == version)
     }
 
     pub(crate) fn peers(&self) -> Option<&dyn SqlPeers> {

@@ -148,6 +148,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
         sql_memory_bytes: 128 << 20,
         open_files: share_of_files.max(crdb_server::OPEN_FILES_MIN),
         max_offset: Duration::from_millis(500),
+        auto_finalize: true,
         build_tag: version::build_tag(),
         limits: limits::from_env()?,
     };

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::Subcommand;
 
 use super::failure::Failure;
-use super::{client, decommission, drain, node_status};
+use super::{client, decommission, drain, finalize_upgrade, node_status};
 
 /// Commands of `node`.
 #[derive(Debug, Clone, Subcommand)]
@@ -20,6 +20,8 @@ pub(crate) enum NodeCommand {
     Recommission(decommission::RecommissionArgs),
     /// Move leases and clients off a node, so that it can be stopped
     Drain(drain::DrainArgs),
+    /// Raise the cluster version after an upgrade; older binaries can then no longer start
+    FinalizeUpgrade(finalize_upgrade::FinalizeUpgradeArgs),
 }
 
 impl NodeCommand {
@@ -31,6 +33,7 @@ impl NodeCommand {
             Self::Decommission(_) => "node decommission",
             Self::Recommission(_) => "node recommission",
             Self::Drain(_) => "node drain",
+            Self::FinalizeUpgrade(_) => "node finalize-upgrade",
         }
     }
 }
@@ -44,6 +47,7 @@ pub(crate) fn run(command: &NodeCommand) -> Result<ExitCode, Failure> {
             NodeCommand::Decommission(args) => decommission::decommission(args).await,
             NodeCommand::Recommission(args) => decommission::recommission(args).await,
             NodeCommand::Drain(args) => drain::run(args).await,
+            NodeCommand::FinalizeUpgrade(args) => finalize_upgrade::run(args).await,
         }
     })?
 }

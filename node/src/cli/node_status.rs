@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use crdb_proto::admin::{ClusterStatusResponse, Liveness, Membership, NodeStatus};
+use crdb_server::Version;
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
 
@@ -49,7 +50,10 @@ pub(crate) struct StatusArgs {
     /// Also show membership, and include decommissioned nodes
     #[arg(long)]
     decommission: bool,
-    /// Show all columns
+    /// Also show the cluster version of each node, and the versions that its binary supports
+    #[arg(long)]
+    versions: bool,
+    /// Show the columns of --ranges, --stats and --decommission
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -83,11 +87,13 @@ pub(super) async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
 
 /// The rows and columns that the flags of `node status` select.
 #[derive(Debug, Clone, Copy, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 struct StatusSelection {
     node: Option<u32>,
     ranges: bool,
     stats: bool,
     decommission: bool,
+    versions: bool,
 }
 
 impl StatusSelection {
@@ -97,6 +103,7 @@ impl StatusSelection {
             ranges: args.ranges || args.all,
             stats: args.stats || args.all,
             decommission: args.decommission || args.all,
+            versions: args.versions,
         }
     }
 }
@@ -156,8 +163,11 @@ fn table(
         columns.extend(["is_decommissioning", "membership", "is_draining"].map(Column::text));
     }
     if selection.ranges {
-        // Last of all, so that the other columns keep their positions.
+        // After the older columns, so that they keep their positions.
         columns.push(Column::text("critical_localities"));
+    }
+    if selection.versions {
+        columns.extend(["cluster_version", "oldest_version", "newest_version"].map(Column::text));
     }
     let rows = nodes.into_iter().map(|node| row(node, selection, now)).collect();
     Ok(render(format, columns, rows))
@@ -205,6 +215,11 @@ fn row(node: &NodeStatus, selection: &StatusSelection, now: SystemTime) -> Vec<C
         let names: Vec<_> =
             node.critical_localities.iter().map(|it| it.locality.as_str()).collect();
         cells.push(Some(names.join(";")));
+    }
+    if selection.versions {
+        cells.push(Some(node.cluster_version.clone()).filter(|text| !text.is_empty()));
+        let supported = [descriptor.oldest_version, descriptor.newest_version];
+        cells.extend(supported.map(|bits| Some(Version::from_wire(bits).to_string())));
     }
     cells
 }
@@ -313,8 +328,13 @@ mod tests {
 
     #[test]
     fn status_with_ranges_and_membership() {
-        let selection =
-            StatusSelection { ranges: true, stats: true, decommission: true, node: Some(2) };
+        let selection = StatusSelection {
+            ranges: true,
+            stats: true,
+            decommission: true,
+            versions: false,
+            node: Some(2),
+        };
         expect![[r#"
             -[ RECORD 1 ]
             id                     | 2

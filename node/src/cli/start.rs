@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use crdb_server::address::{Address, DEFAULT_HTTP_PORT, DEFAULT_PORT, JoinList, PartialAddress};
 use crdb_server::{
     AllLimits, HttpAddress, Node, NodeConfig, Serving, StartError, StartMode, StoreDir,
@@ -83,6 +84,9 @@ pub(crate) struct NodeArgs {
     /// Maximum clock offset allowed between any two nodes
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_max_offset)]
     max_offset: Duration,
+    /// Never start the finalization of an upgrade; wait for `crdb node finalize-upgrade`
+    #[arg(long, env = "CRDB_NO_AUTO_FINALIZE", value_parser = BoolishValueParser::new())]
+    no_auto_finalize: bool,
     /// Also write log messages of this level and above to stderr: ERROR, WARN, INFO or DEBUG
     #[arg(long, value_name = "LEVEL", num_args = 0..=1, default_missing_value = "INFO",
           require_equals = true, value_parser = parse_level)]
@@ -184,7 +188,7 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     if args.background && !background::is_child() {
         return background::start(&config.store.join("logs"));
     }
-    serve(&args, config)
+    serve(&args, config).map_err(|failure| super::disk_full::explain(failure, &args.store))
 }
 
 fn locality(args: &NodeArgs) -> Result<Vec<(String, String)>, Failure> {
@@ -245,6 +249,7 @@ fn config(
         sql_memory_bytes: args.max_sql_memory.of(memory),
         open_files: crdb_server::raise_open_files_limit(),
         max_offset: args.max_offset,
+        auto_finalize: !args.no_auto_finalize,
         build_tag: super::version::build_tag(),
         limits,
     }

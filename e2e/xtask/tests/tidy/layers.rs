@@ -9,7 +9,7 @@ use crate::text::{files, none, root};
 type Layers = &'static [&'static [&'static str]];
 
 const SQL: &[&[&str]] = &[
-    &["limits", "planted", "timer"],
+    &["limits", "migration", "planted", "timer"],
     &["kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],
@@ -17,7 +17,7 @@ const SQL: &[&[&str]] = &[
     &["activity"],
     &["node"],
     &["advisory", "audit", "jobs", "sequences"],
-    &["context", "ranges", "yield_budget"],
+    &["context", "ranges", "upgrade", "yield_budget"],
     &["analyze"],
     &["exec"],
     &["schema"],
@@ -65,7 +65,7 @@ const SERVER: Layers = &[
     &["formation", "metrics", "open_files", "security", "store_keys"],
     &["net", "peer"],
     &["cluster_view", "fuzz", "http"],
-    &["node::config", "node::error", "node::io_runtime", "node::own_batch"],
+    &["node::config", "node::error", "node::io_runtime", "node::migrations", "node::own_batch"],
     &["node::audit", "node::drain_state", "node::forming", "node::planted", "node::span_configs"],
     &["node::lifecycle", "node::listeners", "node::tasks", "node::version"],
     &["node::store"],

@@ -40,6 +40,8 @@ pub struct NodeConfig {
     pub open_files: u64,
     /// The maximum clock offset between any two nodes.
     pub max_offset: Duration,
+    /// Whether the node starts the finalization of an upgrade by itself.
+    pub auto_finalize: bool,
     /// Version of the binary.
     pub build_tag: String,
     /// The limits of all crates.

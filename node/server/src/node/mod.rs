@@ -50,6 +50,7 @@ mod jobs;
 mod lifecycle;
 mod listeners;
 mod member;
+mod migrations;
 mod own_batch;
 #[cfg(feature = "planted-bugs")]
 mod planted;

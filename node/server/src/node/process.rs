@@ -159,7 +159,7 @@ impl Process {
             build_tag: self.config.build_tag.clone(),
             started_at_nanos: self.started_at.wall_nanos,
             revision: self.started_at.wall_nanos,
-            newest_version: Version::NEWEST.bits(),
+            newest_version: Version::newest().bits(),
             oldest_version: Version::OLDEST.bits(),
         }
     }

@@ -65,7 +65,7 @@ pub(super) async fn open_stream(
     let offer = StreamOffer { hello, kind: kind.into() };
     let mut last_error = format!("{} resolves to no address", peer.address);
     for target in resolve(&peer.address, &dialer.limits).await? {
-        match offer_stream(&peer.address, target, &offer, dialer).await {
+        match offer_stream(&peer.address, target, &offer, own, dialer).await {
             Ok(stream) => return Ok(stream),
             Err(error) => last_error = error,
         }
@@ -77,6 +77,7 @@ async fn offer_stream(
     address: &str,
     target: SocketAddr,
     offer: &StreamOffer,
+    own: &Identity,
     dialer: &PeerDialer,
 ) -> Result<NetStream, String> {
     let connected = dialer.connections.stream(address, target).await;
@@ -85,7 +86,13 @@ async fn offer_stream(
     let answer =
         tokio::time::timeout(dialer.limits.call_timeout, framing::offer(&mut stream, offer)).await;
     let answer = answer.map_err(|_| format!("{target} did not answer"))?.map_err(failed)?;
-    if answer.accepted { Ok(stream) } else { Err(format!("{target} refused: {}", answer.refusal)) }
+    if !answer.accepted {
+        return Err(format!("{target} refused: {}", answer.refusal));
+    }
+    let version = hello::negotiate(own.version.get(), answer.versions)
+        .map_err(|error| format!("{target} has no version in common with this node: {error}"))?;
+    tracing::debug!(%target, %version, "opened a stream");
+    Ok(stream)
 }
 
 async fn connect(

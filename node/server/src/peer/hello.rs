@@ -1,7 +1,7 @@
 //! The identity check of peer connections: cluster, sender, recipient and versions.
 
 use crdb_keys::NodeId;
-use crdb_proto::peer::Hello;
+use crdb_proto::peer::{Hello, SupportedVersions};
 use crdb_settings::{Version, VersionError};
 use tonic::Status;
 
@@ -100,8 +100,30 @@ pub fn hello(own: &Identity, to: NodeId, to_store_uuid: &str) -> Hello {
         epoch: 0,
         from_incarnation: own.incarnation,
         active_version: own.version.get().bits(),
-        newest_version: Version::NEWEST.bits(),
+        newest_version: Version::newest().bits(),
+        oldest_version: Version::OLDEST.bits(),
     }
+}
+
+/// Returns the versions for the answer to a stream's hello, if its sender negotiates.
+pub(super) fn versions_for(hello: Option<&Hello>) -> Option<SupportedVersions> {
+    let own =
+        SupportedVersions { oldest: Version::OLDEST.bits(), newest: Version::newest().bits() };
+    hello.filter(|hello| hello.oldest_version != 0).map(|_| own)
+}
+
+/// Returns the newest version that both ends of a stream support. Fails if the called node cannot
+/// run at `active`. One that names no versions has only checked that it supports `active`.
+pub(super) fn negotiate(
+    active: Version,
+    theirs: Option<SupportedVersions>,
+) -> Result<Version, VersionError> {
+    let Some(SupportedVersions { oldest, newest }) = theirs else { return Ok(active) };
+    let (oldest, newest) = (Version::from_wire(oldest), Version::from_wire(newest));
+    let common = newest.min(Version::newest());
+    // `active` may lag behind the cluster's version, so it need not reach `oldest`.
+    active.check(Version::FIRST, newest)?;
+    common.check(oldest, newest).map(|()| common)
 }
 
 /// Validates a hello and returns the caller's node id. `known_store` looks up the store UUID of a
@@ -142,6 +164,28 @@ pub fn check(
     let fits = own.version.get().check(Version::FIRST, theirs);
     fits.map_err(|error| HelloRefusal::TooOld { from, error })?;
     let active = Version::from_wire(hello.active_version);
-    active.check(Version::FIRST, Version::NEWEST).map_err(HelloRefusal::OwnTooOld)?;
+    active.check(Version::FIRST, Version::newest()).map_err(HelloRefusal::OwnTooOld)?;
     Ok(from)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_has_the_newest_version_of_both_ends() {
+        let (active, later) = (Version::CLEANUP, Version::new(99, 0, 0));
+        let with = |oldest: Version, newest: Version| {
+            negotiate(
+                active,
+                Some(SupportedVersions { oldest: oldest.bits(), newest: newest.bits() }),
+            )
+        };
+        assert_eq!(negotiate(active, None), Ok(active));
+        assert_eq!(with(Version::OLDEST, Version::INDEXES), Ok(Version::INDEXES));
+        assert_eq!(with(Version::INDEXES, later), Ok(Version::NEWEST));
+        with(Version::OLDEST, Version::PLACEMENT).unwrap_err();
+        with(later, later).unwrap_err();
+        assert_eq!(versions_for(Some(&Hello::default())), None);
+    }
 }

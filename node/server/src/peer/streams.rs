@@ -171,8 +171,9 @@ impl PeerService {
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
         let from = self.validate_offer(&offer);
         let refusal = from.as_ref().err().cloned().unwrap_or_default();
-        framing::respond_to_offer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal })
-            .await?;
+        let versions = super::hello::versions_for(offer.hello.as_ref());
+        let answer = StreamAnswer { accepted: from.is_ok(), refusal, versions };
+        framing::respond_to_offer(&mut stream, &answer).await?;
         drop(handshake);
         let Ok(from) = from else { return Ok(()) };
         let writer = FrameWriter::new(self.limits.kv_link_bytes);

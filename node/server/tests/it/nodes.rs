@@ -78,6 +78,7 @@ pub(crate) fn config(store: &Path, mode: StartMode) -> NodeConfig {
         sql_memory_bytes: 256 << 20,
         open_files: 1_024,
         max_offset: Duration::from_millis(500),
+        auto_finalize: true,
         build_tag: "v0.1.0".to_owned(),
         limits: limits(),
     }

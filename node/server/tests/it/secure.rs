@@ -41,7 +41,7 @@ const ALLOWED: &[(&str, &str)] = &[
     ("modifyzoneconfig", "ZoneConfigs Conformance SetZoneConfig DeleteZoneConfig"),
     ("viewjob", "Jobs"),
     ("controljob", "Jobs PauseJob ResumeJob CancelJob"),
-    ("admin", "Init Ranges ApplyUser DropUser ApplyDatabase"),
+    ("admin", "Init Ranges ApplyUser DropUser ApplyDatabase FinalizeUpgrade"),
 ];
 
 struct SecureNode {

@@ -173,7 +173,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("crdb_internal.node_executable_version", &[], S::Text, |_, _| {
-        text(crdb_settings::Version::NEWEST.to_string())
+        text(crdb_settings::Version::newest().to_string())
     })
     .stable(),
     Builtin::new("current_database", &[], S::Name, |c, _| text(c.env.database.as_str())).stable(),

@@ -15,6 +15,8 @@ pub(crate) enum JobKind {
     SchemaChange = 0,
     /// It deletes the keys of dropped objects.
     Deletion = 1,
+    /// It runs the migration of a cluster version. Its id is that version.
+    Migration = 2,
 }
 
 /// The status of a job.
@@ -134,7 +136,7 @@ struct JobError {
 pub struct JobInfo {
     /// The job's id.
     pub id: i64,
-    /// `SCHEMA CHANGE` or `SCHEMA CHANGE GC`.
+    /// `SCHEMA CHANGE`, `SCHEMA CHANGE GC` or `MIGRATION`.
     pub kind: &'static str,
     /// The statement that started the job, or a description of its work.
     pub description: String,
@@ -237,6 +239,7 @@ impl JobRecord {
             kind: match self.kind() {
                 JobKind::SchemaChange => "SCHEMA CHANGE",
                 JobKind::Deletion => "SCHEMA CHANGE GC",
+                JobKind::Migration => "MIGRATION",
             },
             status: self.status().name(),
             created_nanos: self.created_nanos,

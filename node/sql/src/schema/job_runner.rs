@@ -95,6 +95,7 @@ impl SqlNode {
             let mut outcome = match job.record.kind() {
                 JobKind::SchemaChange => Box::pin(self.step_schema_change(&mut job)).await,
                 JobKind::Deletion => Box::pin(self.run_deletion(&mut job)).await,
+                JobKind::Migration => Box::pin(self.run_migration(&mut job)).await,
             };
             match &outcome {
                 Err(error) if job.record.is_revertible && !is_transient(error) => {
@@ -134,7 +135,7 @@ impl SqlNode {
     }
 
     /// Sleeps between the polls of a wait that began at `started`, briefly enough to keep a claim.
-    pub(super) async fn pause_job(&self, started: u64) {
+    pub(crate) async fn pause_job(&self, started: u64) {
         let pause =
             (self.catalog().elapsed_since(started) / 16).min(self.limits.job_claim_timeout / 10);
         self.timer.sleep(pause.max(self.limits.schema_change_poll_interval)).await;

@@ -8,7 +8,7 @@ use crdb_settings::Kind;
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::{ExecResult, literal_text, version};
+use super::{CancelFlag, ExecResult, literal_text, version};
 use crate::audit::AuditEvent;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
@@ -20,12 +20,13 @@ pub(super) async fn set(
     name: &str,
     value: Option<&ast::Expr>,
     event: AuditEvent,
+    cancel: &CancelFlag,
 ) -> Result<ExecResult> {
     let (setting, text) = (setting(name)?, value.map(literal_text).transpose()?);
     let event =
         event.with("SettingName", setting.name).with("Value", text.as_deref().unwrap_or("DEFAULT"));
     if setting.kind == Kind::Version {
-        return version::set(node, value, &event).await;
+        return version::set(node, value, &event, cancel).await;
     }
     let set = node.store_setting(name, text.as_deref(), Some(&event)).await;
     set.map_err(|error| match value {
@@ -56,20 +57,21 @@ impl SqlNode {
             return Err(SqlError::unsupported("changing the cluster version through this API")
                 .with_hint("Use SET CLUSTER SETTING version = ..."));
         }
-        let key = layout::setting_key(setting.name);
-        let mut batch = Batch::new();
-        match value {
-            None => batch.delete(key),
-            Some(text) => {
-                let text = setting.kind.canonical(text).map_err(|error| {
-                    let name = setting.name;
-                    let message = format!("invalid value for cluster setting {name}: {error}");
-                    SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
-                })?;
-                batch.put(key, text);
+        let text = value.map(|text| setting.kind.canonical(text)).transpose().map_err(|error| {
+            let message = format!("invalid value for cluster setting {}: {error}", setting.name);
+            SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+        })?;
+        if setting.kind == Kind::OptionalVersion {
+            // The only canonical text that is no version is the empty one.
+            self.hold_version(text.and_then(|text| text.parse().ok()), event).await?;
+        } else {
+            let (key, mut batch) = (layout::setting_key(setting.name), Batch::new());
+            match text {
+                None => batch.delete(key),
+                Some(text) => batch.put(key, text),
             }
+            self.send_audited(batch, event).await?;
         }
-        self.send_audited(batch, event).await?;
         self.refresh_settings().await?;
         Ok(())
     }
@@ -80,12 +82,19 @@ impl SqlNode {
         let mut batch = Batch::new();
         let span = layout::setting_span();
         batch.scan(&span, 0, 0, false);
-        let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
+        let (mut reply, read_at) = sql(self.kv.send_timed(batch, None, None).await)?;
+        let rows = reply.page(0)?.all_rows()?;
         let prefix = span.start.len();
         let stored = rows.iter().filter_map(|row| {
             let name = std::str::from_utf8(row.key.get(prefix..)?).ok()?;
             Some((name, std::str::from_utf8(&row.value).ok()?))
         });
+        // A slow poll must not undo the refresh that followed a change.
+        let mut loaded_at = self.settings_read_at.lock();
+        if read_at.is_some() && read_at < *loaded_at {
+            return Ok(Vec::new());
+        }
+        *loaded_at = read_at.max(*loaded_at);
         Ok(self.settings.load(stored))
     }
 }

@@ -18,11 +18,12 @@ use crdb_proto::admin::{
     DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
     DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
     DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse,
-    DropUserRequest, DropUserResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
-    JobsRequest, JobsResponse, PauseJobRequest, PauseJobResponse, RangesRequest, RangesResponse,
-    ResumeJobRequest, ResumeJobResponse, SetSettingRequest, SetSettingResponse,
-    SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest,
-    UndrainResponse, ZoneConfigsRequest, ZoneConfigsResponse,
+    DropUserRequest, DropUserResponse, EnqueueRequest, EnqueueResponse, FinalizeUpgradeRequest,
+    FinalizeUpgradeResponse, InitRequest, InitResponse, JobsRequest, JobsResponse, PauseJobRequest,
+    PauseJobResponse, RangesRequest, RangesResponse, ResumeJobRequest, ResumeJobResponse,
+    SetSettingRequest, SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse,
+    SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest,
+    ZoneConfigsResponse,
 };
 use crdb_sql::JobCommand;
 use parking_lot::Mutex;
@@ -97,11 +98,14 @@ impl Admin for AdminService {
         }
         let mut response = process.cluster_status();
         response.answered_by_store_uuid.clone_from(&process.store_uuid);
+        let statements = self.slot.member().map(|it| it.connections.statement_counts());
+        response.answered_by_statements = Some(statements.unwrap_or_default());
         response.answered_by_address = process.advertised.rpc.to_string();
         if let Some(own) = self.slot.identity() {
             response.cluster_id.clone_from(&own.cluster_id);
             response.answered_by = own.node_id.get();
             response.initialized = true;
+            response.active_version = process.version.get().to_string();
         }
         Ok(Response::new(response))
     }
@@ -187,6 +191,14 @@ impl Admin for AdminService {
         self.check_setting(&request)?;
         let request = self.audited(AuditKind::AdminCall, request)?;
         settings::set(&self.member()?.sql, request).await.map(Response::new)
+    }
+
+    async fn finalize_upgrade(
+        &self,
+        request: Request<FinalizeUpgradeRequest>,
+    ) -> Result<Response<FinalizeUpgradeResponse>, Status> {
+        self.audited(AuditKind::RenewedAdminCall, request)?;
+        settings::finalize_upgrade(&self.member()?.sql).await.map(Response::new)
     }
 
     async fn zone_configs(

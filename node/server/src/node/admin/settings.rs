@@ -1,15 +1,17 @@
-//! The admin calls for cluster settings.
+//! The admin calls for cluster settings and the cluster version.
 
 use std::sync::Arc;
 
 use crdb_proto::admin::{
-    SetSettingRequest, SetSettingResponse, Setting, SettingsRequest, SettingsResponse,
+    FinalizeUpgradeResponse, SetSettingRequest, SetSettingResponse, Setting, SettingsRequest,
+    SettingsResponse,
 };
 use crdb_settings::Settings;
-use crdb_sql::SqlNode;
-use tonic::Status;
+use crdb_sql::{SqlError, SqlNode};
+use tonic::{Code, Status};
 
 use super::errors::invalid;
+use crate::status_detail::{UPGRADE_REFUSED, status};
 
 /// Serves `Settings`: lists cluster settings with their values as this node last read them.
 pub(super) fn list(
@@ -42,10 +44,29 @@ pub(super) async fn set(
     request: SetSettingRequest,
 ) -> Result<SetSettingResponse, Status> {
     let set = sql.set_cluster_setting(&request.name, request.value.as_deref()).await;
-    set.map_err(|error| match error.code.0 {
+    set.map_err(|error| to_status(&error))?;
+    Ok(SetSettingResponse {})
+}
+
+/// Serves `FinalizeUpgrade`.
+pub(super) async fn finalize_upgrade(sql: &SqlNode) -> Result<FinalizeUpgradeResponse, Status> {
+    let progress = sql.finalize_upgrade().await.map_err(|error| to_status(&error))?;
+    Ok(FinalizeUpgradeResponse {
+        target_version: progress.target.to_string(),
+        done: progress.waiting_for.is_none(),
+        waiting_for: progress.waiting_for.unwrap_or_default(),
+    })
+}
+
+fn to_status(error: &SqlError) -> Status {
+    match error.code.0 {
         // The caller's errors: unknown setting, invalid value, unsupported feature.
         "42704" | "22023" | "0A000" => invalid(&error.message),
+        "55000" => {
+            let hint = error.fields().hint.map(|hint| format!(". {hint}")).unwrap_or_default();
+            let text = format!("{}{hint}", error.message);
+            status(Code::FailedPrecondition, UPGRADE_REFUSED, &text, "")
+        }
         _ => Status::unavailable(error.to_string()),
-    })?;
-    Ok(SetSettingResponse {})
+    }
 }

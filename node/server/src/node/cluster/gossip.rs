@@ -100,7 +100,7 @@ impl Gossip {
     /// Fails the node if a peer reports a cluster version that this binary cannot run, before the
     /// node meets data that it cannot read.
     pub(crate) fn check_version(&self, version: u64) {
-        if let Err(error) = Version::from_wire(version).check(Version::FIRST, Version::NEWEST) {
+        if let Err(error) = Version::from_wire(version).check(Version::FIRST, Version::newest()) {
             self.lifecycle.fail(NodeError::Version(error));
         }
     }

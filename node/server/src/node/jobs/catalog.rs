@@ -1,4 +1,4 @@
-//! The catalog job: it finishes abandoned schema changes, and finalizes cluster upgrades.
+//! The catalog job: it finishes abandoned schema changes.
 //!
 //! Without it, a table whose gateway died in the middle of a `TRUNCATE` would stay offline.
 
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crdb_sql::SqlNode;
 use tokio::time::MissedTickBehavior;
-use tracing::{debug, info};
+use tracing::debug;
 
 /// The catalog job. Every node runs it.
 pub(crate) struct CatalogJob {
@@ -23,13 +23,6 @@ impl CatalogJob {
             ticks.tick().await;
             if let Err(error) = self.sql.maintain_catalog().await {
                 debug!(%error, "catalog maintenance failed; will retry");
-            }
-            match self.sql.finalize_version().await {
-                Ok(Some(version)) => {
-                    info!(%version, "raised the cluster version: all nodes support it")
-                }
-                Ok(None) => {}
-                Err(error) => debug!(%error, "cannot finalize the cluster version; will retry"),
             }
         }
     }

@@ -10,3 +10,4 @@ pub(super) mod adoption;
 pub(super) mod catalog;
 pub(super) mod event_log;
 pub(super) mod residency;
+pub(super) mod upgrade;

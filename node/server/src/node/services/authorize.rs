@@ -52,6 +52,8 @@ const ADMIN_CALLS: &[(&str, &[SystemPrivilege])] = &[
     ("ApplyUser", ADMIN_ONLY),
     ("DropUser", ADMIN_ONLY),
     ("ApplyDatabase", ADMIN_ONLY),
+    // It cannot be undone.
+    ("FinalizeUpgrade", ADMIN_ONLY),
 ];
 
 /// The check of a caller's rights.

@@ -150,7 +150,7 @@ impl FormationDriver<'_> {
         let formation = &self.process.forming.machine;
         let in_time = || formation.lock().may_write(attempt, elapsed());
         // A new cluster has no older nodes, so it starts at the newest version.
-        if !self.process.save_membership(&member, Version::NEWEST, in_time)? {
+        if !self.process.save_membership(&member, Version::newest(), in_time)? {
             warn!("the STORE file could not be written in time; starting over");
             let actions = formation.lock().write_failed(attempt, elapsed());
             for action in actions {

@@ -65,7 +65,7 @@ impl Startup {
             (None, StartMode::SingleNode) => {
                 let cluster_id = Uuid::new_v4().to_string();
                 let membership = formation_driver::first_member(process, cluster_id);
-                process.save_membership(&membership, Version::NEWEST, || true)?;
+                process.save_membership(&membership, Version::newest(), || true)?;
                 process.forming.machine.lock().set_member(membership.cluster_id.clone());
                 (membership, StartStatus::NewCluster)
             }

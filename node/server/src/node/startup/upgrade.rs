@@ -33,7 +33,7 @@ fn check_binary(status: &ClusterStatusResponse) -> Result<(), NodeError> {
     let mut nodes = status.nodes.iter().filter_map(|row| row.descriptor.as_ref());
     let Some(own) = nodes.find(|node| node.node_id == status.answered_by) else { return Ok(()) };
     // A newer binary is no obstacle.
-    let newest = Version::from_wire(own.newest_version).min(Version::NEWEST);
+    let newest = Version::from_wire(own.newest_version).min(Version::newest());
     let peer = NodeId(own.node_id);
     newest.check_own().map_err(|error| NodeError::NeedsFullStop { peer, error })
 }

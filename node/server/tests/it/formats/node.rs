@@ -109,6 +109,7 @@ fn config(store: &Path) -> NodeConfig {
         sql_memory_bytes: 256 << 20,
         open_files: 1_024,
         max_offset: MAX_OFFSET,
+        auto_finalize: true,
         build_tag: "v0.1.0".to_owned(),
         limits: AllLimits::default(),
     }
