@@ -13,6 +13,7 @@ use tempfile::TempDir;
 
 use crate::links::Links;
 use crate::process::{Node, binary};
+use crate::release::Release;
 
 /// The user and database of the workloads, as a connection string.
 pub const LOGIN: &str = "user=root dbname=defaultdb";
@@ -30,6 +31,8 @@ pub struct ClusterOptions {
     pub spares: usize,
     /// The one-way delay of all links of the last node.
     pub distance: Duration,
+    /// The release that creates the cluster.
+    pub release: Release,
 }
 
 /// A running cluster whose nodes, links and clocks a nemesis can disturb.
@@ -39,6 +42,7 @@ pub struct Cluster {
     links: Links,
     clocks: Vec<File>,
     limits: Option<String>,
+    first_release: Release,
     /// Declared last, so that the stores are removed after the nodes are killed.
     _dir: TempDir,
 }
@@ -67,6 +71,7 @@ impl Cluster {
             node.push_arg(format!("--join={}", join.join(",")));
             node.push_arg(format!("--advertise-addr={}", proxy(n)));
             node.push_arg(format!("--advertise-sql-addr=127.0.0.1:{}", node.port));
+            options.release.install(node)?;
             if options.test_clock {
                 let path = dir.path().join(format!("clock{}", n + 1));
                 clocks.push(File::create(&path)?);
@@ -80,7 +85,8 @@ impl Cluster {
             }
         }
         let limits = options.limits.clone();
-        let mut cluster = Cluster { nodes, links, clocks, limits, _dir: dir };
+        let first_release = options.release.clone();
+        let mut cluster = Cluster { nodes, links, clocks, limits, first_release, _dir: dir };
         for n in 0..cluster.nodes.len() {
             cluster.set_clock(n, 0)?;
             cluster.start_node(n)?;
@@ -147,6 +153,23 @@ impl Cluster {
         let pid = node.pid()?;
         self.links.set_pid(n, pid);
         Ok(())
+    }
+
+    /// The release that created the cluster.
+    #[must_use]
+    pub fn first_release(&self) -> &Release {
+        &self.first_release
+    }
+
+    /// Stops a node gracefully, starts it with `release`, and waits until it serves.
+    pub async fn restart_as(&mut self, n: usize, release: &Release) -> Result<()> {
+        let node = self.node(n)?;
+        node.terminate()?;
+        let status = node.exit().await.with_context(|| node.output())?;
+        ensure!(status.success(), "node {} stopped with {status}: {}", n + 1, node.output());
+        release.install(node)?;
+        self.start_node(n)?;
+        self.node(n)?.connect().await.map(drop)
     }
 
     /// Kills a node's process.

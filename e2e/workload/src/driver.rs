@@ -236,6 +236,7 @@ impl<W: Workload> Driver<W> {
             }
             Err(failure) => (Outcome::Fail, requested.clone(), Some(failure.to_string())),
         };
+        let error = error.map(|why| session.explain(why));
         *self.kinds.lock().entry(kind(&requested)).or_default() |= outcome == Outcome::Ok;
         if outcome == Outcome::Ok {
             self.succeeded.fetch_add(1, Ordering::Relaxed);

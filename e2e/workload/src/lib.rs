@@ -33,6 +33,7 @@ pub mod ports;
 pub mod postgres;
 pub mod process;
 pub mod progress;
+pub mod release;
 pub mod report;
 pub mod run;
 pub mod security;

@@ -15,6 +15,7 @@ use crdb_workload::plan::Plan;
 use crdb_workload::planted::{BUG_SEARCHES, search};
 use crdb_workload::postgres::Postgres;
 use crdb_workload::process::binary;
+use crdb_workload::release::Release;
 use crdb_workload::report::{ReportTable, RunReport, table_header};
 use crdb_workload::run::{NAMES, random_isolation, run};
 use crdb_workload::session::Isolation;
@@ -75,6 +76,9 @@ struct Args {
     /// Delay all links of the last node by this many milliseconds, each way
     #[arg(long, value_name = "MS", default_value_t = 0)]
     distance_ms: u64,
+    /// The older crdb that creates the cluster, for `--nemesis upgrade`
+    #[arg(long, value_name = "PATH")]
+    upgrade_from: Option<PathBuf>,
     /// Plant a bug; crdb must be built with the feature planted-bugs
     #[arg(long, value_name = "NAME")]
     planted_bug: Option<String>,
@@ -108,6 +112,10 @@ async fn perform(args: Args) -> Result<ExitCode> {
     let mut workloads = selected_workloads(&args.workload, &NAMES)?;
     // PostgreSQL has no AS OF SYSTEM TIME.
     workloads.retain(|name| args.on == On::Crdb || name != AsOf::NAME);
+    // An older release has no indexes or constraints, which these two use.
+    let needs_newest = [Constraints::NAME, crdb_workload::oracle::NAME];
+    workloads.retain(|name| args.upgrade_from.is_none() || !needs_newest.contains(&name.as_str()));
+    ensure!(!workloads.is_empty(), "none of these workloads runs on this database");
     // Use adjustable clocks if the binary has them.
     let test_clock = args.on == On::Crdb && test_features(&binary()?)?.contains("test-clock");
     let nemeses = nemeses(&args.nemesis, test_clock)?;
@@ -177,10 +185,16 @@ fn isolations(level: Level, workload: &str, seed: u64) -> Vec<Isolation> {
 fn plan(args: &Args, isolation: Isolation, nemesis: Faults, seed: u64) -> Plan {
     let short = args.seconds() < 20 || nemesis.is_instantaneous();
     let timing = if short { FaultTiming::short() } else { FaultTiming::long() };
+    let overtime = match args.transactions {
+        Some(_) => 0,
+        // The clients run until the upgrade is finalized.
+        None if nemesis.is_upgrade() => 600,
+        None => 60,
+    };
     Plan {
         nemesis,
         time: Duration::from_secs(args.seconds()),
-        overtime: Duration::from_secs(if args.transactions.is_some() { 0 } else { 60 }),
+        overtime: Duration::from_secs(overtime),
         max_calls: args.transactions.unwrap_or(u64::MAX),
         min_calls: args.transactions.unwrap_or((args.seconds() * 5).max(50)),
         clients: args.clients,
@@ -192,16 +206,21 @@ fn plan(args: &Args, isolation: Isolation, nemesis: Faults, seed: u64) -> Plan {
 }
 
 async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Result<Target> {
+    let has_older = args.upgrade_from.is_some();
+    ensure!(nemesis.is_upgrade() == has_older, "--nemesis upgrade and --upgrade-from go together");
     let options = ClusterOptions {
         limits: match &args.limits {
             _ if args.on == On::Postgres => None,
             Some(limits) => Some(limits.clone()),
+            // The releases name their limits differently.
+            None if args.upgrade_from.is_some() => None,
             None => random_limits(&binary()?, seed)?,
         },
         test_clock,
         planted_bug: args.planted_bug.clone(),
         spares: nemesis.needs_spare_node().into(),
         distance: Duration::from_millis(args.distance_ms),
+        release: args.upgrade_from.clone().map_or(Release::Current, Release::Binary),
     };
     Ok(match args.on {
         On::Crdb => Target::Cluster(Cluster::start(&options).await.context("start the cluster")?),

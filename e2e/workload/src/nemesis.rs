@@ -20,7 +20,10 @@ use crate::workload::Table;
 
 mod members;
 mod snapshots;
+mod upgrade;
 
+/// The name of the nemesis that upgrades the cluster. It is no kind of fault, as it runs only once.
+pub const UPGRADE: &str = "upgrade";
 /// The largest clock offset. It keeps any two clocks within 80 % of the default maximum of 500 ms.
 const MAX_SKEW_NS: i64 = 170_000_000;
 /// The delay of a slow link in milliseconds, which is shorter than a lease.
@@ -91,7 +94,7 @@ impl FaultKind {
 }
 
 /// The kinds of faults in a run: `none`, one kind, a combination such as `leases+skew`, or `mix`
-/// for all that the cluster supports.
+/// for all that the cluster supports; or [`UPGRADE`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Faults {
     name: String,
@@ -109,7 +112,13 @@ impl Faults {
     /// Whether no faults are injected.
     #[must_use]
     pub fn is_none(&self) -> bool {
-        self.kinds.is_empty()
+        self.kinds.is_empty() && !self.is_upgrade()
+    }
+
+    /// Whether the nodes are upgraded, rolled back, upgraded again and finalized.
+    #[must_use]
+    pub fn is_upgrade(&self) -> bool {
+        self.name == UPGRADE
     }
 
     /// Whether all kinds are instantaneous, so that a run can have many of them.
@@ -143,7 +152,7 @@ impl FromStr for Faults {
 
     fn from_str(name: &str) -> Result<Self> {
         let kinds = match name {
-            "none" => Vec::new(),
+            "none" | UPGRADE => Vec::new(),
             "mix" => FaultKind::ALL.to_vec(),
             names => {
                 let kind = |name: &str| FaultKind::ALL.into_iter().find(|k| k.name() == name);
@@ -229,6 +238,12 @@ impl<'a> Nemesis<'a> {
     ///
     /// A process cannot be started, stopped or signalled, or a node cannot be recommissioned.
     pub async fn run(mut self, faults: &Faults, progress: &RunProgress) -> Result<FaultLog> {
+        if faults.is_upgrade() {
+            let upgraded = self.upgrade().await;
+            // The clients must also stop after a failure.
+            progress.has_injected.store(true, Ordering::Release);
+            return upgraded.map(|()| self.fault_log);
+        }
         let mut kinds = faults.kinds.clone();
         ensure!(
             !faults.needs_clocks() || self.cluster.has_clocks(),

@@ -134,6 +134,16 @@ impl Node {
         self.envs.push((name.to_owned(), value));
     }
 
+    /// Removes an environment variable for the next start.
+    pub fn remove_env(&mut self, name: &str) {
+        self.envs.retain(|(known, _)| known != name);
+    }
+
+    /// Sets the binary for the next start, and for client commands.
+    pub fn set_program(&mut self, program: PathBuf) {
+        self.program = program;
+    }
+
     /// Sets the limits of open files for the next start.
     pub fn limit_open_files(&mut self, soft: u64, hard: u64) {
         self.open_files = Some((soft, hard));

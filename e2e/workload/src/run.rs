@@ -189,6 +189,14 @@ fn build_report<W: Workload>(
     if !plan.nemesis.is_none() && fault_log.done.is_empty() {
         verdict.unknown(format!("no fault took effect: {:?}", fault_log.refused));
     }
+    if plan.nemesis.is_upgrade() {
+        // Conflicts are the workload's own. A node that stops tells its clients with 57P01.
+        let expected = [&["40001", "40P01", "57P01"], W::OWN_ERRORS].concat();
+        let is_expected = |why: &str| expected.iter().any(|prefix| why.starts_with(prefix));
+        for (why, n) in reasons(calls).into_iter().filter(|(why, _)| !is_expected(why)) {
+            verdict.find(format!("{n} calls failed during the upgrade: {why}"));
+        }
+    }
     let during = |call: &&Call<W::Op>| {
         let within = |(from, to): &(u64, u64)| *from < call.completed && call.completed < *to;
         call.is_ok() && fault_log.spans.iter().any(within)

@@ -13,6 +13,7 @@
 
 use std::collections::HashMap;
 use std::io::Cursor;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::SinkExt as _;
@@ -150,6 +151,8 @@ pub struct Session {
     client: Client,
     /// The task that drives the connection, aborted on drop.
     _connection: JoinSet<()>,
+    /// The error that ended the connection between two requests.
+    ended_with: Arc<OnceLock<String>>,
     style: Style,
     isolation: Isolation,
     statements: HashMap<String, Statement>,
@@ -171,16 +174,24 @@ impl Session {
         let target = format!("host=127.0.0.1 port={port} {login} application_name=workload");
         let connect = tokio_postgres::connect(&target, NoTls);
         let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
-        let (client, connection) = match connected {
+        let (client, mut connection) = match connected {
             Ok(Ok(pair)) => pair,
             Ok(Err(error)) => return Err(Failure::Fail(describe(&error))),
             Err(_) => return Err(Failure::Fail(format!("no connection in {CONNECT_TIMEOUT:?}"))),
         };
         let mut tasks = JoinSet::new();
-        tasks.spawn(async move { drop(connection.await) });
+        let ended_with = Arc::<OnceLock<String>>::default();
+        let end = Arc::clone(&ended_with);
+        tasks.spawn(async move {
+            // Stored before the connection is dropped, which fails the requests.
+            if let Err(error) = (&mut connection).await {
+                end.get_or_init(|| describe(&error));
+            }
+        });
         Ok(Session {
             client,
             _connection: tasks,
+            ended_with,
             style,
             isolation,
             statements: HashMap::new(),
@@ -195,6 +206,12 @@ impl Session {
             Stage::Open => Failure::Fail(why.to_owned()),
             Stage::Single | Stage::Ending => Failure::Info(why.to_owned()),
         }
+    }
+
+    /// Replaces the driver's report of a closed connection by the error that closed it.
+    #[must_use]
+    pub fn explain(&self, why: String) -> String {
+        self.ended_with.get().filter(|_| why == "connection closed").cloned().unwrap_or(why)
     }
 
     /// Whether the connection is open and outside a transaction.

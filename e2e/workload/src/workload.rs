@@ -29,6 +29,8 @@ pub trait Workload: Send + Sync + 'static {
 
     /// The name of the workload on the command line.
     const NAME: &'static str;
+    /// The prefixes of the errors that the workload provokes on purpose.
+    const OWN_ERRORS: &'static [&'static str] = &[];
 
     /// The timeout for one call.
     const CALL_TIMEOUT: Duration = Duration::from_secs(10);

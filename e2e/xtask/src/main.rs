@@ -13,6 +13,7 @@ mod fuzz;
 mod images;
 mod machine;
 mod proxies;
+mod released;
 mod rocksdb;
 mod soak;
 mod test;

@@ -9,14 +9,16 @@ use clap::Args;
 
 use crate::test::{self, Tier};
 use crate::workspace::{Profile, Workspace, run_interactive};
-use crate::{fuzz, machine};
+use crate::{fuzz, machine, released};
 
 /// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
     /// Run something else instead: the whole `clients` tier or only its `apps`, also those too slow
-    /// for `make test`; the `fuzz` targets; or `tls` migration, renewal and CA rotation on kind
-    #[arg(value_parser = ["clients", "apps", "fuzz", "tls"])]
+    /// for `make test`; the `fuzz` targets; `tls` migration, renewal and CA rotation on kind; the
+    /// workloads during an `upgrade` from the oldest supported release, and a rollback; or
+    /// `day-two` operations on kind
+    #[arg(value_parser = ["clients", "apps", "fuzz", "tls", "upgrade", "day-two"])]
     suite: Option<String>,
     /// Fuzz targets, comma-separated [default: all]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "suite")]
@@ -87,10 +89,12 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
         return fuzz::run(workspace, &options);
     }
     ensure!(soak.target.is_empty(), "--target selects fuzz targets: use `soak fuzz --target`");
-    if let Some(suite) = &soak.suite {
+    let is_upgrade = soak.suite.as_deref() == Some("upgrade");
+    if let Some(suite) = soak.suite.as_ref().filter(|_| !is_upgrade) {
         // A name also selects ignored tests, and the empty name selects every test.
         let (tier, name) = match suite.as_str() {
             "tls" => (Tier::E2e, "tls::"),
+            "day-two" => (Tier::E2e, "day_two::"),
             "apps" => (Tier::Clients, "apps::"),
             _ => (Tier::Clients, ""),
         };
@@ -126,6 +130,10 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
         })
     };
     let workloads = &soak.workload;
+    if is_upgrade {
+        let run = workload(&format!("--workload {workloads} --nemesis upgrade --level any"));
+        return run_interactive(run.arg("--upgrade-from").path(&released::binary(workspace)?));
+    }
     if soak.control {
         run_interactive(workload(&format!("--on postgres --workload {workloads}")))?;
         let weak =

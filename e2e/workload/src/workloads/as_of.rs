@@ -75,6 +75,7 @@ fn now() -> i64 {
 impl Workload for AsOf {
     type Op = Op;
     const NAME: &'static str = "as-of";
+    const OWN_ERRORS: &'static [&'static str] = &["22023", "42P01"];
 
     // At either level, a statement sees the writes acknowledged before it.
     fn holds_at(_: Isolation) -> bool {

@@ -53,6 +53,7 @@ pub struct Bank {
 impl Workload for Bank {
     type Op = Op;
     const NAME: &'static str = "bank";
+    const OWN_ERRORS: &'static [&'static str] = &["insufficient funds"];
 
     fn new(prefix: &str) -> Self {
         let (updates, padding) = (AtomicI64::new(0), Padding::default());

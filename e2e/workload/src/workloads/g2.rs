@@ -52,6 +52,7 @@ pub struct G2 {
 impl Workload for G2 {
     type Op = Op;
     const NAME: &'static str = "g2";
+    const OWN_ERRORS: &'static [&'static str] = &["the pair already has a row"];
 
     fn new(prefix: &str) -> Self {
         let (next, padding) = (AtomicI64::new(0), Padding::default());

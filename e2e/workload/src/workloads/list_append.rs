@@ -100,6 +100,7 @@ struct Lists {
 impl Workload for ListAppend {
     type Op = Op;
     const NAME: &'static str = "list-append";
+    const OWN_ERRORS: &'static [&'static str] = &["57014"];
 
     fn new(prefix: &str) -> Self {
         let active: Vec<(i64, i64)> = (0_i64..).take(ACTIVE).map(|list| (list, 1)).collect();
