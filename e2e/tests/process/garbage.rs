@@ -53,7 +53,8 @@ async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
         Ok((rows(&client, versions).await? == ["t"]).then_some(()))
     })
     .await?;
-    let is_small = async || Ok((file_bytes(&node.store) < TABLE_BYTES / 5).then_some(()));
+    let engine = node.store.join("db");
+    let is_small = async || Ok((file_bytes(&engine) < TABLE_BYTES / 5).then_some(()));
     until("the disk space is reclaimed", is_small).await?;
     ensure!(rows(&client, "SELECT k, length(v) FROM deleted").await? == ["1 5000"]);
     Ok(())

@@ -1,12 +1,12 @@
-//! Runs a test in its own network namespace.
+//! Runs a test in its own network and mount namespaces.
 
 use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 
-/// The environment variable that marks a test process inside its own network namespace.
+/// The environment variable that marks a test process inside its own namespaces.
 const ISOLATED: &str = "CRDB_TEST_ISOLATED";
 
-/// Reruns the calling test in a new network namespace, and awaits `body` only there.
+/// Reruns the calling test in new namespaces, and awaits `body` only there.
 pub(crate) async fn isolated(body: impl Future<Output = Result<()>>) -> Result<()> {
     if std::env::var_os(ISOLATED).is_some() {
         return body.await;
@@ -16,6 +16,7 @@ pub(crate) async fn isolated(body: impl Future<Output = Result<()>>) -> Result<(
     if !rustix::process::geteuid().is_root() {
         unshare.args(["--user", "--map-root-user"]);
     }
+    unshare.arg("--mount");
     unshare.args(["--net", "sh", "-c", r#"PATH="$PATH:/usr/sbin" ip link set lo up && exec "$@""#]);
     unshare.arg("sh").arg(std::env::current_exe()?).args(["--exact", &test]).env(ISOLATED, "1");
     let output = unshare.output().await.context("run unshare")?;

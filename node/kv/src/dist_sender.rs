@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! 1. At most one copy of a batch with writes is in flight. It is resent only after a response or a
-//!    transport error proves that it was not proposed.
+//!    transport error proves that it was not proposed, or after it was withdrawn unsent.
 //! 2. A read may be in flight to several replicas; the first one to serve it wins.
 //! 3. A call fails after the timeout passes without progress, or earlier if the outcome of a write
 //!    can no longer be learned. Keepalives from its node and changes of leaseholder count as
@@ -35,7 +35,7 @@ use crate::PlantedTxnBug;
 use crate::batch_splitter::{drop_resume_spans, is_complete};
 use crate::range_cache::{CachedRange, RangeCache, holds_replica};
 use crate::span::BatchSpan;
-use crate::{LastKeepalive, Limits, SendError, Sender, Transport, TransportError};
+use crate::{LastKeepalive, Limits, SendError, SendTicket, Sender, Transport, TransportError};
 
 /// The timeouts and limits of a [`DistSender`].
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +48,8 @@ pub struct DistSenderConfig {
     pub probe_after: Duration,
     /// The time to wait for a silent node to reject a batch of intents, once another node serves
     /// the range. After a rejection the batch is resent and the transaction continues. Other writes
-    /// wait only `probe_after`, because their clients prefer a prompt ambiguous result.
+    /// wait only `probe_after`, because their clients prefer a prompt ambiguous result, except for
+    /// a one-phase commit on a draining node.
     pub outcome_wait: Duration,
     /// The first backoff after all replicas have rejected a batch. It doubles up to `backoff_max`.
     pub backoff_min: Duration,
@@ -355,9 +356,12 @@ impl DistSender {
         round: &mut RoutingState,
     ) -> Option<NextAction> {
         let node = self.next_replica(range, round, &[])?;
-        let keepalive = LastKeepalive::default();
+        let (keepalive, ticket) = (LastKeepalive::default(), SendTicket::default());
+        let answer =
+            self.transport.send_write(node, batch.clone(), keepalive.clone(), ticket.clone());
         let mut flight: InFlight<'_> = FuturesUnordered::new();
-        flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
+        flight.push(Box::pin(async move { (node, answer.await) }));
+        let withdrawn = || Err(TransportError::withdrawn());
         let mut probes: InFlight<'_> = FuturesUnordered::new();
         let mut timer = None;
         let mut moved_to = None;
@@ -372,11 +376,13 @@ impl DistSender {
                     if matches!(&answer, Ok(response) if response.error.is_none()) {
                         let start = &range.descriptor.start_key;
                         self.cache.set_leaseholder(range.descriptor.range_id, start, Some(other));
+                        // The address of a stopped node may drop packets, so that connecting to it
+                        // takes longer to fail than the probe takes to find the lease.
+                        if ticket.take() {
+                            return Some(self.classify(node, withdrawn(), range, round, true));
+                        }
                         if moved_to.replace(other).is_none() {
-                            let timeout = match writes_intents(batch) {
-                                true => self.config.outcome_wait,
-                                false => self.config.probe_after,
-                            };
+                            let timeout = self.outcome_timeout(node, batch);
                             outcome_deadline = self.transport.elapsed() + timeout;
                         }
                         timer = None;
@@ -389,6 +395,9 @@ impl DistSender {
                 WriteEvent::Silence
                     if moved_to.is_some() || self.transport.elapsed() >= round.fail_at =>
                 {
+                    if ticket.take() {
+                        return Some(self.classify(node, withdrawn(), range, round, true));
+                    }
                     let message = match moved_to {
                         Some(other) => {
                             format!("{node} did not respond and the lease has moved to {other}")
@@ -411,6 +420,16 @@ impl DistSender {
                     }
                 }
             }
+        }
+    }
+
+    /// Returns the time to wait for the response of `node` once another node serves the range. A
+    /// draining node has decided all its proposals before it gave up the lease, so it is only slow.
+    fn outcome_timeout(&self, node: NodeId, batch: &BatchRequest) -> Duration {
+        let is_one_phase = batch.header.as_ref().is_some_and(|header| header.one_phase);
+        match writes_intents(batch) || (is_one_phase && self.transport.is_draining(node)) {
+            true => self.config.outcome_wait,
+            false => self.config.probe_after,
         }
     }
 

@@ -45,7 +45,7 @@ pub use planted::PlantedTxnBug;
 pub use range_cache::{CachedRange, RangeCache};
 pub use recovery::{clean_up_abandoned, resolve_abandoned};
 pub use resume_span::ResumeSpan;
-pub use transport::{LastKeepalive, Transport, TransportError};
+pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
     AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, Sleep, Txn,
     TxnClient, TxnClientConfig, TxnCounts, TxnDeadline, TxnError, TxnOptions,

@@ -18,8 +18,8 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::{
-    DistSender, DistSenderConfig, LastKeepalive, RangeCache, SendError, Sender, Transport,
-    TransportError,
+    DistSender, DistSenderConfig, LastKeepalive, RangeCache, SendError, SendTicket, Sender,
+    Transport, TransportError,
 };
 
 /// The scripted behaviour of a node.
@@ -42,6 +42,10 @@ enum Behaviour {
     Refuses,
     Dies,
     Silent,
+    /// Never accepts or refuses a connection.
+    Connecting,
+    /// Is draining, and behaves like `Learns`.
+    Drains(u64),
     /// Stays silent for this many seconds, then names node 2 as the leaseholder.
     Learns(u64),
     /// Sends this many keepalives, one each second. Then serves the batch if the flag is set, or
@@ -129,8 +133,8 @@ impl Transport for Script {
                     std::future::pending().await
                 }
                 Behaviour::Dies => return Err(TransportError::Lost("reset".into())),
-                Behaviour::Silent => std::future::pending().await,
-                Behaviour::Learns(seconds) => {
+                Behaviour::Silent | Behaviour::Connecting => std::future::pending().await,
+                Behaviour::Learns(seconds) | Behaviour::Drains(seconds) => {
                     tokio::time::sleep(Duration::from_secs(seconds)).await;
                     let leaseholder = Some(replica(2));
                     error::Kind::NotLeaseholder(NotLeaseholder { leaseholder, descriptor: None })
@@ -138,6 +142,24 @@ impl Transport for Script {
             };
             Ok(failed(Some(kind)))
         })
+    }
+
+    fn send_write(
+        &self,
+        node: NodeId,
+        batch: BatchRequest,
+        keepalive: LastKeepalive,
+        ticket: SendTicket,
+    ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
+        if matches!(self.nodes.lock().get(&node.get()), Some(Behaviour::Connecting)) {
+            return Box::pin(std::future::pending());
+        }
+        assert!(ticket.take());
+        self.send(node, batch, keepalive)
+    }
+
+    fn is_draining(&self, node: NodeId) -> bool {
+        matches!(self.nodes.lock().get(&node.get()), Some(Behaviour::Drains(_)))
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
@@ -304,6 +326,28 @@ async fn a_silent_write_is_ambiguous_once_another_node_serves_the_range() {
     assert!(script.elapsed() <= Duration::from_millis(700), "{:?}", script.elapsed());
     assert_eq!(script.writes_sent_to(), [1]);
     sender.send(put("b")).await.unwrap();
+    assert_eq!(script.writes_sent_to(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_that_waits_for_a_connection_is_withdrawn() {
+    let (script, sender) = cluster([Behaviour::Connecting, Behaviour::Serves, Behaviour::Refuses]);
+    sender.send(put("b")).await.unwrap();
+    assert_eq!(script.writes_sent_to(), [2]);
+    assert!(script.elapsed() <= Duration::from_millis(350), "{:?}", script.elapsed());
+    // If no node serves the range, the write is known not to have happened.
+    let (_, sender) = cluster([Behaviour::Connecting, Behaviour::Refuses, Behaviour::Refuses]);
+    let error = sender.send(put("b")).await.unwrap_err();
+    assert!(matches!(error, SendError::Unavailable { .. }), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_one_phase_commit_waits_for_a_slow_node_that_drains() {
+    let mut commit = put("b");
+    let txn = Some(TxnMeta::default());
+    commit.header = Some(BatchHeader { txn, one_phase: true, ..BatchHeader::default() });
+    let (script, sender) = cluster([Behaviour::Drains(4), Behaviour::Serves, Behaviour::Refuses]);
+    sender.send(commit).await.unwrap();
     assert_eq!(script.writes_sent_to(), [1, 2]);
 }
 

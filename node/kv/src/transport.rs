@@ -1,7 +1,7 @@
 //! The network and clock interface of a [`crate::DistSender`].
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crdb_keys::NodeId;
@@ -17,6 +17,14 @@ pub enum TransportError {
     /// The batch may have been received, but no response arrived.
     #[error("{0}")]
     Lost(String),
+}
+
+impl TransportError {
+    /// Returns the error for a write whose sender took its [`SendTicket`].
+    #[must_use]
+    pub fn withdrawn() -> Self {
+        Self::NotSent("no connection could take the batch in time".to_owned())
+    }
 }
 
 /// The time of the last keepalive for a batch in flight.
@@ -44,6 +52,19 @@ impl LastKeepalive {
     }
 }
 
+/// The right to decide whether a queued write is sent. The transport takes it to hand the write to
+/// a connection, or the sender takes it to withdraw the write. Only the first of them gets it.
+#[derive(Clone, Debug, Default)]
+pub struct SendTicket(Arc<AtomicBool>);
+
+impl SendTicket {
+    /// Takes the ticket, and returns false if it was already taken.
+    #[must_use]
+    pub fn take(&self) -> bool {
+        !self.0.swap(true, Ordering::AcqRel)
+    }
+}
+
 /// Carries batches to the stores of the cluster, including the local one.
 pub trait Transport: Send + Sync + 'static {
     /// The node this transport belongs to.
@@ -61,6 +82,26 @@ pub trait Transport: Send + Sync + 'static {
         batch: BatchRequest,
         keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>>;
+
+    /// Like [`Self::send`], for a write that the sender may withdraw while it waits for a
+    /// connection. The batch must not leave the node unless the transport has taken `ticket`.
+    fn send_write(
+        &self,
+        node: NodeId,
+        batch: BatchRequest,
+        keepalive: LastKeepalive,
+        ticket: SendTicket,
+    ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
+        match ticket.take() {
+            true => self.send(node, batch, keepalive),
+            false => Box::pin(std::future::ready(Err(TransportError::withdrawn()))),
+        }
+    }
+
+    /// Whether `node` is known to be draining.
+    fn is_draining(&self, _node: NodeId) -> bool {
+        false
+    }
 
     /// Completes after `duration`.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;

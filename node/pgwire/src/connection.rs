@@ -201,6 +201,7 @@ where
         latencies: Latencies::default(),
         skipping: false,
         in_batch: false,
+        is_counted: false,
         result_offset: None,
     };
     let (send, receive) = mpsc::channel(server.config.queue_messages);

@@ -19,6 +19,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         last: bool,
         inbox: &mut Inbox,
     ) -> WorkerResult {
+        self.count_statement();
         self.interrupts.flag.reset();
         let tag = if copy.from {
             self.copy_from(copy, inbox).await?

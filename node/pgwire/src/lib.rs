@@ -28,6 +28,7 @@ mod cancel;
 mod config;
 mod connection;
 mod copy;
+mod counters;
 mod extended;
 mod frame;
 #[doc(hidden)]
@@ -49,6 +50,7 @@ mod worker;
 mod writer;
 
 pub use config::Config;
+pub use counters::StatementCounts;
 pub use login::{ExchangeError, PasswordProof, PendingSession};
 pub use retirement::Retirement;
 pub use server::PgServer;

@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cancel::{self, CancelRegistry};
 use crate::config::Config;
+use crate::counters::{StatementCounters, StatementCounts};
 
 /// The SQL server of a node. The node's listener passes it each connection, which runs entirely in
 /// the task that calls [`PgServer::serve`].
@@ -22,6 +23,7 @@ pub struct PgServer {
     pub(crate) draining: CancellationToken,
     /// Ends all sessions immediately.
     pub(crate) stopping: CancellationToken,
+    pub(crate) counters: Arc<StatementCounters>,
     connections: AtomicU64,
     sessions: AtomicU64,
     left: Notify,
@@ -47,10 +49,28 @@ impl PgServer {
     /// Creates a server. Cancel keys contain `node_id`, and their secrets derive from `seed`.
     #[must_use]
     pub fn new(node: Arc<SqlNode>, node_id: u32, seed: u64, config: Config) -> Arc<PgServer> {
+        Self::with_counters(node, CancelRegistry::new(node_id, seed), config, Arc::default())
+    }
+
+    /// Creates the server that replaces this one after a drain, and continues its statement counts.
+    #[must_use]
+    pub fn successor(&self, seed: u64) -> Arc<PgServer> {
+        let registry = CancelRegistry::new(self.registry.node(), seed);
+        let counters = Arc::clone(&self.counters);
+        Self::with_counters(Arc::clone(&self.node), registry, self.config, counters)
+    }
+
+    fn with_counters(
+        node: Arc<SqlNode>,
+        registry: CancelRegistry,
+        config: Config,
+        counters: Arc<StatementCounters>,
+    ) -> Arc<PgServer> {
         Arc::new(PgServer {
             node,
             config,
-            registry: CancelRegistry::new(node_id, seed),
+            registry,
+            counters,
             draining: CancellationToken::new(),
             stopping: CancellationToken::new(),
             connections: AtomicU64::new(0),
@@ -79,6 +99,12 @@ impl PgServer {
     #[must_use]
     pub fn connections(&self) -> u64 {
         self.connections.load(Ordering::Acquire)
+    }
+
+    /// Returns the numbers of statements that this server and its predecessors have run.
+    #[must_use]
+    pub fn statement_counts(&self) -> StatementCounts {
+        self.counters.read()
     }
 
     /// Counts a connection as open until the guard is dropped.

@@ -96,6 +96,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         parse: Duration,
         last: bool,
     ) -> WorkerResult {
+        self.count_statement();
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
         let session = &mut self.session;

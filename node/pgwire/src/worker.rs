@@ -37,6 +37,8 @@ pub(crate) struct Worker<'a, W> {
     pub(crate) skipping: bool,
     /// Whether extended-protocol messages have arrived since the last Sync.
     pub(crate) in_batch: bool,
+    /// Whether a statement was counted since the last error or ReadyForQuery.
+    pub(crate) is_counted: bool,
     /// The offset of the last statement's result in the output buffer, until it is flushed.
     pub(crate) result_offset: Option<usize>,
 }
@@ -83,8 +85,19 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
+    /// Counts a statement that starts.
+    pub(crate) fn count_statement(&mut self) {
+        self.server.counters.record_statement();
+        self.is_counted = true;
+    }
+
     /// Sends an error, and fails the open transaction if there is one.
     pub(crate) async fn send_error(&mut self, error: &SqlError) {
+        // A statement that fails to parse or bind never starts.
+        if !std::mem::take(&mut self.is_counted) {
+            self.server.counters.record_statement();
+        }
+        self.server.counters.record_error(error.code);
         self.session.fail().await;
         let notices = self.session.take_notices();
         self.send_notices(&notices, &[]);
@@ -234,6 +247,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     pub(crate) async fn ready_for_query(&mut self) -> WorkerResult {
         self.skipping = false;
         self.in_batch = false;
+        self.is_counted = false;
         let status = self.session.status();
         if status == TransactionStatus::Idle {
             // Portals end with their transaction.
@@ -250,6 +264,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         params: &[crdb_sql::Datum],
         last: bool,
     ) -> WorkerResult<(ExecResult, PendingRows)> {
+        self.count_statement();
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
         let answer = self

@@ -42,3 +42,14 @@ impl kv::RangeDescriptor {
         !self.replicas.iter().all(|replica| stays(replica.r#type()))
     }
 }
+
+impl kv::RangeStatusResponse {
+    /// Returns the size of the range's keys and values, which a snapshot sends. Without statistics
+    /// it is the size of the range's files, which omits recent writes.
+    #[must_use]
+    pub fn logical_bytes(&self) -> u64 {
+        self.stats.map_or(self.approximate_bytes, |stats| {
+            stats.key_bytes.saturating_add(stats.val_bytes).saturating_add(stats.intent_bytes)
+        })
+    }
+}

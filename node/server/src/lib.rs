@@ -44,6 +44,7 @@ pub mod store_file;
 pub mod store_keys;
 
 pub use clock_guard::{ClockOffsetError, ClockOffsets};
+pub use crdb_settings::Version;
 pub use limits::{AllLimits, InvalidLimits, Limits};
 pub use net::bind::BindError;
 pub use net::dialer::{DialError, Dialer};

@@ -48,8 +48,11 @@ crdb_settings::limits! {
         /// Time after a connection failure during which batches for that peer fail immediately.
         pub kv_reconnect_backoff: Duration =
             Duration::from_millis(100), min Duration::from_millis(10);
-        /// Timeout at shutdown for peers to close their key-value streams.
-        pub kv_close_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        /// Timeout at shutdown for peers to close their key-value streams. The writes that are
+        /// still in flight then become ambiguous.
+        pub kv_close_wait: Duration = Duration::from_secs(5), min Duration::from_millis(100);
+        /// Timeout at shutdown for resolving the intents of the node's ended transactions.
+        pub cleanup_wait: Duration = Duration::from_secs(2), min Duration::ZERO;
         /// In-flight batches per peer. Further ones are refused; batches that unblock other
         /// requests are refused only above twice this number.
         pub batches_max: usize = 4_096, min 16;
@@ -94,6 +97,13 @@ crdb_settings::limits! {
         pub snapshot_file_bytes: usize = 64 << 20, min 64 << 10;
         /// Disk space that incoming snapshots must leave free, capped at a twentieth of the disk.
         pub disk_reserve_bytes: u64 = 8 << 30, min 0;
+        /// Maximum size of the ballast file, which otherwise takes a hundredth of the disk.
+        pub ballast_bytes_max: u64 = 1 << 30, min 0;
+        /// Size of the ballast file where a hundredth of the disk is less. It covers the files that
+        /// a restart writes from a full write-ahead log.
+        pub ballast_recovery_bytes: u64 = 256 << 20, min 0;
+        /// Interval between measurements of the data directory, which also resize the ballast.
+        pub disk_usage_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Timeout for a restarting node to ask its peers at which address they last saw it.
         pub duplicate_probe_timeout: Duration =
             Duration::from_secs(1), min Duration::from_millis(100);

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 
 use crdb_kv::TxnCounts;
 use crdb_kv::contention::{ContentionCounts, PushOutcome, WAIT_BUCKETS_MS};
+use crdb_proto::admin::StatementCounts;
 use crdb_proto::kv::CriticalLocality;
 use crdb_rocks::RocksMemory;
 use parking_lot::Mutex;
@@ -65,6 +66,8 @@ pub struct MetricValues {
     pub sql_connections_aged_out: u64,
     /// Running SQL statements.
     pub sql_statements: u64,
+    /// The numbers of SQL statements and of their errors.
+    pub sql_counts: StatementCounts,
     /// Open SQL transactions.
     pub sql_transactions: u64,
     /// Bytes that SQL statements and their results hold.
@@ -302,6 +305,17 @@ impl Metrics {
             |r| r.sql_connections_aged_out,
         );
         self.add("sql_statements_active", "Number of running SQL statements", |r| r.sql_statements);
+        self.add("sql_query_count", "Number of SQL statements", |r| r.sql_counts.total);
+        self.add(
+            "sql_failure_count",
+            "Number of failed SQL statements, without conflicts, cancellations and shutdowns",
+            |r| r.sql_counts.failed,
+        );
+        self.add(
+            "sql_server_error_count",
+            "Number of SQL statements that failed with 40003 or in the classes 53, 58 and XX",
+            |r| r.sql_counts.server_errors,
+        );
         self.add("sql_txns_open", "Number of open SQL transactions", |r| r.sql_transactions);
         self.add(
             "sql_mem_root_current",

@@ -1,7 +1,8 @@
 //! The data directory of a node: its lock and its `STORE` file.
 //!
 //! Layout: `STORE` (the store's identity, as JSON), `LOCK` (locked by the process that uses the
-//! directory; contains its pid and listen address), `db/` (the storage engine), `logs/`.
+//! directory; contains its pid and listen address), `db/` (the storage engine), `logs/`, and
+//! `auxiliary/EMERGENCY_BALLAST` (space to free when the disk is full).
 //!
 //! Invariants:
 //! * One process at a time uses a directory.
@@ -177,6 +178,12 @@ impl StoreDir {
         self.path.join(ENGINE_DIR)
     }
 
+    /// The ballast file of the data directory at `path`.
+    #[must_use]
+    pub fn ballast(path: &Path) -> PathBuf {
+        path.join("auxiliary").join("EMERGENCY_BALLAST")
+    }
+
     /// The log directory.
     #[must_use]
     pub fn logs(&self) -> PathBuf {
@@ -206,7 +213,7 @@ impl StoreDir {
         }
         let ident =
             ident_from_json(&value).map_err(|what| damaged(format!("{what} is not valid")))?;
-        match ident.version.check(Version::FIRST, Version::NEWEST) {
+        match ident.version.check(Version::FIRST, Version::newest()) {
             Ok(()) => Ok(Some(ident)),
             Err(error) => Err(StoreDirError::OtherVersion { path: self.path.clone(), error }),
         }

@@ -94,7 +94,12 @@ impl Admin {
     /// Connects to the node that the flags name, and checks that it responds within the connect
     /// timeout.
     pub(crate) async fn connect(args: &ConnectionArgs) -> Result<Self, Failure> {
-        Self::attempt(&target(args)?).await.map_err(
+        Self::connect_to(&target(args)?).await
+    }
+
+    /// Like [`Self::connect`], for a resolved target.
+    pub(crate) async fn connect_to(target: &Target) -> Result<Self, Failure> {
+        Self::attempt(target).await.map_err(
             |(ConnectError::Unreachable(failure) | ConnectError::Refused(failure))| failure,
         )
     }

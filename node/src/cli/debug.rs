@@ -10,7 +10,7 @@ use crdb_shell::render::{Cell, Column, Format, render};
 
 use super::failure::Failure;
 use super::output::{print, print_error};
-use super::{client, debug_keys};
+use super::{client, debug_keys, debug_zip};
 
 /// Commands of `debug`.
 #[derive(Debug, Clone, Subcommand)]
@@ -19,6 +19,8 @@ pub(crate) enum DebugCommand {
     Range(RangeArgs),
     /// List the rows in a store's data files
     Keys(debug_keys::KeysArgs),
+    /// Collect the state of the cluster for a bug report, without rows or secrets
+    Zip(debug_zip::ZipArgs),
 }
 
 impl DebugCommand {
@@ -27,6 +29,7 @@ impl DebugCommand {
         match self {
             Self::Range(_) => "debug range",
             Self::Keys(_) => "debug keys",
+            Self::Zip(_) => "debug zip",
         }
     }
 }
@@ -57,6 +60,7 @@ pub(crate) fn run(command: &DebugCommand) -> Result<ExitCode, Failure> {
     match command {
         DebugCommand::Range(args) => client::block_on(range(args))?,
         DebugCommand::Keys(args) => debug_keys::run(args),
+        DebugCommand::Zip(args) => client::block_on(Box::pin(debug_zip::run(args)))?,
     }
 }
 

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use super::decommission_progress::format_progress;
 use super::failure::Failure;
 use super::node_name::{NodeName, id};
 use super::node_status::membership_name;
@@ -318,7 +319,7 @@ async fn wait_until_decommissioned(
         let report = Some((table(session.format, &rows, checked), reasons.clone()));
         if report != shown {
             session.print(&rows, checked)?;
-            print_error(&reasons);
+            print_error(&(format_progress(&rows) + &reasons));
             (shown, reported_at) = (report, Instant::now());
         } else if reported_at.elapsed() >= STALLED_AFTER {
             print_error(&format_remaining(&rows));

@@ -6,6 +6,9 @@ use std::process::ExitCode;
 /// The exit code for an invalid flag or value.
 pub(crate) const EXIT_BAD_FLAGS: u8 = 4;
 
+/// The exit code of a node whose disk is full.
+pub(crate) const EXIT_DISK_FULL: u8 = 10;
+
 /// The error of a command: a message, an optional hint and an exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
@@ -40,7 +43,10 @@ impl Failure {
         if let Some(hint) = &self.hint {
             text.push_str(&format!("HINT: {hint}\n"));
         }
-        text.push_str(&format!("Failed running \"{command}\"\n"));
+        // A supervisor shows the last line, which must then be the remedy.
+        if self.code != EXIT_DISK_FULL {
+            text.push_str(&format!("Failed running \"{command}\"\n"));
+        }
         // A failed write to stderr cannot be reported.
         drop(std::io::stderr().write_all(text.as_bytes()));
         ExitCode::from(self.code)

@@ -6,10 +6,15 @@ mod cert;
 mod client;
 mod debug;
 mod debug_keys;
+mod debug_redact;
+mod debug_zip;
 mod decommission;
+mod decommission_progress;
 mod demo;
+mod disk_full;
 mod drain;
 mod failure;
+mod finalize_upgrade;
 mod generate;
 mod init;
 mod limits;
@@ -70,11 +75,7 @@ enum Command {
     /// Run a temporary cluster with a SQL shell; its data is deleted on exit
     Demo(Box<demo::DemoArgs>),
     /// Print the version
-    Version {
-        /// Print only the build tag
-        #[arg(long)]
-        build_tag: bool,
-    },
+    Version(version::VersionArgs),
     /// List a node's internal limits, or draw random ones for a test
     #[command(hide = true)]
     Limits(limits::LimitsArgs),
@@ -92,6 +93,10 @@ pub(crate) fn main() -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return report_usage_error(&error),
     };
+    #[cfg(feature = "test-clock")]
+    if let Err(failure) = version::act_as_older_release() {
+        return failure.report("crdb");
+    }
     let (name, outcome) = match cli.command {
         Command::Start(args) => ("start", start::run_start(*args)),
         Command::StartSingleNode(args) => ("start-single-node", start::run_single(*args)),
@@ -103,7 +108,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Gen(command) => (command.name(), generate::run(&command)),
         Command::Sql(args) => ("sql", sql::run(&args)),
         Command::Demo(args) => ("demo", demo::run(&args)),
-        Command::Version { build_tag } => ("version", print_version(build_tag)),
+        Command::Version(args) => ("version", version::run(&args)),
         Command::Limits(args) => ("limits", limits::run(&args)),
         Command::Completion { shell } => ("completion", print_completion(shell)),
     };
@@ -129,11 +134,6 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     };
     print_error(&format!("Failed running \"{command}\"\n"));
     ExitCode::from(EXIT_BAD_FLAGS)
-}
-
-fn print_version(build_tag: bool) -> Result<ExitCode, Failure> {
-    let text = if build_tag { format!("{}\n", version::build_tag()) } else { version::text() };
-    print(&text)
 }
 
 fn print_completion(shell: clap_complete::Shell) -> Result<ExitCode, Failure> {

@@ -89,6 +89,7 @@ impl Zone {
         let descriptors = ranges.iter().map(|(range, _)| &range.descriptor);
         let critical_localities = critical_localities(descriptors, &observation.stores);
         let (mut counts, mut ranges_to_go) = (RangeCounts::default(), 0);
+        let (mut bytes, mut bytes_to_go) = (0, 0);
         let mut violations: BTreeMap<(&str, String), Vec<u64>> = BTreeMap::new();
         for (ObservedRange { descriptor, status }, _) in ranges {
             let holder = status.as_ref().and_then(|status| status.leaseholder);
@@ -97,7 +98,11 @@ impl Zone {
             let live = status.as_ref().map_or(0, |status| status.live_voters as usize);
             // A range that still spans two zones has to split before it can obey either.
             let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
-            ranges_to_go += u64::from(found.pending || configs.boundary(&span).is_some());
+            let is_pending = found.pending || configs.boundary(&span).is_some();
+            let size = status.as_ref().map_or(0, |status| status.logical_bytes());
+            ranges_to_go += u64::from(is_pending);
+            bytes_to_go += if is_pending { size } else { 0 };
+            bytes += size;
             counts.total += 1;
             counts.constraint_violations += u64::from(found.violates_constraints());
             let mut note = |kind, constraint| {
@@ -132,6 +137,8 @@ impl Zone {
             name: self.name.clone(),
             ranges: Some(counts),
             ranges_to_go,
+            bytes,
+            bytes_to_go,
             unsatisfiable: unsatisfiable_reason(&observation.stores, &self.config)
                 .unwrap_or_default(),
             violations: violations.collect(),

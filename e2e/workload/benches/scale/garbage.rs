@@ -187,5 +187,5 @@ fn disk_bytes(cluster: &TestCluster) -> u64 {
         let own = fs::metadata(path).map_or(0, |file| file.len());
         own + entries.map(|entry| file_bytes(&entry.path())).sum::<u64>()
     }
-    cluster.nodes.iter().map(|node| file_bytes(&node.store)).sum()
+    cluster.nodes.iter().map(|node| file_bytes(&node.store.join("db"))).sum()
 }

@@ -50,7 +50,15 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-operator-core", &["crdb-api", "crdb-balancer", "crdb-settings", "crdb-tls"]),
     (
         "crdb-operator",
-        &["crdb-api", "crdb-auth", "crdb-balancer", "crdb-operator-core", "crdb-proto", "crdb-tls"],
+        &[
+            "crdb-api",
+            "crdb-auth",
+            "crdb-balancer",
+            "crdb-operator-core",
+            "crdb-proto",
+            "crdb-settings",
+            "crdb-tls",
+        ],
     ),
     ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell", "crdb-tls"]),
     (

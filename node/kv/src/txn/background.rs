@@ -93,6 +93,11 @@ impl Background {
         self.unfinished.load(Ordering::Relaxed) < self.max_running / 2
     }
 
+    /// Whether no job is queued or running.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.unfinished.load(Ordering::Relaxed) == 0
+    }
+
     /// Makes the worker return once all jobs are done.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);

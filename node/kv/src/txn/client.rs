@@ -175,6 +175,12 @@ impl TxnClient {
         self.background().run_jobs().await;
     }
 
+    /// Whether the cleanup of all ended transactions has finished.
+    #[must_use]
+    pub fn is_cleaned_up(&self) -> bool {
+        self.background().is_idle()
+    }
+
     /// Makes [`TxnClient::run_cleanup`] return once its queue is empty, and
     /// [`TxnClient::run_heartbeats`] soon.
     pub fn close(&self) {

@@ -15,4 +15,4 @@ mod progress;
 
 pub(crate) use cluster_snapshot::{ClusterSnapshot, PreflightOptions, counts_for_quorum};
 pub(crate) use preflight::preflight;
-pub(crate) use progress::ProgressEstimator;
+pub(crate) use progress::{ProgressEstimator, ReplicaSizes};

@@ -51,13 +51,14 @@ pub(crate) struct Drainer {
 }
 
 impl Drainer {
-    /// Runs all steps. The [`DrainState`] must already say that the node is draining.
-    pub(crate) async fn drain(&self, keep_clients: bool) {
+    /// Runs all steps, and returns whether all transferable leases have moved. The [`DrainState`]
+    /// must already say that the node is draining.
+    pub(crate) async fn drain(&self, keep_clients: bool) -> bool {
         self.liveness.request_heartbeat();
         if !keep_clients {
             self.close_sessions().await;
         }
-        self.transfer_leases().await;
+        self.transfer_leases().await
     }
 
     /// Closes all SQL sessions, after load balancers had time to see that the node is not ready.
@@ -71,8 +72,9 @@ impl Drainer {
         }
     }
 
-    /// Transfers all leases. The store keeps shedding leases until the drain ends.
-    async fn transfer_leases(&self) {
+    /// Transfers all leases, and returns false on a timeout. The store keeps shedding leases until
+    /// the drain ends.
+    pub(crate) async fn transfer_leases(&self) -> bool {
         self.inbox.push(Input::Drain(true));
         let timeout = self.settings.get(SHUTDOWN_LEASE_TRANSFER_TIMEOUT);
         wait(timeout, || self.transferable_leases() == 0).await;
@@ -80,6 +82,7 @@ impl Drainer {
         if left > 0 {
             warn!(left, "the drain timed out before all leases were transferred");
         }
+        left == 0
     }
 
     /// Returns the number of local leases that another node could take. A drain does not wait for
@@ -159,7 +162,7 @@ fn has_lease_target(range: &RangeDescriptor, own: NodeId, stores: &[StoreInfo]) 
 }
 
 /// Polls `done` until it returns true or `timeout` has passed.
-async fn wait(timeout: Duration, done: impl Fn() -> bool) {
+pub(super) async fn wait(timeout: Duration, done: impl Fn() -> bool) {
     let until = elapsed() + timeout;
     while !done() && elapsed() < until {
         tokio::time::sleep(POLL_INTERVAL).await;

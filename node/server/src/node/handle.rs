@@ -21,7 +21,7 @@ use crate::node::member::MemberSlot;
 use crate::node::process::Process;
 use crate::node::startup::sequence::{Startup, wait_until_settled};
 use crate::node::store::thread::StoreThread;
-use crate::node::{listeners, services};
+use crate::node::{drain, listeners, services};
 use crate::open_files::FileBudget;
 use crate::security::Credentials;
 use crate::store_file::{LockOwner, StoreDir, StoreDirError, StoreIdent};
@@ -167,12 +167,19 @@ impl Node {
     pub async fn drain(&self) {
         let process = &self.process;
         process.drain.shutting_down.store(true, Ordering::Release);
+        let mut drained = None;
         if let Some(member) = self.slot.member() {
-            member.drainer.drain(false).await;
+            drained = member.drainer.drain(false).await.then_some(member);
+            // Intents that stay behind block other gateways until their transaction expires.
+            drain::wait(process.limits().cleanup_wait, || member.txns.is_cleaned_up()).await;
         }
         let closed = process.kv_streams.close();
         if tokio::time::timeout(process.limits().kv_close_wait, closed).await.is_err() {
             warn!("timed out waiting for peers to close their key-value streams");
+        }
+        // A peer that had not heard of the drain may have moved a lease here meanwhile.
+        if let Some(member) = drained {
+            member.drainer.transfer_leases().await;
         }
         self.stop_now().await;
     }

@@ -17,7 +17,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_keys::NodeId;
-use crdb_kv::TransportError;
+use crdb_kv::{SendTicket, TransportError};
 use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Invalid};
 use crdb_proto::peer::{KvFrame, StreamKind};
@@ -38,6 +38,8 @@ use crate::net::stream::NetStream;
 pub(super) struct Call {
     pub(super) batch: BatchRequest,
     pub(super) caller: Caller,
+    /// Present if the caller may withdraw the batch while it is queued.
+    pub(super) ticket: Option<SendTicket>,
 }
 
 /// A caller that waits for the response to a batch.
@@ -115,6 +117,10 @@ impl KvLink {
         };
         if stream.is_closing {
             refuse(call, STOPPING);
+            return None;
+        }
+        if call.ticket.is_some_and(|ticket| !ticket.take()) {
+            call.caller.respond(Err(TransportError::withdrawn()));
             return None;
         }
         stream.id += 1;

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_keys::{NodeId, layout};
-use crdb_kv::TransportError;
+use crdb_kv::{SendTicket, TransportError};
 use crdb_proto::kv::{BatchRequest, BatchResponse, Request, request};
 use crdb_proto::peer::{RaftBatch, SnapshotOffer};
 use parking_lot::Mutex;
@@ -90,9 +90,20 @@ impl PeerLinks {
         batch: BatchRequest,
         on_keepalive: impl Fn() + Send + Sync + 'static,
     ) -> Result<BatchResponse, TransportError> {
+        self.send_with_ticket(to, batch, on_keepalive, None).await
+    }
+
+    /// Like [`Self::send_batch`]. The batch is sent only if its `ticket` can be taken.
+    pub(crate) async fn send_with_ticket(
+        &self,
+        to: NodeId,
+        batch: BatchRequest,
+        on_keepalive: impl Fn() + Send + Sync + 'static,
+        ticket: Option<SendTicket>,
+    ) -> Result<BatchResponse, TransportError> {
         let (response, receiver) = oneshot::channel();
         let caller = Caller { response, on_keepalive: Box::new(on_keepalive) };
-        let call = Call { batch, caller };
+        let call = Call { batch, caller, ticket };
         // Held until the response arrives, which keeps the lanes open.
         let link = self.link(to);
         let lane = match &call.batch {

@@ -59,9 +59,9 @@ impl RangeInfo {
 }
 
 impl SqlNode {
-    /// Lists all ranges in key order.
+    /// Lists all ranges in key order, with their statistics.
     pub async fn ranges(&self) -> Result<Vec<RangeInfo>> {
-        load(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX), false).await
+        load(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX), true).await
     }
 
     /// Lists the descriptors in the meta entries, which needs only the meta range to be available.

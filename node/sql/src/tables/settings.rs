@@ -39,6 +39,7 @@ pub(super) fn column(name: &str) -> Result<Column> {
         Kind::ByteSize { .. }
         | Kind::Enum(_)
         | Kind::Version
+        | Kind::OptionalVersion
         | Kind::Window
         | Kind::Rules
         | Kind::Networks { .. } => S::Text,
@@ -62,6 +63,7 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
         Kind::ByteSize { .. }
         | Kind::Enum(_)
         | Kind::Version
+        | Kind::OptionalVersion
         | Kind::Window
         | Kind::Rules
         | Kind::Networks { .. } => Datum::text(text),

@@ -34,7 +34,8 @@ use super::{drain, events};
 use crate::clock::elapsed;
 use crate::cluster_view::admin_membership;
 use crate::decommission::{
-    ClusterSnapshot, PreflightOptions, ProgressEstimator, counts_for_quorum, preflight,
+    ClusterSnapshot, PreflightOptions, ProgressEstimator, ReplicaSizes, counts_for_quorum,
+    preflight,
 };
 use crate::node::member::Member;
 use crate::node::process::Process;
@@ -269,27 +270,28 @@ fn node_progress(
         membership: admin_membership(record.membership).into(),
         ..NodeDeparture::default()
     };
-    let mut own_ranges = Vec::new();
+    let (mut own_ranges, mut held) = (Vec::new(), ReplicaSizes::new());
     for range in ranges {
         let mut replicas = range.descriptor.replicas.iter();
         let Some(own) = replicas.find(|replica| replica.node_id == node.get()) else {
             continue;
         };
         row.replicas += 1;
+        held.insert(range.descriptor.range_id, range.status.as_ref().map(|it| it.logical_bytes()));
         if let Some(status) = &range.status {
-            row.bytes += status.approximate_bytes;
+            row.bytes += status.logical_bytes();
             let leads = |holder: &ReplicaDescriptor| holder.node_id == own.node_id;
             row.leases += u64::from(status.leaseholder.as_ref().is_some_and(leads));
         }
         own_ranges.push((range, own.replica_id));
     }
-    row.start_replicas = row.replicas;
+    (row.start_replicas, row.start_bytes) = (row.replicas, row.bytes);
     if record.membership == Membership::Active {
         return row;
     }
-    let held = (row.replicas, row.bytes);
-    let estimate = estimator.lock().observe(node, record.membership_generation, held, elapsed());
+    let estimate = estimator.lock().observe(node, record.membership_generation, &held, elapsed());
     row.start_replicas = estimate.start_replicas;
+    (row.start_bytes, row.bytes) = (estimate.start_bytes, estimate.bytes);
     row.bytes_per_second = estimate.bytes_per_second;
     row.eta_seconds = estimate.eta.map_or(0, |eta| eta.as_secs());
     let stalled = estimate.stalled_for >= limits.decommission_stall;

@@ -95,6 +95,7 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         sql_connections_aged_out: member.connections.retired_by_age(),
         sql_connections_insecure: member.connections.insecure_sessions(),
         sql_statements,
+        sql_counts: member.connections.statement_counts(),
         sql_transactions,
         sql_memory_bytes: u64::try_from(member.sql.memory_used()).unwrap_or(u64::MAX),
         engine: member.store.engine().memory().unwrap_or_default(),

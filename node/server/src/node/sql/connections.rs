@@ -13,6 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::NodeId;
 use crdb_pgwire::{Config, PendingSession, PgServer, Retirement};
+use crdb_proto::admin::StatementCounts;
 use crdb_settings::{CONNECTION_MAX_AGE, PROXY_TRUSTED_CIDRS, Settings};
 use crdb_sql::{SqlError, SqlNode};
 use parking_lot::Mutex;
@@ -67,9 +68,6 @@ pub(crate) struct SqlConnections {
     /// Cloned by each session without authentication, so that its reference count counts them.
     insecure: Arc<()>,
     proxies: Proxies,
-    sql: Arc<SqlNode>,
-    node: NodeId,
-    config: Config,
     settings: Arc<Settings>,
     /// The interval at which each connection checks whether it must be retired.
     retirement_interval: Duration,
@@ -84,14 +82,11 @@ impl SqlConnections {
         retirement_interval: Duration,
     ) -> Self {
         Self {
-            server: Mutex::new(PgServer::new(Arc::clone(&sql), node.get(), rand::random(), config)),
+            server: Mutex::new(PgServer::new(sql, node.get(), rand::random(), config)),
             refusing: AtomicBool::new(false),
             aged_out: AtomicU64::new(0),
             insecure: Arc::default(),
             proxies: Proxies::default(),
-            sql,
-            node,
-            config,
             settings,
             retirement_interval,
         }
@@ -104,6 +99,13 @@ impl SqlConnections {
     /// Returns the number of open connections.
     pub(crate) fn count(&self) -> u64 {
         self.current().connections()
+    }
+
+    /// Returns the numbers of statements since the process started.
+    pub(crate) fn statement_counts(&self) -> StatementCounts {
+        let crdb_pgwire::StatementCounts { total, failed, server_errors } =
+            self.current().statement_counts();
+        StatementCounts { total, failed, server_errors }
     }
 
     /// Cancels the statement of a local session, if the secret matches.
@@ -125,8 +127,7 @@ impl SqlConnections {
     pub(crate) fn reopen(&self) {
         let mut server = self.server.lock();
         if server.is_draining() {
-            let sql = Arc::clone(&self.sql);
-            *server = PgServer::new(sql, self.node.get(), rand::random(), self.config);
+            *server = server.successor(rand::random());
         }
         self.refusing.store(false, Ordering::Release);
     }

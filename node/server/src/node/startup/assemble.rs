@@ -30,6 +30,7 @@ use crate::node::sql::authenticator::Authenticator;
 use crate::node::sql::connections::SqlConnections;
 use crate::node::sql::peers::NodeSqlPeers;
 use crate::node::store::disk_health::DiskHealth;
+use crate::node::store::disk_usage::DiskUsage;
 use crate::node::store::engine::{self, DiskStore};
 use crate::node::store::evaluator::Evaluator;
 use crate::node::store::inbox::Inbox;
@@ -116,9 +117,10 @@ pub(super) fn member(
         store: store.clone(),
         txns: txns.clone(),
         disk: Arc::clone(&disk),
-        dir: Arc::clone(&process.dir),
+        usage: Arc::new(Mutex::new(DiskUsage::measure(&process.dir, &limits))),
         clock: process.clock.clone(),
         limits,
+        version: Arc::clone(&process.version.active),
         ranges_without_quorum: AtomicU64::new(0),
         critical_localities: Mutex::default(),
     });
@@ -240,6 +242,7 @@ fn sql_layer(
         limits: process.config.limits.sql,
         settings: Arc::clone(&process.settings),
     });
+    sql.register_migrations(crate::node::migrations::all());
     sql.connect_peers(Arc::new(NodeSqlPeers {
         own: identity.clone(),
         store: store.clone(),

@@ -21,12 +21,14 @@ use crate::node::jobs::adoption::{JobAdoption, refresh_statistics};
 use crate::node::jobs::catalog::CatalogJob;
 use crate::node::jobs::event_log::EventLog;
 use crate::node::jobs::residency::ResidencyJob;
+use crate::node::jobs::upgrade::UpgradeJob;
 use crate::node::member::Member;
 use crate::node::queues::compaction::CompactionQueue;
 use crate::node::queues::gc::GcQueue;
 use crate::node::queues::intents::IntentQueue;
 use crate::node::queues::split::SplitQueue;
 use crate::node::store::disk_health::{DirectoryCheck, StallReporter};
+use crate::node::store::disk_usage::DiskUsageLoop;
 use crate::node::store::range_work::{LookupBacklog, MetaBacklog, MetaWriter, RemovedReplicaCheck};
 use crate::node::store::snapshot_sender::SnapshotSender;
 use crate::node::store::thread::{StoreDriver, StoreThread};
@@ -230,6 +232,13 @@ fn spawn_jobs(member: &Member) {
         CatalogJob { sql: Arc::clone(&member.sql), interval: process.limits().catalog_upkeep };
     process.tasks.spawn_critical("catalog job", catalog.run());
     let limits = process.limits();
+    let upgrade = UpgradeJob {
+        sql: Arc::clone(&member.sql),
+        version: Arc::clone(&process.version.active),
+        auto_finalize: process.config.auto_finalize,
+        limits: *limits,
+    };
+    process.tasks.spawn_critical("upgrade job", upgrade.run());
     let adoption = JobAdoption {
         sql: Arc::clone(&member.sql),
         interval: limits.job_adoption,
@@ -264,6 +273,13 @@ fn spawn_monitors(member: &Member) {
         interval: process.limits().disk_check_interval,
     };
     process.tasks.spawn_critical("directory check", directory.run());
+    let usage = DiskUsageLoop {
+        latest: Arc::clone(&member.stats.usage),
+        dir: Arc::clone(&process.dir),
+        tracker: process.tasks.tracker.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("disk usage", usage.run());
     let quorums = QuorumWatch {
         node_id: member.node_id(),
         sql: Arc::clone(&member.sql),

@@ -4,8 +4,9 @@ use crate::limits::Limits;
 use crate::store_file::StoreDir;
 
 /// A measurement of the store's file system, in bytes.
-#[derive(Default)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct DiskSpace {
+    pub(crate) total: u64,
     pub(crate) free: u64,
     /// The space that snapshots must leave free. It is gossiped, so that all allocators agree on
     /// when the store is full.
@@ -15,8 +16,8 @@ pub(crate) struct DiskSpace {
 impl DiskSpace {
     pub(crate) fn measure(dir: &StoreDir, limits: &Limits) -> rustix::io::Result<Self> {
         let stat = rustix::fs::statvfs(dir.path())?;
-        let capacity = stat.f_frsize.saturating_mul(stat.f_blocks);
+        let total = stat.f_frsize.saturating_mul(stat.f_blocks);
         let free = stat.f_frsize.saturating_mul(stat.f_bavail);
-        Ok(Self { free, reserve: (capacity / 20).min(limits.disk_reserve_bytes) })
+        Ok(Self { total, free, reserve: (total / 20).min(limits.disk_reserve_bytes) })
     }
 }

@@ -4,8 +4,10 @@
 //! peers, evaluator, loops ──▶ inbox ──▶ thread ──▶ raft messages, snapshot_sender, range_work
 //! ```
 
+mod ballast;
 pub(super) mod disk_health;
 pub(super) mod disk_space;
+pub(super) mod disk_usage;
 pub(super) mod engine;
 pub(super) mod evaluator;
 pub(super) mod inbox;

@@ -8,14 +8,14 @@ use crdb_keys::hlc::Clock;
 use crdb_kv::TxnClient;
 use crdb_proto::kv::CriticalLocality;
 use crdb_proto::peer::StoreStats;
+use crdb_settings::ActiveVersion;
 use parking_lot::Mutex;
 
 use super::disk_health::DiskHealth;
-use super::disk_space::DiskSpace;
+use super::disk_usage::DiskUsage;
 use super::engine::DiskStore;
 use crate::clock::elapsed;
 use crate::limits::Limits;
-use crate::store_file::StoreDir;
 
 /// The sources of the local [`StoreStats`].
 pub(crate) struct StatsSource {
@@ -23,7 +23,9 @@ pub(crate) struct StatsSource {
     pub(crate) store: DiskStore,
     pub(crate) txns: TxnClient,
     pub(crate) disk: Arc<DiskHealth>,
-    pub(crate) dir: Arc<StoreDir>,
+    /// The latest measurement of the data directory, updated by a loop.
+    pub(crate) usage: Arc<Mutex<DiskUsage>>,
+    pub(crate) version: Arc<ActiveVersion>,
     pub(crate) clock: Clock,
     pub(crate) limits: Limits,
     /// The cluster-wide count of ranges without a quorum of live nodes, updated by a loop.
@@ -37,9 +39,8 @@ impl StatsSource {
     /// Returns the current statistics.
     pub(crate) fn read(&self) -> StoreStats {
         let counts = self.store.counts();
-        let used = self.store.engine().disk_bytes().unwrap_or(0);
+        let DiskUsage { used, space, .. } = *self.usage.lock();
         let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
-        let space = DiskSpace::measure(&self.dir, &self.limits).unwrap_or_default();
         StoreStats {
             node_id: self.node_id.get(),
             replicas: counts.replicas,
@@ -60,6 +61,7 @@ impl StatsSource {
             oldest_read: Some(self.txns.oldest_read(self.clock.now()).into()),
             sums: Some(counts.stats.to_wire(false)),
             log_bytes: counts.log_bytes,
+            cluster_version: self.version.get().bits(),
             ails: self.disk.is_unhealthy(elapsed(), &self.limits),
         }
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, RangeId, layout};
-use crdb_kv::{LastKeepalive, Transport, TransportError};
+use crdb_kv::{LastKeepalive, SendTicket, Transport, TransportError};
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use futures::future::BoxFuture;
@@ -36,6 +36,35 @@ pub(crate) struct NodeTransport {
 }
 
 impl NodeTransport {
+    /// Evaluates a batch here or sends it to `node`, unless its sender has taken the `ticket`.
+    async fn deliver(
+        &self,
+        node: NodeId,
+        mut batch: BatchRequest,
+        last_keepalive: LastKeepalive,
+        ticket: Option<SendTicket>,
+    ) -> Result<BatchResponse, TransportError> {
+        if node == self.node {
+            if ticket.is_some_and(|ticket| !ticket.take()) {
+                return Err(TransportError::withdrawn());
+            }
+            return Ok(self.serve(batch, &last_keepalive).await);
+        }
+        if let Some(header) = &mut batch.header {
+            header.now = Some(self.clock.now().into());
+        }
+        let kind = if has_rows(&batch) { "rows" } else { "other" };
+        self.sent.get_or_create(&Destination { node: node.get(), kind }).inc();
+        let keepalive = move || last_keepalive.record(elapsed());
+        let response = self.links.send_with_ticket(node, batch, keepalive, ticket).await?;
+        if let Some(now) = response.now
+            && let Err(error) = self.clock.update(now.into())
+        {
+            warn!(peer = %node, %error, "the clock of a peer is too far ahead");
+        }
+        Ok(response)
+    }
+
     /// Evaluates a batch locally, with the keepalives that a remote node would send.
     async fn serve(&self, batch: BatchRequest, last_keepalive: &LastKeepalive) -> BatchResponse {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
@@ -98,27 +127,24 @@ impl Transport for NodeTransport {
     fn send(
         &self,
         node: NodeId,
-        mut batch: BatchRequest,
+        batch: BatchRequest,
         last_keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
-        Box::pin(async move {
-            if node == self.node {
-                return Ok(self.serve(batch, &last_keepalive).await);
-            }
-            if let Some(header) = &mut batch.header {
-                header.now = Some(self.clock.now().into());
-            }
-            let kind = if has_rows(&batch) { "rows" } else { "other" };
-            self.sent.get_or_create(&Destination { node: node.get(), kind }).inc();
-            let keepalive = move || last_keepalive.record(elapsed());
-            let response = self.links.send_batch(node, batch, keepalive).await?;
-            if let Some(now) = response.now
-                && let Err(error) = self.clock.update(now.into())
-            {
-                warn!(peer = %node, %error, "the clock of a peer is too far ahead");
-            }
-            Ok(response)
-        })
+        Box::pin(self.deliver(node, batch, last_keepalive, None))
+    }
+
+    fn send_write(
+        &self,
+        node: NodeId,
+        batch: BatchRequest,
+        last_keepalive: LastKeepalive,
+        ticket: SendTicket,
+    ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
+        Box::pin(self.deliver(node, batch, last_keepalive, Some(ticket)))
+    }
+
+    fn is_draining(&self, node: NodeId) -> bool {
+        self.view.record(node).is_some_and(|record| record.draining)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
