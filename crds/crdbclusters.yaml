@@ -55,6 +55,12 @@ spec:
           spec:
             description: Desired state of a database cluster.
             properties:
+              clusterSettings:
+                additionalProperties:
+                  type: string
+                description: Cluster settings by name, with quoted values. They apply without a restart. The operator reverts SQL changes to them, and resets a setting that is removed from this map.
+                maxProperties: 128
+                type: object
               databases:
                 description: Databases to create, and the regions of databases and partitions as a short form of replication.zoneConfigs.
                 items:
@@ -276,7 +282,7 @@ spec:
                     type: array
                   repository:
                     default: crdb-node
-                    description: Repository without tag; the tag is spec.version. A name without a slash is looked up in the registry of the operator's chart. Running pods keep their image until they are restarted.
+                    description: Repository without tag; the tag is spec.version. A name without a slash is looked up in the registry of the operator's chart. Changing it, or the digest, upgrades the cluster.
                     maxLength: 255
                     minLength: 1
                     type: string
@@ -712,22 +718,49 @@ spec:
                       data:
                         size: 10Gi
                       ephemeral: false
-                    description: The storage of each node. Immutable once the cluster is initialized.
+                    description: The storage of each node.
                     properties:
                       data:
                         default:
                           size: 10Gi
                         description: The volume of the node's store.
                         properties:
+                          autoGrow:
+                            description: Expands a volume beyond its size when it fills up.
+                            nullable: true
+                            properties:
+                              limit:
+                                description: The size beyond which the volume is not expanded, for example 1Ti.
+                                minimum: 1.0
+                                nullable: false
+                                pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
+                                x-kubernetes-int-or-string: true
+                              stepPercent:
+                                default: 50
+                                description: The size of each expansion, as a share of the volume.
+                                format: uint32
+                                maximum: 1000.0
+                                minimum: 10.0
+                                type: integer
+                              thresholdPercent:
+                                default: 75
+                                description: The share of the volume that the store must use.
+                                format: uint32
+                                maximum: 90.0
+                                minimum: 1.0
+                                type: integer
+                            required:
+                            - limit
+                            type: object
                           size:
                             default: 10Gi
-                            description: The requested size, for example 100Gi.
+                            description: The requested size, for example 100Gi. Raising it expands the volumes online. Lowering it below a size that they have reached replaces the nodes one at a time.
                             minimum: 1.0
                             nullable: false
                             pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
                           storageClassName:
-                            description: The storage class. Defaults to the Kubernetes cluster's default class.
+                            description: The storage class. Defaults to the Kubernetes cluster's default class. Naming another class replaces the nodes one at a time.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -735,7 +768,7 @@ spec:
                         type: object
                       ephemeral:
                         default: false
-                        description: 'Keeps the data in the pod instead of on a volume: it is lost with the pod. Profile Dev only.'
+                        description: 'Keeps the data in the pod instead of on a volume: it is lost with the pod. Profile Dev only. Immutable once the cluster is initialized.'
                         type: boolean
                     type: object
                   terminationGracePeriodSeconds:
@@ -821,7 +854,7 @@ spec:
                           type: object
                       type: object
                     storage:
-                      description: Storage that overrides nodeDefaults.storage. Immutable once the cluster is initialized.
+                      description: Storage that overrides nodeDefaults.storage.
                       nullable: true
                       properties:
                         data:
@@ -829,15 +862,42 @@ spec:
                             size: 10Gi
                           description: The volume of the node's store.
                           properties:
+                            autoGrow:
+                              description: Expands a volume beyond its size when it fills up.
+                              nullable: true
+                              properties:
+                                limit:
+                                  description: The size beyond which the volume is not expanded, for example 1Ti.
+                                  minimum: 1.0
+                                  nullable: false
+                                  pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
+                                  x-kubernetes-int-or-string: true
+                                stepPercent:
+                                  default: 50
+                                  description: The size of each expansion, as a share of the volume.
+                                  format: uint32
+                                  maximum: 1000.0
+                                  minimum: 10.0
+                                  type: integer
+                                thresholdPercent:
+                                  default: 75
+                                  description: The share of the volume that the store must use.
+                                  format: uint32
+                                  maximum: 90.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - limit
+                              type: object
                             size:
                               default: 10Gi
-                              description: The requested size, for example 100Gi.
+                              description: The requested size, for example 100Gi. Raising it expands the volumes online. Lowering it below a size that they have reached replaces the nodes one at a time.
                               minimum: 1.0
                               nullable: false
                               pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             storageClassName:
-                              description: The storage class. Defaults to the Kubernetes cluster's default class.
+                              description: The storage class. Defaults to the Kubernetes cluster's default class. Naming another class replaces the nodes one at a time.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -845,7 +905,7 @@ spec:
                           type: object
                         ephemeral:
                           default: false
-                          description: 'Keeps the data in the pod instead of on a volume: it is lost with the pod. Profile Dev only.'
+                          description: 'Keeps the data in the pod instead of on a volume: it is lost with the pod. Profile Dev only. Immutable once the cluster is initialized.'
                           type: boolean
                       type: object
                     zone:
@@ -867,6 +927,13 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              power:
+                default: Running
+                description: The schema shows the doc comment of [`Power`] instead of this one.
+                enum:
+                - Running
+                - Stopped
+                type: string
               profile:
                 default: Production
                 description: Production, or Dev for clusters whose data may be lost. Production needs TLS, a CPU request, a memory limit, volumes, and three nodes in different zones or on different machines. It refuses a decommission that would leave ranges with too few replicas.
@@ -1246,15 +1313,107 @@ spec:
                 type: object
               upgrade:
                 default: {}
-                description: Rolling restarts of running nodes.
+                description: Upgrades and rolling restarts of running nodes.
                 properties:
+                  canary:
+                    description: The health checks of the first upgraded node.
+                    nullable: true
+                    properties:
+                      maxErrorPercent:
+                        default: 5
+                        description: The percentage points by which the canary's share of failed statements may exceed that of the other nodes. 100 turns the check off.
+                        format: uint32
+                        maximum: 100.0
+                        minimum: 0.0
+                        type: integer
+                      readyTimeoutSeconds:
+                        default: 600
+                        description: The time for which the canary may be unready. It is also the timeout of the preflight pod.
+                        format: uint32
+                        maximum: 86400.0
+                        minimum: 1.0
+                        type: integer
+                      soakSeconds:
+                        default: 300
+                        description: The time for which the canary must be Ready before the next node is upgraded.
+                        format: uint32
+                        maximum: 604800.0
+                        minimum: 0.0
+                        type: integer
+                    type: object
+                  finalization:
+                    description: 'The trigger that raises the cluster version after an upgrade, which enables the new features and ends the possibility of a rollback. Default: Automatic.'
+                    enum:
+                    - Automatic
+                    - Manual
+                    nullable: true
+                    type: string
+                  finalizeAfterSeconds:
+                    description: 'The time between the upgrade of the last node and an automatic finalization. Default: 86400.'
+                    format: uint32
+                    maximum: 31536000.0
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  finalizeRequest:
+                    description: Setting this to the value of status.upgrade.id finalizes that upgrade as soon as all nodes are upgraded. `kubectl crdb upgrade finalize` sets this field.
+                    maxLength: 160
+                    type: string
+                  maintenanceWindow:
+                    description: The times at which podUpdatePolicy Rolling may restart a node. If omitted, at any time.
+                    nullable: true
+                    properties:
+                      days:
+                        description: The days on which the window opens. If omitted, every day.
+                        items:
+                          description: A day of the week.
+                          enum:
+                          - Monday
+                          - Tuesday
+                          - Wednesday
+                          - Thursday
+                          - Friday
+                          - Saturday
+                          - Sunday
+                          type: string
+                        maxItems: 7
+                        type: array
+                      durationMinutes:
+                        description: The length of the window. It may extend into the next day.
+                        format: uint32
+                        maximum: 1440.0
+                        minimum: 1.0
+                        type: integer
+                      start:
+                        description: The time at which the window opens, as HH:MM in UTC.
+                        maxLength: 5
+                        pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                        type: string
+                    required:
+                    - durationMinutes
+                    - start
+                    type: object
+                  paused:
+                    description: Holds an upgrade, and a rolling restart, before its next node. A rollback continues.
+                    type: boolean
+                  podUpdatePolicy:
+                    description: The time at which a change of resources, arguments or the pod template reaches running pods. With OnRestart, the default, it waits for restartRequest or another replacement of the pod. With Rolling, the operator restarts the nodes in turn.
+                    enum:
+                    - OnRestart
+                    - Rolling
+                    nullable: true
+                    type: string
                   restartRequest:
-                    description: Changing this value restarts every node once. Nodes restart in turn, each after all ranges are fully replicated. A changed pod template takes effect at such a restart, or when a pod is replaced for another reason. `kubectl crdb restart` sets this field.
+                    description: Changing this value restarts every node once. Nodes restart in turn, each after all ranges are fully replicated. `kubectl crdb restart` sets this field.
+                    maxLength: 63
+                    type: string
+                  retryRequest:
+                    description: Changing this value tries an upgrade again that was refused or rolled back automatically. `kubectl crdb upgrade resume` sets this field.
                     maxLength: 63
                     type: string
                 type: object
               version:
-                description: Version of the nodes, for example v0.1.0. It is the tag of the image.
+                description: Version of the nodes, for example v0.1.0. It is the tag of the image. Changing it upgrades the cluster, and setting the old value again before the finalization rolls it back.
                 maxLength: 64
                 minLength: 2
                 pattern: ^v[0-9]+\.[0-9]+\.[0-9]+([-.][0-9A-Za-z.-]+)?$
@@ -1285,6 +1444,8 @@ spec:
             - fieldPath: .loadBalancer.service
               message: 'a Service of type LoadBalancer needs loadBalancerSourceRanges: without TLS anybody who reaches it has all rights'
               rule: self.loadBalancer.service.type != 'LoadBalancer' || size(self.loadBalancer.service.loadBalancerSourceRanges) > 0 || (self.tls.mode != 'Disabled' && (!has(self.tls.plaintextClients) || self.tls.plaintextClients == 'Refuse'))
+            - message: 'power cannot be Stopped with ephemeral storage: the data would be lost with the pods'
+              rule: 'self.power != ''Stopped'' || self.pools.all(p, p.nodes == 0 || !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
             - message: 'a cluster needs at least one node: pools[].nodes of one pool must be above 0'
               rule: self.pools.exists(p, p.nodes > 0)
           status:
@@ -1295,6 +1456,30 @@ spec:
                 description: Id of the cluster, chosen once before the first node is initialized.
                 nullable: true
                 type: string
+              clusterSettings:
+                description: State of each entry of spec.clusterSettings.
+                items:
+                  description: State of a declared cluster setting.
+                  properties:
+                    applied:
+                      description: That value as the database prints it. Absent until it is applied.
+                      nullable: true
+                      type: string
+                    error:
+                      description: The database's reason for rejecting the value.
+                      nullable: true
+                      type: string
+                    name:
+                      description: Name of the setting.
+                      type: string
+                    value:
+                      description: The declared value that was last written.
+                      type: string
+                  required:
+                  - name
+                  - value
+                  type: object
+                type: array
               conditions:
                 description: The cluster's conditions.
                 items:
@@ -1479,6 +1664,12 @@ spec:
                           default: ''
                           description: A description of the phase and of what it is waiting for.
                           type: string
+                        remainingBytes:
+                          default: 0
+                          description: The size of the replicas that are still there; refreshed at intervals.
+                          format: uint64
+                          minimum: 0.0
+                          type: integer
                         remainingReplicas:
                           default: 0
                           description: Replicas that are still there; refreshed at intervals.
@@ -1490,6 +1681,12 @@ spec:
                           format: date-time
                           nullable: true
                           type: string
+                        startBytes:
+                          default: 0
+                          description: The size of the node's replicas when the decommission began, or 0 if unknown.
+                          format: uint64
+                          minimum: 0.0
+                          type: integer
                         startReplicas:
                           default: 0
                           description: The number of replicas on the node when the decommission began.
@@ -1622,6 +1819,22 @@ spec:
                       description: Version that the node runs.
                       nullable: true
                       type: string
+                    volume:
+                      description: The node's volume. Absent while its claim is not bound.
+                      nullable: true
+                      properties:
+                        capacityBytes:
+                          description: The size that the volume has.
+                          format: uint64
+                          minimum: 0.0
+                          type: integer
+                        storageClassName:
+                          description: The storage class.
+                          nullable: true
+                          type: string
+                      required:
+                      - capacityBytes
+                      type: object
                     zone:
                       description: Zone of the pool.
                       nullable: true
@@ -1758,6 +1971,26 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              power:
+                description: The effect of spec.power. Absent if the cluster was never stopped.
+                nullable: true
+                properties:
+                  since:
+                    description: The time at which the state began. A node's downtime counts from the start of Running.
+                    format: date-time
+                    type: string
+                  state:
+                    description: The current state.
+                    enum:
+                    - Draining
+                    - Stopping
+                    - Stopped
+                    - Running
+                    type: string
+                required:
+                - since
+                - state
+                type: object
               ranges:
                 description: Range counts. Absent while no node responds.
                 nullable: true
@@ -1787,6 +2020,24 @@ spec:
                 - total
                 - unavailable
                 - underReplicated
+                type: object
+              release:
+                description: The release that the nodes run, or that an upgrade started from.
+                nullable: true
+                properties:
+                  digest:
+                    description: The value of spec.image.digest.
+                    nullable: true
+                    type: string
+                  repository:
+                    description: The value of spec.image.repository.
+                    type: string
+                  version:
+                    description: The value of spec.version.
+                    type: string
+                required:
+                - repository
+                - version
                 type: object
               tls:
                 description: The state of TLS and of the certificates. Absent in mode Disabled.
@@ -1887,6 +2138,97 @@ spec:
                 - peers
                 - plaintextClients
                 type: object
+              upgrade:
+                description: The state of an upgrade. Absent once it is finalized or withdrawn.
+                nullable: true
+                properties:
+                  clusterVersion:
+                    description: The cluster version when the upgrade began. A rollback is possible while it is active.
+                    type: string
+                  failure:
+                    description: The reason why the upgrade was refused or rolled back automatically.
+                    nullable: true
+                    type: string
+                  from:
+                    description: The release to which a rollback returns.
+                    properties:
+                      digest:
+                        description: The value of spec.image.digest.
+                        nullable: true
+                        type: string
+                      repository:
+                        description: The value of spec.image.repository.
+                        type: string
+                      version:
+                        description: The value of spec.version.
+                        type: string
+                    required:
+                    - repository
+                    - version
+                    type: object
+                  id:
+                    description: The identity of this upgrade, for spec.upgrade.finalizeRequest.
+                    type: string
+                  message:
+                    description: The current step, or what it is waiting for.
+                    type: string
+                  phase:
+                    description: The current phase.
+                    enum:
+                    - Preflight
+                    - Refused
+                    - Canary
+                    - Rolling
+                    - AwaitingFinalize
+                    - Finalizing
+                    - RollingBack
+                    - RolledBack
+                    type: string
+                  phaseTime:
+                    description: The time at which the phase began.
+                    format: date-time
+                    type: string
+                  retryRequest:
+                    description: The value of spec.upgrade.retryRequest when the upgrade began.
+                    type: string
+                  to:
+                    description: The target release.
+                    properties:
+                      digest:
+                        description: The value of spec.image.digest.
+                        nullable: true
+                        type: string
+                      repository:
+                        description: The value of spec.image.repository.
+                        type: string
+                      version:
+                        description: The value of spec.version.
+                        type: string
+                    required:
+                    - repository
+                    - version
+                    type: object
+                  totalNodes:
+                    description: The number of nodes.
+                    format: uint32
+                    minimum: 0.0
+                    type: integer
+                  upgradedNodes:
+                    description: The number of nodes whose pods have the target release.
+                    format: uint32
+                    minimum: 0.0
+                    type: integer
+                required:
+                - clusterVersion
+                - from
+                - id
+                - message
+                - phase
+                - phaseTime
+                - to
+                - totalNodes
+                - upgradedNodes
+                type: object
               version:
                 description: The running and target versions.
                 nullable: true
@@ -1972,10 +2314,6 @@ spec:
           rule: size(self.metadata.name) <= 24
         - message: metadata.name must start with a letter and hold only lower case letters, digits and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: 'spec.version of an initialized cluster cannot be changed: upgrades come with a later version of the operator'
-          rule: self.spec.version == oldSelf.spec.version || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
-        - message: 'spec.image.digest of an initialized cluster cannot be changed: upgrades come with a later version of the operator'
-          rule: (has(self.spec.image.digest) == has(oldSelf.spec.image.digest) && (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest)) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
         - message: 'tls.mode cannot return to Disabled once nodes run with certificates: to let clients in without TLS, set tls.plaintextClients to Accept'
           rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled' || !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls) || oldSelf.status.tls.peers == 'Plaintext'
         - message: 'profile Production needs authenticated clients, and this cluster accepts others: set tls.plaintextClients to Refuse'
@@ -1984,8 +2322,8 @@ spec:
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, o.nodes == 0 || self.spec.pools.exists(p, p.name == o.name))'
         - message: 'region and zone of a pool are immutable: make a new pool'
           rule: '!has(oldSelf.status) || !has(oldSelf.status.clusterID) || oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || (has(p.region) == has(o.region) && has(p.zone) == has(o.zone) && (!has(o.region) || p.region == o.region) && (!has(o.zone) || p.zone == o.zone))))'
-        - message: 'storage of an initialized cluster cannot be changed: resizing comes with a later version of the operator'
-          rule: (self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage && oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || (has(p.storage) == has(o.storage) && (!has(o.storage) || p.storage == o.storage))))) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')
+        - message: 'storage.ephemeral of an initialized cluster cannot be changed: make a new pool'
+          rule: 'oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || (has(p.storage) ? p.storage.ephemeral : self.spec.nodeDefaults.storage.ephemeral) == (has(o.storage) ? o.storage.ephemeral : oldSelf.spec.nodeDefaults.storage.ephemeral))) || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c, c.type == ''Initialized'' && c.status == ''True'')'
     served: true
     storage: true
     subresources:

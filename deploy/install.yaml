@@ -66,6 +66,14 @@ spec:
           spec:
             description: Desired state of a database cluster.
             properties:
+              clusterSettings:
+                additionalProperties:
+                  type: string
+                description: Cluster settings by name, with quoted values. They apply
+                  without a restart. The operator reverts SQL changes to them, and
+                  resets a setting that is removed from this map.
+                maxProperties: 128
+                type: object
               databases:
                 description: Databases to create, and the regions of databases and
                   partitions as a short form of replication.zoneConfigs.
@@ -322,7 +330,7 @@ spec:
                     default: crdb-node
                     description: Repository without tag; the tag is spec.version.
                       A name without a slash is looked up in the registry of the operator's
-                      chart. Running pods keep their image until they are restarted.
+                      chart. Changing it, or the digest, upgrades the cluster.
                     maxLength: 255
                     minLength: 1
                     type: string
@@ -857,24 +865,57 @@ spec:
                       data:
                         size: 10Gi
                       ephemeral: false
-                    description: The storage of each node. Immutable once the cluster
-                      is initialized.
+                    description: The storage of each node.
                     properties:
                       data:
                         default:
                           size: 10Gi
                         description: The volume of the node's store.
                         properties:
+                          autoGrow:
+                            description: Expands a volume beyond its size when it
+                              fills up.
+                            nullable: true
+                            properties:
+                              limit:
+                                description: The size beyond which the volume is not
+                                  expanded, for example 1Ti.
+                                minimum: 1
+                                nullable: false
+                                pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
+                                x-kubernetes-int-or-string: true
+                              stepPercent:
+                                default: 50
+                                description: The size of each expansion, as a share
+                                  of the volume.
+                                format: uint32
+                                maximum: 1000
+                                minimum: 10
+                                type: integer
+                              thresholdPercent:
+                                default: 75
+                                description: The share of the volume that the store
+                                  must use.
+                                format: uint32
+                                maximum: 90
+                                minimum: 1
+                                type: integer
+                            required:
+                            - limit
+                            type: object
                           size:
                             default: 10Gi
-                            description: The requested size, for example 100Gi.
+                            description: The requested size, for example 100Gi. Raising
+                              it expands the volumes online. Lowering it below a size
+                              that they have reached replaces the nodes one at a time.
                             minimum: 1
                             nullable: false
                             pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
                           storageClassName:
                             description: The storage class. Defaults to the Kubernetes
-                              cluster's default class.
+                              cluster's default class. Naming another class replaces
+                              the nodes one at a time.
                             maxLength: 253
                             minLength: 1
                             nullable: true
@@ -883,7 +924,8 @@ spec:
                       ephemeral:
                         default: false
                         description: 'Keeps the data in the pod instead of on a volume:
-                          it is lost with the pod. Profile Dev only.'
+                          it is lost with the pod. Profile Dev only. Immutable once
+                          the cluster is initialized.'
                         type: boolean
                     type: object
                   terminationGracePeriodSeconds:
@@ -981,8 +1023,7 @@ spec:
                           type: object
                       type: object
                     storage:
-                      description: Storage that overrides nodeDefaults.storage. Immutable
-                        once the cluster is initialized.
+                      description: Storage that overrides nodeDefaults.storage.
                       nullable: true
                       properties:
                         data:
@@ -990,16 +1031,51 @@ spec:
                             size: 10Gi
                           description: The volume of the node's store.
                           properties:
+                            autoGrow:
+                              description: Expands a volume beyond its size when it
+                                fills up.
+                              nullable: true
+                              properties:
+                                limit:
+                                  description: The size beyond which the volume is
+                                    not expanded, for example 1Ti.
+                                  minimum: 1
+                                  nullable: false
+                                  pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
+                                  x-kubernetes-int-or-string: true
+                                stepPercent:
+                                  default: 50
+                                  description: The size of each expansion, as a share
+                                    of the volume.
+                                  format: uint32
+                                  maximum: 1000
+                                  minimum: 10
+                                  type: integer
+                                thresholdPercent:
+                                  default: 75
+                                  description: The share of the volume that the store
+                                    must use.
+                                  format: uint32
+                                  maximum: 90
+                                  minimum: 1
+                                  type: integer
+                              required:
+                              - limit
+                              type: object
                             size:
                               default: 10Gi
                               description: The requested size, for example 100Gi.
+                                Raising it expands the volumes online. Lowering it
+                                below a size that they have reached replaces the nodes
+                                one at a time.
                               minimum: 1
                               nullable: false
                               pattern: ^([0-9]*[1-9][0-9]*(\.[0-9]*)?|[0-9]*\.[0-9]*[1-9][0-9]*)([KMGTPE]i|[kMGTPE]|[eE][+-]?[0-9]+)?$
                               x-kubernetes-int-or-string: true
                             storageClassName:
                               description: The storage class. Defaults to the Kubernetes
-                                cluster's default class.
+                                cluster's default class. Naming another class replaces
+                                the nodes one at a time.
                               maxLength: 253
                               minLength: 1
                               nullable: true
@@ -1008,7 +1084,8 @@ spec:
                         ephemeral:
                           default: false
                           description: 'Keeps the data in the pod instead of on a
-                            volume: it is lost with the pod. Profile Dev only.'
+                            volume: it is lost with the pod. Profile Dev only. Immutable
+                            once the cluster is initialized.'
                           type: boolean
                       type: object
                     zone:
@@ -1033,6 +1110,14 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              power:
+                default: Running
+                description: The schema shows the doc comment of [`Power`] instead
+                  of this one.
+                enum:
+                - Running
+                - Stopped
+                type: string
               profile:
                 default: Production
                 description: Production, or Dev for clusters whose data may be lost.
@@ -1477,20 +1562,131 @@ spec:
                 type: object
               upgrade:
                 default: {}
-                description: Rolling restarts of running nodes.
+                description: Upgrades and rolling restarts of running nodes.
                 properties:
+                  canary:
+                    description: The health checks of the first upgraded node.
+                    nullable: true
+                    properties:
+                      maxErrorPercent:
+                        default: 5
+                        description: The percentage points by which the canary's share
+                          of failed statements may exceed that of the other nodes.
+                          100 turns the check off.
+                        format: uint32
+                        maximum: 100
+                        minimum: 0
+                        type: integer
+                      readyTimeoutSeconds:
+                        default: 600
+                        description: The time for which the canary may be unready.
+                          It is also the timeout of the preflight pod.
+                        format: uint32
+                        maximum: 86400
+                        minimum: 1
+                        type: integer
+                      soakSeconds:
+                        default: 300
+                        description: The time for which the canary must be Ready before
+                          the next node is upgraded.
+                        format: uint32
+                        maximum: 604800
+                        minimum: 0
+                        type: integer
+                    type: object
+                  finalization:
+                    description: 'The trigger that raises the cluster version after
+                      an upgrade, which enables the new features and ends the possibility
+                      of a rollback. Default: Automatic.'
+                    enum:
+                    - Automatic
+                    - Manual
+                    nullable: true
+                    type: string
+                  finalizeAfterSeconds:
+                    description: 'The time between the upgrade of the last node and
+                      an automatic finalization. Default: 86400.'
+                    format: uint32
+                    maximum: 31536000
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  finalizeRequest:
+                    description: Setting this to the value of status.upgrade.id finalizes
+                      that upgrade as soon as all nodes are upgraded. `kubectl crdb
+                      upgrade finalize` sets this field.
+                    maxLength: 160
+                    type: string
+                  maintenanceWindow:
+                    description: The times at which podUpdatePolicy Rolling may restart
+                      a node. If omitted, at any time.
+                    nullable: true
+                    properties:
+                      days:
+                        description: The days on which the window opens. If omitted,
+                          every day.
+                        items:
+                          description: A day of the week.
+                          enum:
+                          - Monday
+                          - Tuesday
+                          - Wednesday
+                          - Thursday
+                          - Friday
+                          - Saturday
+                          - Sunday
+                          type: string
+                        maxItems: 7
+                        type: array
+                      durationMinutes:
+                        description: The length of the window. It may extend into
+                          the next day.
+                        format: uint32
+                        maximum: 1440
+                        minimum: 1
+                        type: integer
+                      start:
+                        description: The time at which the window opens, as HH:MM
+                          in UTC.
+                        maxLength: 5
+                        pattern: ^([01][0-9]|2[0-3]):[0-5][0-9]$
+                        type: string
+                    required:
+                    - durationMinutes
+                    - start
+                    type: object
+                  paused:
+                    description: Holds an upgrade, and a rolling restart, before its
+                      next node. A rollback continues.
+                    type: boolean
+                  podUpdatePolicy:
+                    description: The time at which a change of resources, arguments
+                      or the pod template reaches running pods. With OnRestart, the
+                      default, it waits for restartRequest or another replacement
+                      of the pod. With Rolling, the operator restarts the nodes in
+                      turn.
+                    enum:
+                    - OnRestart
+                    - Rolling
+                    nullable: true
+                    type: string
                   restartRequest:
                     description: Changing this value restarts every node once. Nodes
                       restart in turn, each after all ranges are fully replicated.
-                      A changed pod template takes effect at such a restart, or when
-                      a pod is replaced for another reason. `kubectl crdb restart`
-                      sets this field.
+                      `kubectl crdb restart` sets this field.
+                    maxLength: 63
+                    type: string
+                  retryRequest:
+                    description: Changing this value tries an upgrade again that was
+                      refused or rolled back automatically. `kubectl crdb upgrade
+                      resume` sets this field.
                     maxLength: 63
                     type: string
                 type: object
               version:
                 description: Version of the nodes, for example v0.1.0. It is the tag
-                  of the image.
+                  of the image. Changing it upgrades the cluster, and setting the
+                  old value again before the finalization rolls it back.
                 maxLength: 64
                 minLength: 2
                 pattern: ^v[0-9]+\.[0-9]+\.[0-9]+([-.][0-9A-Za-z.-]+)?$
@@ -1542,6 +1738,10 @@ spec:
               rule: self.loadBalancer.service.type != 'LoadBalancer' || size(self.loadBalancer.service.loadBalancerSourceRanges)
                 > 0 || (self.tls.mode != 'Disabled' && (!has(self.tls.plaintextClients)
                 || self.tls.plaintextClients == 'Refuse'))
+            - message: 'power cannot be Stopped with ephemeral storage: the data would
+                be lost with the pods'
+              rule: 'self.power != ''Stopped'' || self.pools.all(p, p.nodes == 0 ||
+                !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))'
             - message: 'a cluster needs at least one node: pools[].nodes of one pool
                 must be above 0'
               rule: self.pools.exists(p, p.nodes > 0)
@@ -1554,6 +1754,31 @@ spec:
                   is initialized.
                 nullable: true
                 type: string
+              clusterSettings:
+                description: State of each entry of spec.clusterSettings.
+                items:
+                  description: State of a declared cluster setting.
+                  properties:
+                    applied:
+                      description: That value as the database prints it. Absent until
+                        it is applied.
+                      nullable: true
+                      type: string
+                    error:
+                      description: The database's reason for rejecting the value.
+                      nullable: true
+                      type: string
+                    name:
+                      description: Name of the setting.
+                      type: string
+                    value:
+                      description: The declared value that was last written.
+                      type: string
+                  required:
+                  - name
+                  - value
+                  type: object
+                type: array
               conditions:
                 description: The cluster's conditions.
                 items:
@@ -1768,6 +1993,13 @@ spec:
                           description: A description of the phase and of what it is
                             waiting for.
                           type: string
+                        remainingBytes:
+                          default: 0
+                          description: The size of the replicas that are still there;
+                            refreshed at intervals.
+                          format: uint64
+                          minimum: 0
+                          type: integer
                         remainingReplicas:
                           default: 0
                           description: Replicas that are still there; refreshed at
@@ -1781,6 +2013,13 @@ spec:
                           format: date-time
                           nullable: true
                           type: string
+                        startBytes:
+                          default: 0
+                          description: The size of the node's replicas when the decommission
+                            began, or 0 if unknown.
+                          format: uint64
+                          minimum: 0
+                          type: integer
                         startReplicas:
                           default: 0
                           description: The number of replicas on the node when the
@@ -1920,6 +2159,23 @@ spec:
                       description: Version that the node runs.
                       nullable: true
                       type: string
+                    volume:
+                      description: The node's volume. Absent while its claim is not
+                        bound.
+                      nullable: true
+                      properties:
+                        capacityBytes:
+                          description: The size that the volume has.
+                          format: uint64
+                          minimum: 0
+                          type: integer
+                        storageClassName:
+                          description: The storage class.
+                          nullable: true
+                          type: string
+                      required:
+                      - capacityBytes
+                      type: object
                     zone:
                       description: Zone of the pool.
                       nullable: true
@@ -2064,6 +2320,28 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              power:
+                description: The effect of spec.power. Absent if the cluster was never
+                  stopped.
+                nullable: true
+                properties:
+                  since:
+                    description: The time at which the state began. A node's downtime
+                      counts from the start of Running.
+                    format: date-time
+                    type: string
+                  state:
+                    description: The current state.
+                    enum:
+                    - Draining
+                    - Stopping
+                    - Stopped
+                    - Running
+                    type: string
+                required:
+                - since
+                - state
+                type: object
               ranges:
                 description: Range counts. Absent while no node responds.
                 nullable: true
@@ -2093,6 +2371,25 @@ spec:
                 - total
                 - unavailable
                 - underReplicated
+                type: object
+              release:
+                description: The release that the nodes run, or that an upgrade started
+                  from.
+                nullable: true
+                properties:
+                  digest:
+                    description: The value of spec.image.digest.
+                    nullable: true
+                    type: string
+                  repository:
+                    description: The value of spec.image.repository.
+                    type: string
+                  version:
+                    description: The value of spec.version.
+                    type: string
+                required:
+                - repository
+                - version
                 type: object
               tls:
                 description: The state of TLS and of the certificates. Absent in mode
@@ -2201,6 +2498,101 @@ spec:
                 - peers
                 - plaintextClients
                 type: object
+              upgrade:
+                description: The state of an upgrade. Absent once it is finalized
+                  or withdrawn.
+                nullable: true
+                properties:
+                  clusterVersion:
+                    description: The cluster version when the upgrade began. A rollback
+                      is possible while it is active.
+                    type: string
+                  failure:
+                    description: The reason why the upgrade was refused or rolled
+                      back automatically.
+                    nullable: true
+                    type: string
+                  from:
+                    description: The release to which a rollback returns.
+                    properties:
+                      digest:
+                        description: The value of spec.image.digest.
+                        nullable: true
+                        type: string
+                      repository:
+                        description: The value of spec.image.repository.
+                        type: string
+                      version:
+                        description: The value of spec.version.
+                        type: string
+                    required:
+                    - repository
+                    - version
+                    type: object
+                  id:
+                    description: The identity of this upgrade, for spec.upgrade.finalizeRequest.
+                    type: string
+                  message:
+                    description: The current step, or what it is waiting for.
+                    type: string
+                  phase:
+                    description: The current phase.
+                    enum:
+                    - Preflight
+                    - Refused
+                    - Canary
+                    - Rolling
+                    - AwaitingFinalize
+                    - Finalizing
+                    - RollingBack
+                    - RolledBack
+                    type: string
+                  phaseTime:
+                    description: The time at which the phase began.
+                    format: date-time
+                    type: string
+                  retryRequest:
+                    description: The value of spec.upgrade.retryRequest when the upgrade
+                      began.
+                    type: string
+                  to:
+                    description: The target release.
+                    properties:
+                      digest:
+                        description: The value of spec.image.digest.
+                        nullable: true
+                        type: string
+                      repository:
+                        description: The value of spec.image.repository.
+                        type: string
+                      version:
+                        description: The value of spec.version.
+                        type: string
+                    required:
+                    - repository
+                    - version
+                    type: object
+                  totalNodes:
+                    description: The number of nodes.
+                    format: uint32
+                    minimum: 0
+                    type: integer
+                  upgradedNodes:
+                    description: The number of nodes whose pods have the target release.
+                    format: uint32
+                    minimum: 0
+                    type: integer
+                required:
+                - clusterVersion
+                - from
+                - id
+                - message
+                - phase
+                - phaseTime
+                - to
+                - totalNodes
+                - upgradedNodes
+                type: object
               version:
                 description: The running and target versions.
                 nullable: true
@@ -2296,17 +2688,6 @@ spec:
         - message: metadata.name must start with a letter and hold only lower case
             letters, digits and '-'
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
-        - message: 'spec.version of an initialized cluster cannot be changed: upgrades
-            come with a later version of the operator'
-          rule: self.spec.version == oldSelf.spec.version || !has(oldSelf.status)
-            || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
-            c.type == 'Initialized' && c.status == 'True')
-        - message: 'spec.image.digest of an initialized cluster cannot be changed:
-            upgrades come with a later version of the operator'
-          rule: (has(self.spec.image.digest) == has(oldSelf.spec.image.digest) &&
-            (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest))
-            || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
-            c.type == 'Initialized' && c.status == 'True')
         - message: 'tls.mode cannot return to Disabled once nodes run with certificates:
             to let clients in without TLS, set tls.plaintextClients to Accept'
           rule: self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled'
@@ -2326,14 +2707,13 @@ spec:
             self.spec.pools.all(p, p.name != o.name || (has(p.region) == has(o.region)
             && has(p.zone) == has(o.zone) && (!has(o.region) || p.region == o.region)
             && (!has(o.zone) || p.zone == o.zone))))'
-        - message: 'storage of an initialized cluster cannot be changed: resizing
-            comes with a later version of the operator'
-          rule: (self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage
-            && oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name ||
-            (has(p.storage) == has(o.storage) && (!has(o.storage) || p.storage ==
-            o.storage))))) || !has(oldSelf.status) || !has(oldSelf.status.conditions)
-            || !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status
-            == 'True')
+        - message: 'storage.ephemeral of an initialized cluster cannot be changed:
+            make a new pool'
+          rule: 'oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name
+            || (has(p.storage) ? p.storage.ephemeral : self.spec.nodeDefaults.storage.ephemeral)
+            == (has(o.storage) ? o.storage.ephemeral : oldSelf.spec.nodeDefaults.storage.ephemeral)))
+            || !has(oldSelf.status) || !has(oldSelf.status.conditions) || !oldSelf.status.conditions.exists(c,
+            c.type == ''Initialized'' && c.status == ''True'')'
     served: true
     storage: true
     subresources:
@@ -2805,9 +3185,10 @@ rules:
     verbs: [get, list, create, patch, delete]
   # A pod that is down is deleted so that it is made anew from a mended template.
   # A pod is annotated so that its kubelet fetches changed certificates or a list of nodes at once.
+  # The only pod that is created checks the image of an upgrade.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # A pod whose node the database does not hear of is not called ready any more.
   - apiGroups: [""]
     resources: [pods/status]
@@ -2816,8 +3197,8 @@ rules:
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Volume claims are marked with the store on them. They are deleted only where spec.deletionPolicy
-  # says Delete.
+  # Volume claims are marked with the store on them, and expanded. They are deleted only where
+  # spec.deletionPolicy says Delete.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch, delete]

@@ -9,6 +9,7 @@ mod certificates;
 mod databases;
 mod settings;
 mod transport;
+mod upgrade;
 mod zones;
 
 use std::collections::BTreeMap;
@@ -20,6 +21,7 @@ use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus, RemovalVerdict};
 use crdb_operator_core::Limits;
 use crdb_operator_core::observed::{
     ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed, Preflight, RangeCounts,
+    StatementCounts,
 };
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
@@ -27,6 +29,7 @@ use crdb_proto::admin::{
     DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionRequest,
     DecommissionVerdict, DrainRequest, InitRequest, NodeDeparture, UndrainRequest,
 };
+use crdb_settings::Version;
 use tonic::transport::{Channel, Endpoint};
 
 pub(crate) use self::databases::apply_database;
@@ -226,16 +229,21 @@ impl NodeAdmin {
     }
 
     /// Drains the leases and SQL clients of `node`. The drain expires unless it is renewed.
-    pub(crate) async fn drain(&self, target: &NodeAddress, node: u32) -> Result<(), CallError> {
+    /// Returns whether it is complete.
+    pub(crate) async fn drain(
+        &self,
+        target: &NodeAddress,
+        node: u32,
+        reason: &str,
+    ) -> Result<bool, CallError> {
         let request = DrainRequest {
             node,
             ttl_seconds: self.limits.drain_ttl.as_secs(),
-            reason: "spec.maintenance".to_owned(),
+            reason: reason.to_owned(),
             ..DrainRequest::default()
         };
         let call = |mut client: AdminClient<Channel>| async move { client.drain(request).await };
-        self.call_verified("Drain", target, call).await?;
-        Ok(())
+        Ok(self.call_verified("Drain", target, call).await?.complete)
     }
 
     /// Ends the drain of `node`.
@@ -341,6 +349,8 @@ fn decommission_progress(found: &NodeDeparture) -> DecommissionProgress {
         replicas: found.replicas,
         leases: found.leases,
         start_replicas: found.start_replicas,
+        bytes: found.bytes,
+        start_bytes: found.start_bytes,
         bytes_per_second: found.bytes_per_second,
         eta_seconds: found.eta_seconds,
         stalled_since: (stalled > 0).then_some(stalled),
@@ -418,12 +428,22 @@ fn node_response(response: ClusterStatusResponse) -> NodeResponse {
     let ranges = response.ranges.map(|ranges| counts(&ranges, &response.nodes));
     let unread = response.nodes.iter().filter(|node| node.expires_at_nanos == 0);
     let unread = unread.filter_map(|node| Some(node.descriptor.as_ref()?.node_id)).collect();
+    let mut descriptors = response.nodes.iter().filter_map(|node| node.descriptor.as_ref());
+    let own = descriptors.find(|node| node.node_id == response.answered_by);
+    let newest_version = own.map(|node| Version::from_wire(node.newest_version));
+    let statements = response.answered_by_statements.map(|it| StatementCounts {
+        total: it.total,
+        failed: it.failed,
+        server_errors: it.server_errors,
+    });
     NodeResponse::Member {
         node_id: response.answered_by,
         store_uuid: response.answered_by_store_uuid,
         view: Box::new(ClusterView {
             cluster_id: response.cluster_id,
             active_version: response.active_version,
+            newest_version,
+            statements,
             nodes: members(response.nodes),
             unread,
             ranges,

@@ -115,9 +115,10 @@ seccompProfile:
   verbs: [get, list, create, patch, delete]
 # A pod that is down is deleted so that it is made anew from a mended template.
 # A pod is annotated so that its kubelet fetches changed certificates or a list of nodes at once.
+# The only pod that is created checks the image of an upgrade.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, patch, delete]
+  verbs: [get, list, watch, create, patch, delete]
 # A pod whose node the database does not hear of is not called ready any more.
 - apiGroups: [""]
   resources: [pods/status]
@@ -126,8 +127,8 @@ seccompProfile:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Volume claims are marked with the store on them. They are deleted only where spec.deletionPolicy
-# says Delete.
+# Volume claims are marked with the store on them, and expanded. They are deleted only where
+# spec.deletionPolicy says Delete.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]

@@ -106,7 +106,7 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
 
 /// Changes that the operator does not support yet are rejected and have no effect.
 #[tokio::test]
-async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
+async fn a_change_that_would_lose_data_is_refused() -> Result<()> {
     let fixture = Fixture::new("refused-changes").await?;
     fixture.create("c", spec(&[("a", 2), ("b", 1)])).await?;
     let pools = |pools: Value| json!({"spec": {"pools": pools}});
@@ -126,11 +126,11 @@ async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     });
     let api = fixture.api::<CrdbCluster>();
     api.patch_status("c", &PatchParams::default(), &Patch::Merge(&status)).await?;
-    assert_refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
+    fixture.change("c", version).await?;
     let storage = json!({"spec": {"nodeDefaults": {"storage": {"data": {"size": "12Gi"}}}}});
-    assert_refused(fixture.change("c", storage).await, "storage of an initialized cluster");
-    let image = json!({"spec": {"image": {"digest": format!("sha256:{}", "0".repeat(64))}}});
-    assert_refused(fixture.change("c", image).await, "spec.image.digest of an initialized");
+    fixture.change("c", storage).await?;
+    let ephemeral = json!({"spec": {"nodeDefaults": {"storage": {"ephemeral": true}}}});
+    assert_refused(fixture.change("c", ephemeral).await, "storage.ephemeral of an initialized");
     let image = json!({"spec": {"image": {"repository": "other", "pullSecrets": ["pull"]}}});
     fixture.change("c", image).await?;
     let renamed = pools(json!([{"name": "z", "nodes": 2}]));
@@ -156,8 +156,8 @@ async fn rejected_requests_do_not_disturb_a_running_cluster() -> Result<()> {
         fixture.change("c", one_pool).await,
         "a pool can be removed once its nodes is 0",
     );
-    let version = json!({"spec": {"version": "v9.9.9"}});
-    assert_refused(fixture.change("c", version).await, "spec.version of an initialized cluster");
+    let ephemeral = json!({"spec": {"nodeDefaults": {"storage": {"ephemeral": true}}}});
+    assert_refused(fixture.change("c", ephemeral).await, "storage.ephemeral of an initialized");
     let params = DeleteParams::default();
     assert_refused(fixture.api::<CrdbCluster>().delete("c", &params).await, "is protected");
     let claims = fixture.api::<PersistentVolumeClaim>();

@@ -426,6 +426,13 @@ impl Admin for Node {
         self.database.state().accounts.drop_user(request.get_ref()).map(Response::new)
     }
 
+    async fn finalize_upgrade(
+        &self,
+        _: Request<crdb_proto::admin::FinalizeUpgradeRequest>,
+    ) -> Result<Response<crdb_proto::admin::FinalizeUpgradeResponse>, Status> {
+        Err(Status::unimplemented("the fake database has one version"))
+    }
+
     async fn apply_database(
         &self,
         request: Request<crdb_proto::admin::ApplyDatabaseRequest>,

@@ -22,6 +22,9 @@ pub(crate) const BAD_IMAGE: &str = "no-such-image";
 /// A storage class that does not exist. Its claims are never bound.
 pub(crate) const NO_CLASS: &str = "no-such-class";
 
+/// The annotation with the capacity at which a claim's volume is full, so that its node exits.
+pub(crate) const FULL_AT: &str = "e2e.crdb.dev/full-at";
+
 /// The interval of syncs without a change, which retry failed writes.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -70,8 +73,11 @@ async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<(
     for claim in &volumes {
         let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());
         let class = claim.spec.as_ref().and_then(|spec| spec.storage_class_name.as_deref());
-        if phase != Some("Bound") && class != Some(NO_CLASS) {
-            let bound = json!({"status": {"phase": "Bound"}});
+        // Every volume has the requested size at once.
+        let size = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref()?.requests.as_ref());
+        let capacity = claim.status.as_ref().and_then(|status| status.capacity.as_ref());
+        if (phase != Some("Bound") || size != capacity) && class != Some(NO_CLASS) {
+            let bound = json!({"status": {"phase": "Bound", "capacity": size}});
             let params = PatchParams::default();
             claims.patch_status(&claim.name_any(), &params, &Patch::Merge(&bound)).await?;
         }
@@ -115,6 +121,10 @@ async fn sync(client: &Client, namespace: &str, database: &Database) -> Result<(
         }
         let status = match image(&pod).contains(BAD_IMAGE) {
             true => image_pull_failure(),
+            false if claim.is_some_and(is_full) => {
+                database.stop(&name);
+                disk_full_failure()
+            }
             false => start(claim, &pod, namespace, database)?,
         };
         if !has_status(&pod, &status) {
@@ -186,6 +196,26 @@ fn image_pull_failure() -> Value {
             "name": "crdb", "image": BAD_IMAGE, "imageID": "", "ready": false,
             "restartCount": 0, "started": false,
             "state": {"waiting": {"reason": "ErrImagePull", "message": "not found"}},
+        }],
+    })
+}
+
+fn is_full(claim: &PersistentVolumeClaim) -> bool {
+    let capacity = claim.status.as_ref().and_then(|it| it.capacity.as_ref()?.get("storage"));
+    capacity.is_some_and(|size| claim.annotations().get(FULL_AT) == Some(&size.0))
+}
+
+fn disk_full_failure() -> Value {
+    let condition =
+        json!({"type": "Ready", "status": "False", "lastTransitionTime": Timestamp::now()});
+    json!({
+        "phase": "Running",
+        "conditions": [condition],
+        "containerStatuses": [{
+            "name": "crdb", "image": "crdb-node", "imageID": "", "ready": false,
+            "restartCount": 3, "started": false,
+            "state": {"waiting": {"reason": "CrashLoopBackOff"}},
+            "lastState": {"terminated": {"exitCode": 10, "message": "ERROR: the disk is full"}},
         }],
     })
 }

@@ -34,3 +34,4 @@ mod process;
 mod reapply;
 mod tls;
 mod users;
+mod volumes;

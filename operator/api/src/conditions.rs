@@ -22,7 +22,7 @@ pub const FULLY_REPLICATED: &str = "FullyReplicated";
 pub const CONSTRAINTS_SATISFIED: &str = "ConstraintsSatisfied";
 /// A node is being decommissioned, or is waiting to be.
 pub const DECOMMISSIONING: &str = "Decommissioning";
-/// Every desired volume claim is bound.
+/// Every desired volume claim is bound and has the declared size and class.
 pub const STORAGE_READY: &str = "StorageReady";
 /// Connections are protected by valid certificates.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
@@ -32,6 +32,8 @@ pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
 pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
 /// The databases that the operator creates are as declared. Absent if it creates none.
 pub const DATABASES_READY: &str = "DatabasesReady";
+/// The entries of spec.clusterSettings are in effect. Absent if there are none.
+pub const SETTINGS_APPLIED: &str = "SettingsApplied";
 
 /// The SQL user of a CrdbUser exists, and its Secret is up to date.
 pub const LOGIN_READY: &str = "LoginReady";

@@ -40,6 +40,8 @@ pub const APP_NAME: &str = "crdb";
 pub const COMPONENT_NODE: &str = "node";
 /// Value of [`LABEL_COMPONENT`] on the pods of proxies.
 pub const COMPONENT_PROXY: &str = "proxy";
+/// Value of [`LABEL_COMPONENT`] on the pod that checks the image of an upgrade.
+pub const COMPONENT_PREFLIGHT: &str = "preflight";
 /// Value of [`LABEL_COMPONENT`] on objects that concern the whole cluster.
 pub const COMPONENT_CLUSTER: &str = "cluster";
 /// Value of [`LABEL_MANAGED_BY`], and the field manager of everything but status.
@@ -52,6 +54,8 @@ pub const PLUGIN_MANAGER: &str = "crdb-plugin";
 
 /// Hash of the user-visible inputs of a slot's pod.
 pub const ANNOTATION_REVISION: &str = "crdb.dev/revision";
+/// The version and image of a slot's pod, as REPOSITORY:VERSION with an optional @DIGEST.
+pub const ANNOTATION_RELEASE: &str = "crdb.dev/image";
 /// The value of spec.upgrade.restartRequest at the time a pod was created.
 pub const ANNOTATION_RESTART: &str = "crdb.dev/restart-request";
 /// Hash of the endpoints that a proxy's pod should have. A change makes the kubelet refresh the
@@ -74,6 +78,8 @@ pub const ANNOTATION_NODE_ID: &str = "crdb.dev/node-id";
 pub const ANNOTATION_STORE_UUID: &str = "crdb.dev/store-uuid";
 /// Membership of the node whose store is on a volume.
 pub const ANNOTATION_MEMBERSHIP: &str = "crdb.dev/membership";
+/// The declared size in bytes that a volume was last expanded to. A lower one replaces its node.
+pub const ANNOTATION_SIZE: &str = "crdb.dev/size";
 
 /// The volume policy recorded when a node was decommissioned. Set only if the policy was `Delete`.
 pub const ANNOTATION_DISPOSAL: &str = "crdb.dev/disposal";

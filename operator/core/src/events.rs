@@ -6,7 +6,7 @@
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
     CertificateRole, CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType,
-    TlsStatus, ZoneState, ZoneStatus,
+    PowerState, TlsStatus, UpgradePhase, ZoneState, ZoneStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -73,6 +73,8 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
             note,
         });
     }
+    events.extend(upgrade_event(old, new));
+    events.extend(power_event(old, new));
     events.extend(new.node_rows.iter().filter_map(|row| node_down_event(old, new, row)));
     events.extend(new.zone_configs.iter().filter_map(|row| zone_config_event(old, row)));
     events.extend(old.tls.iter().zip(&new.tls).flat_map(|(old, new)| tls_events(old, new)));
@@ -95,6 +97,40 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
         }
     }
     events
+}
+
+/// Returns the event for a new phase of an upgrade, or for its end.
+fn upgrade_event(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Option<ClusterEvent> {
+    let (warning, reason, note) = match (&old.upgrade, &new.upgrade) {
+        (Some(before), Some(now)) if (&before.id, before.phase) == (&now.id, now.phase) => {
+            return None;
+        }
+        // Degraded reports it.
+        (_, Some(now)) if now.phase == UpgradePhase::Refused => return None,
+        (_, Some(now)) => {
+            let text = now.failure.as_ref().unwrap_or(&now.message);
+            let reason = format!("Upgrade{}", now.phase.as_str());
+            (now.failure.is_some(), reason, format!("{} to {}: {text}", now.from, now.to))
+        }
+        (Some(_), None) => {
+            (false, "UpgradeEnded".to_owned(), format!("all nodes run {}", new.release.as_ref()?))
+        }
+        (None, None) => return None,
+    };
+    Some(ClusterEvent { warning, reason, action: "Upgrade", note })
+}
+
+/// Returns the event for a stop or a start of the whole cluster.
+fn power_event(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Option<ClusterEvent> {
+    let state = |status: &CrdbClusterStatus| status.power.as_ref().map(|power| power.state);
+    let (reason, note) = match state(new).filter(|now| state(old) != Some(*now))? {
+        PowerState::Draining => ("Stopping", "the nodes are ending their sessions"),
+        PowerState::Stopping => return None,
+        PowerState::Stopped => ("Stopped", "no node runs; the volumes are kept"),
+        PowerState::Running => ("Starting", "starting all nodes"),
+    };
+    let (reason, note) = (reason.to_owned(), note.to_owned());
+    Some(ClusterEvent { warning: false, reason, action: "Reconcile", note })
 }
 
 /// Whether a change of CertificatesValid only repeats Degraded, or ends the brief silence of a
@@ -210,8 +246,14 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             _ => (true, condition.status == "False"),
         },
         conditions::STORAGE_READY => {
-            (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)
+            let reason = condition.reason.as_str();
+            // Degraded reports the failures.
+            (
+                matches!(reason, "Ephemeral" | "Terminating"),
+                !matches!(reason, "DiskFull" | "ResizeFailed"),
+            )
         }
+        conditions::SETTINGS_APPLIED => (true, condition.reason == "SettingRejected"),
         _ => (false, false),
     };
     // A pause is not worth an event.

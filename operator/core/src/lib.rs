@@ -36,6 +36,7 @@
 pub mod build;
 pub mod certificates;
 pub mod databases;
+mod declared_settings;
 pub mod events;
 mod limits;
 pub mod node_pod;

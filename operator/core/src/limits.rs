@@ -77,6 +77,10 @@ crdb_settings::limits! {
         /// requests to its ranges would hang and delay the status.
         pub zone_config_pause: Duration = Duration::from_secs(15), min MIN;
 
+        // Upgrades.
+        /// The number of statements below which a canary's error rate is not judged.
+        pub canary_statements_min: u64 = 100, min 1;
+
         // Certificates.
         /// The time by which a new certificate is backdated, for clocks that are behind. At most a
         /// tenth of its lifetime is used.

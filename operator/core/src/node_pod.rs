@@ -11,3 +11,5 @@ pub(crate) const READINESS_PERIOD_SECONDS: u16 = 2;
 pub(crate) const READINESS_FAILURES: u16 = 2;
 /// The name of the volume with the certificates.
 pub(crate) const CERTS_VOLUME: &str = "crdb-tls";
+/// The exit code of a node whose disk is full.
+pub const EXIT_DISK_FULL: i32 = 10;

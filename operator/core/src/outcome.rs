@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{DatabaseStatus, ZoneState};
 use crdb_api::zones::ZoneTarget;
 
@@ -16,6 +17,12 @@ pub struct Outcome {
     pub step_error: Option<String>,
     /// The API server's message, if a disruption budget refused the step's eviction.
     pub refused_eviction: Option<String>,
+    /// The API server's reasons for refusing to resize claims.
+    pub refused_resizes: BTreeMap<SlotName, String>,
+    /// The written cluster settings, each with its value as the database prints it, or the error.
+    pub settings: BTreeMap<String, Result<String, String>>,
+    /// Whether all nodes of a stopping cluster have ended their sessions.
+    pub is_drained: bool,
     /// The states of the databases that were applied.
     pub databases: Vec<DatabaseStatus>,
     /// The result of changing the zone configurations.

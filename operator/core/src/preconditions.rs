@@ -21,7 +21,8 @@ pub fn check_decommissioned(
 }
 
 /// Checks that no member occupies `slot`. The node `left` is exempt: it is known to be
-/// decommissioned, even if the nodes' caches still list it as a member.
+/// decommissioned, even if the nodes' caches still list it as a member. So are its
+/// predecessors in the slot, whose stores are gone.
 pub fn check_vacant(
     slot: &SlotName,
     left: Option<u32>,
@@ -31,7 +32,7 @@ pub fn check_vacant(
         let found = SlotName::from_address(&slot.cluster, &node.address);
         found.as_ref() == Some(slot)
             && node.membership != Membership::Decommissioned
-            && Some(node.node_id) != left
+            && Some(node.node_id) > left
     });
     here.map_or(Ok(()), |node| Err(format!("n{} has joined in {slot}", node.node_id)))
 }
@@ -87,6 +88,11 @@ mod tests {
         assert_eq!(check_vacant(&slot, Some(3), &[node(3, Decommissioned)]), Ok(()));
         // The membership that nodes report from their caches may be stale.
         assert_eq!(check_vacant(&slot, Some(3), &[node(3, Decommissioning)]), Ok(()));
+        // A lost predecessor waits for this very removal before it is decommissioned.
+        assert_eq!(
+            check_vacant(&slot, Some(3), &[node(2, Active), node(3, Decommissioned)]),
+            Ok(())
+        );
         let joined = Err("n6 has joined in prod-a-3".to_owned());
         assert_eq!(
             check_vacant(&slot, Some(3), &[node(3, Decommissioned), node(6, Active)]),

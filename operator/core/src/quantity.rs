@@ -1,4 +1,4 @@
-//! Parses Kubernetes quantities as byte counts.
+//! Converts between Kubernetes quantities and byte counts.
 
 /// Parses a quantity such as `512Mi`, `2G` or `1073741824`. Returns `None` for anything else.
 pub fn bytes(text: &str) -> Option<u64> {
@@ -17,10 +17,13 @@ pub fn bytes(text: &str) -> Option<u64> {
         "Gi" => 1 << 30,
         "Ti" => 1 << 40,
         "Pi" => 1 << 50,
-        _ => return None,
+        "E" => 1000_u64.pow(6),
+        "Ei" => 1 << 60,
+        _ => 10_u64.checked_pow(suffix.strip_prefix(['e', 'E'])?.parse().ok()?)?,
     };
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let whole: u64 = whole.parse().ok()?;
+    let whole: u64 =
+        if whole.is_empty() && !fraction.is_empty() { 0 } else { whole.parse().ok()? };
     let mut total = whole.checked_mul(factor)?;
     if !fraction.is_empty() {
         let scale = 10_u64.checked_pow(u32::try_from(fraction.len()).ok()?)?;
@@ -28,6 +31,13 @@ pub fn bytes(text: &str) -> Option<u64> {
         total = total.checked_add(u64::try_from(part / u128::from(scale)).ok()?)?;
     }
     Some(total)
+}
+
+/// Formats a size as the quantity with the largest binary suffix that is exact.
+pub fn format(bytes: u64) -> String {
+    let suffixes = [(40, "Ti"), (30, "Gi"), (20, "Mi"), (10, "Ki")];
+    let exact = suffixes.into_iter().find(|(bits, _)| bytes > 0 && bytes.trailing_zeros() >= *bits);
+    exact.map_or_else(|| bytes.to_string(), |(bits, suffix)| format!("{}{suffix}", bytes >> bits))
 }
 
 #[cfg(test)]
@@ -41,6 +51,8 @@ mod tests {
             ("2Gi", Some(2 << 30)),
             ("1.5Gi", Some(3 << 29)),
             ("100M", Some(100_000_000)),
+            ("2e9", Some(2_000_000_000)),
+            (".5Gi", Some(1 << 29)),
             ("", None),
             ("Gi", None),
             ("1x", None),
@@ -48,6 +60,7 @@ mod tests {
         ];
         for (text, expected) in cases {
             assert_eq!(bytes(text), expected, "{text}");
+            assert_eq!(expected.and_then(|it| bytes(&super::format(it))), expected, "{text}");
         }
     }
 }

@@ -8,14 +8,14 @@ use std::net::IpAddr;
 use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
     CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
-    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, PlaintextClients, Pool, ServiceType, SqlService,
-    Tls, TlsMode, is_reserved_flag,
+    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, PlaintextClients, Pool, Power, ServiceType,
+    SqlService, Tls, TlsMode, is_reserved_flag,
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 
 use crate::node_pod::{CERTS_VOLUME, GRACE_PERIOD_SECONDS};
-use crate::{pod_template, production};
+use crate::{declared_settings, pod_template, production, quantity};
 
 /// A validated cluster spec, with the identity of its object.
 #[derive(Clone, Debug)]
@@ -64,6 +64,11 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     }
     check_flags(spec, &mut violations);
     check_pools(spec, &mut violations);
+    check_storage(spec, &mut violations);
+    violations.extend(declared_settings::violations(spec));
+    if spec.upgrade.maintenance_window.as_ref().is_some_and(|it| it.start_minute().is_none()) {
+        violations.push("spec.upgrade.maintenanceWindow.start: must be a time as HH:MM".to_owned());
+    }
     for (index, it) in spec.databases.iter().enumerate() {
         if !it.create && (it.owner.is_some() || it.dialect.is_some()) {
             violations.push(format!("spec.databases[{index}]: owner and dialect need create"));
@@ -177,6 +182,20 @@ fn check_flags(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
             format!("is not a known flag; the allowed flags are --{}", FREE_FLAGS.join(", --"))
         };
         violations.push(format!("{field}: `{flag}` {why}"));
+    }
+}
+
+fn check_storage(spec: &CrdbClusterSpec, violations: &mut Vec<String>) {
+    for pool in spec.pools.iter().filter(|pool| pool.nodes > 0) {
+        let (name, storage) = (&pool.name, spec.storage_of(pool));
+        if storage.ephemeral && spec.power == Power::Stopped {
+            violations.push(format!("spec.power: pool `{name}` would lose its ephemeral storage"));
+        }
+        let limit = storage.data.auto_grow.as_ref().map(|it| &it.limit.0);
+        if let Some(limit) = limit.filter(|limit| quantity::bytes(limit).is_none()) {
+            violations
+                .push(format!("storage of pool `{name}`: autoGrow.limit `{limit}` is not a size"));
+        }
     }
 }
 

@@ -7,7 +7,7 @@ use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{SetSettingRequest, SettingsRequest};
 use tonic::transport::Channel;
 
-use super::{CallError, NodeAddress, NodeAdmin};
+use super::{CallError, NodeAddress, NodeAdmin, call_failed, describe_status, is_refusal};
 
 impl NodeAdmin {
     /// Returns the node to use for cluster settings. A node that is not ready may still report the
@@ -34,6 +34,27 @@ impl NodeAdmin {
         let call = |mut client: AdminClient<Channel>| async move { client.settings(request).await };
         let found = self.call_verified("Settings", target, call).await?.settings;
         Ok(found.into_iter().map(|setting| (setting.name, setting.value)).collect())
+    }
+
+    /// Sets or resets a cluster setting. Returns its new value as the database prints it, or the
+    /// database's reason for refusing it.
+    pub(crate) async fn apply_setting(
+        &self,
+        target: &NodeAddress,
+        name: &str,
+        value: Option<String>,
+    ) -> Result<Result<String, String>, CallError> {
+        let mut client = self.verified_client(target).await?;
+        let failed = |status| call_failed("SetSetting", &target.address, &status);
+        match client.set_setting(SetSettingRequest { name: name.to_owned(), value }).await {
+            Err(status) if is_refusal(&status) || status.code() == tonic::Code::NotFound => {
+                return Ok(Err(describe_status(&status)));
+            }
+            result => result.map_err(failed)?,
+        };
+        let request = SettingsRequest { names: vec![name.to_owned()] };
+        let found = client.settings(request).await.map_err(failed)?.into_inner().settings;
+        Ok(Ok(found.into_iter().map(|setting| setting.value).collect()))
     }
 
     /// Changes a cluster setting.

@@ -10,11 +10,15 @@ mod balancer;
 mod database;
 mod departure;
 mod nodes;
+mod power;
 mod replication;
 mod service;
 mod status;
 mod tls;
+mod upgrade;
 mod user;
+
+use std::collections::BTreeMap;
 
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use database::{DatabaseState, DatabaseStatus, Dialect};
@@ -24,10 +28,11 @@ pub use departure::{
 };
 use kube::{CustomResource, KubeSchema};
 pub use nodes::{
-    DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, LABEL_TOPOLOGY_REGION,
+    AutoGrow, DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, LABEL_TOPOLOGY_REGION,
     LABEL_TOPOLOGY_ZONE, NodeDefaults, PodTemplate, Pool, RESERVED_FLAGS, Storage,
     is_reserved_flag,
 };
+pub use power::{Power, PowerState, PowerStatus};
 pub use replication::{
     ConstraintSet, Database, Partition, Replication, ZONE_ROWS_MAX, ZoneConfig, ZoneSettings,
     ZoneState, ZoneStatus,
@@ -38,11 +43,16 @@ pub use service::{ExternalTrafficPolicy, NetworkPolicySpec, ServiceType, SqlServ
 pub use status::{
     CrdbClusterStatus, DecommissionState, DecommissionStatus, EndpointsStatus, Liveness,
     Membership, NodeCounts, NodeRow, Operation, OperationType, PlacementState, PlacementStatus,
-    PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, VersionStatus,
+    PoolStatus, RangeStatus, RemovalStatus, RemovalVerdict, SettingStatus, VersionStatus,
+    VolumeStatus,
 };
 pub use tls::{
     CertificateRole, CertificateStatus, IssuerRef, PeerSecurity, PlaintextClients, RotationPhase,
     RotationStatus, Tls, TlsMode, TlsStatus,
+};
+pub use upgrade::{
+    Canary, MaintenanceWindow, PodUpdatePolicy, Release, Upgrade, UpgradeFinalization,
+    UpgradePhase, UpgradeStatus, Weekday,
 };
 pub use user::{
     Authentication, CrdbUser, CrdbUserSpec, CrdbUserStatus, Grant, GrantTarget, PasswordSecret,
@@ -103,19 +113,6 @@ pub const POOL_NAME_MAX: usize = 20;
         "metadata.name must start with a letter and hold only lower case letters, digits and '-'"
     ),
     validation = (
-        "self.spec.version == oldSelf.spec.version || !has(oldSelf.status) || \
-         !has(oldSelf.status.conditions) || \
-         !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')",
-        "spec.version of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
-    ),
-    validation = (
-        "(has(self.spec.image.digest) == has(oldSelf.spec.image.digest) && \
-         (!has(self.spec.image.digest) || self.spec.image.digest == oldSelf.spec.image.digest)) || \
-         !has(oldSelf.status) || !has(oldSelf.status.conditions) || \
-         !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')",
-        "spec.image.digest of an initialized cluster cannot be changed: upgrades come with a later version of the operator"
-    ),
-    validation = (
         "self.spec.tls.mode != 'Disabled' || oldSelf.spec.tls.mode == 'Disabled' || \
          !has(oldSelf.status) || !has(oldSelf.status.clusterID) || !has(oldSelf.status.tls) || \
          oldSelf.status.tls.peers == 'Plaintext'",
@@ -142,12 +139,12 @@ pub const POOL_NAME_MAX: usize = 20;
         "region and zone of a pool are immutable: make a new pool"
     ),
     validation = (
-        "(self.spec.nodeDefaults.storage == oldSelf.spec.nodeDefaults.storage && \
-         oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || \
-         (has(p.storage) == has(o.storage) && (!has(o.storage) || p.storage == o.storage))))) || \
+        "oldSelf.spec.pools.all(o, self.spec.pools.all(p, p.name != o.name || \
+         (has(p.storage) ? p.storage.ephemeral : self.spec.nodeDefaults.storage.ephemeral) == \
+         (has(o.storage) ? o.storage.ephemeral : oldSelf.spec.nodeDefaults.storage.ephemeral))) || \
          !has(oldSelf.status) || !has(oldSelf.status.conditions) || \
          !oldSelf.status.conditions.exists(c, c.type == 'Initialized' && c.status == 'True')",
-        "storage of an initialized cluster cannot be changed: resizing comes with a later version of the operator"
+        "storage.ephemeral of an initialized cluster cannot be changed: make a new pool"
     )
 )]
 #[serde(rename_all = "camelCase")]
@@ -207,12 +204,18 @@ pub const POOL_NAME_MAX: usize = 20;
         "a Service of type LoadBalancer needs loadBalancerSourceRanges: without TLS anybody who reaches it has all rights"
     ),
     validation = (
+        "self.power != 'Stopped' || self.pools.all(p, p.nodes == 0 || \
+         !(has(p.storage) ? p.storage.ephemeral : self.nodeDefaults.storage.ephemeral))",
+        "power cannot be Stopped with ephemeral storage: the data would be lost with the pods"
+    ),
+    validation = (
         "self.pools.exists(p, p.nodes > 0)",
         "a cluster needs at least one node: pools[].nodes of one pool must be above 0"
     )
 )]
 pub struct CrdbClusterSpec {
-    /// Version of the nodes, for example v0.1.0. It is the tag of the image.
+    /// Version of the nodes, for example v0.1.0. It is the tag of the image. Changing it upgrades
+    /// the cluster, and setting the old value again before the finalization rolls it back.
     #[schemars(
         length(min = 2, max = 64),
         regex(pattern = r"^v[0-9]+\.[0-9]+\.[0-9]+([-.][0-9A-Za-z.-]+)?$")
@@ -268,9 +271,17 @@ pub struct CrdbClusterSpec {
     /// The handling of lost nodes.
     #[serde(default)]
     pub node_loss: NodeLoss,
-    /// Rolling restarts of running nodes.
+    /// Upgrades and rolling restarts of running nodes.
     #[serde(default)]
     pub upgrade: Upgrade,
+    /// The schema shows the doc comment of [`Power`] instead of this one.
+    #[serde(default)]
+    pub power: Power,
+    /// Cluster settings by name, with quoted values. They apply without a restart. The operator
+    /// reverts SQL changes to them, and resets a setting that is removed from this map.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 128))]
+    pub cluster_settings: BTreeMap<String, String>,
     /// The load balancer for SQL clients.
     #[serde(default)]
     pub load_balancer: LoadBalancer,
@@ -292,10 +303,7 @@ pub struct CrdbClusterSpec {
 impl CrdbClusterSpec {
     /// Returns the full image reference of the nodes. A digest overrides the version.
     pub fn image_reference(&self) -> String {
-        match &self.image.digest {
-            Some(digest) => format!("{}@{digest}", self.image.repository),
-            None => format!("{}:{}", self.image.repository, self.version),
-        }
+        Release::of(self).image_reference()
     }
 
     /// Returns the effective host anti-affinity, whose default depends on the profile.
@@ -309,6 +317,14 @@ impl CrdbClusterSpec {
     /// Returns the pool's storage settings, or the defaults if it has none.
     pub fn storage_of<'a>(&'a self, pool: &'a Pool) -> &'a Storage {
         pool.storage.as_ref().unwrap_or(&self.node_defaults.storage)
+    }
+}
+
+impl Release {
+    /// Returns the release that a spec asks for.
+    pub fn of(spec: &CrdbClusterSpec) -> Release {
+        let (repository, digest) = (spec.image.repository.clone(), spec.image.digest.clone());
+        Release { version: spec.version.clone(), repository, digest }
     }
 }
 
@@ -331,7 +347,7 @@ pub enum Profile {
 #[serde(rename_all = "camelCase")]
 pub struct Image {
     /// Repository without tag; the tag is spec.version. A name without a slash is looked up in the
-    /// registry of the operator's chart. Running pods keep their image until they are restarted.
+    /// registry of the operator's chart. Changing it, or the digest, upgrades the cluster.
     #[serde(default = "Image::default_repository")]
     #[schemars(length(min = 1, max = 255))]
     pub repository: String,
@@ -420,18 +436,6 @@ pub struct Region {
     )]
     #[x_kube(merge_strategy = ListMerge::Set)]
     pub zones: Vec<String>,
-}
-
-/// Rolling restarts of running nodes.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct Upgrade {
-    /// Changing this value restarts every node once. Nodes restart in turn, each after all ranges
-    /// are fully replicated. A changed pod template takes effect at such a restart, or when a pod
-    /// is replaced for another reason. `kubectl crdb restart` sets this field.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schemars(length(max = 63))]
-    pub restart_request: String,
 }
 
 /// Whether the operator reconciles the cluster.

@@ -70,7 +70,7 @@ pub struct NodeDefaults {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<ResourceRequirements>,
-    /// The storage of each node. Immutable once the cluster is initialized.
+    /// The storage of each node.
     #[serde(default)]
     pub storage: Storage,
     /// Flags to add to, or remove from, the operator's `crdb start` command.
@@ -99,7 +99,7 @@ pub struct Storage {
     #[serde(default)]
     pub data: DataVolume,
     /// Keeps the data in the pod instead of on a volume: it is lost with the pod. Profile Dev
-    /// only.
+    /// only. Immutable once the cluster is initialized.
     #[serde(default)]
     pub ephemeral: bool,
 }
@@ -108,14 +108,46 @@ pub struct Storage {
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct DataVolume {
-    /// The requested size, for example 100Gi.
+    /// The requested size, for example 100Gi. Raising it expands the volumes online. Lowering it
+    /// below a size that they have reached replaces the nodes one at a time.
     #[serde(default = "DataVolume::default_size")]
     #[schemars(schema_with = "size_schema")]
     pub size: Quantity,
-    /// The storage class. Defaults to the Kubernetes cluster's default class.
+    /// The storage class. Defaults to the Kubernetes cluster's default class. Naming another class
+    /// replaces the nodes one at a time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub storage_class_name: Option<String>,
+    /// Expands a volume beyond its size when it fills up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub auto_grow: Option<AutoGrow>,
+}
+
+/// The automatic expansion of a volume.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq)]
+#[serde(rename_all = "camelCase")]
+pub struct AutoGrow {
+    /// The size beyond which the volume is not expanded, for example 1Ti.
+    #[schemars(schema_with = "size_schema")]
+    pub limit: Quantity,
+    /// The share of the volume that the store must use.
+    #[serde(default = "AutoGrow::default_threshold_percent")]
+    #[schemars(range(min = 1, max = 90))]
+    pub threshold_percent: u32,
+    /// The size of each expansion, as a share of the volume.
+    #[serde(default = "AutoGrow::default_step_percent")]
+    #[schemars(range(min = 10, max = 1000))]
+    pub step_percent: u32,
+}
+
+impl AutoGrow {
+    fn default_threshold_percent() -> u32 {
+        75
+    }
+
+    fn default_step_percent() -> u32 {
+        50
+    }
 }
 
 impl DataVolume {
@@ -126,7 +158,7 @@ impl DataVolume {
 
 impl Default for DataVolume {
     fn default() -> DataVolume {
-        DataVolume { size: DataVolume::default_size(), storage_class_name: None }
+        DataVolume { size: DataVolume::default_size(), storage_class_name: None, auto_grow: None }
     }
 }
 
@@ -135,7 +167,7 @@ impl Default for DataVolume {
 pub const FREE_FLAGS: [&str; 4] = ["cache", "max-sql-memory", "max-offset", "logtostderr"];
 
 /// The flags of `crdb start` that only the operator may set, without dashes. Flags that begin with
-/// `accept-`, `advertise-` or `http-` are also reserved.
+/// `accept-`, `advertise-`, `http-` or `no-auto-` are also reserved.
 pub const RESERVED_FLAGS: [&str; 18] = [
     "insecure",
     "host",
@@ -160,7 +192,7 @@ pub const RESERVED_FLAGS: [&str; 18] = [
 /// Whether a flag of `crdb start`, with or without a value, is reserved for the operator.
 pub fn is_reserved_flag(flag: &str) -> bool {
     let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
-    let prefixes = ["accept-", "advertise-", "http-"];
+    let prefixes = ["accept-", "advertise-", "http-", "no-auto-"];
     RESERVED_FLAGS.contains(&name) || prefixes.iter().any(|prefix| name.starts_with(prefix))
 }
 
@@ -254,7 +286,7 @@ pub struct Pool {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "resources_schema")]
     pub resources: Option<ResourceRequirements>,
-    /// Storage that overrides nodeDefaults.storage. Immutable once the cluster is initialized.
+    /// Storage that overrides nodeDefaults.storage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
 }

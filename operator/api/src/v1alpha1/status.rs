@@ -1,8 +1,8 @@
 //! The status of a cluster.
 //!
-//! Every field can be rebuilt by observing the cluster, except two that are written ahead of the
-//! action they describe: `clusterID` before the first Init, and `operation` before a disruptive
-//! step.
+//! Most fields are rebuilt by observing the cluster. Those that the operator reads again are
+//! written ahead of the action they describe: `clusterID` before the first Init, `operation` before
+//! a disruptive step, and `upgrade` and `power` before each of their phases.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
@@ -32,6 +32,18 @@ pub struct CrdbClusterStatus {
     /// The running and target versions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<VersionStatus>,
+    /// The release that the nodes run, or that an upgrade started from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub release: Option<super::Release>,
+    /// The state of an upgrade. Absent once it is finalized or withdrawn.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub upgrade: Option<super::UpgradeStatus>,
+    /// The effect of spec.power. Absent if the cluster was never stopped.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub power: Option<super::PowerStatus>,
+    /// State of each entry of spec.clusterSettings.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cluster_settings: Vec<SettingStatus>,
     /// Node counts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nodes: Option<NodeCounts>,
@@ -74,6 +86,22 @@ pub struct CrdbClusterStatus {
     #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
+}
+
+/// State of a declared cluster setting.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct SettingStatus {
+    /// Name of the setting.
+    pub name: String,
+    /// The declared value that was last written.
+    pub value: String,
+    /// That value as the database prints it. Absent until it is applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied: Option<String>,
+    /// The database's reason for rejecting the value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
 }
 
 /// The running and target versions.
@@ -158,7 +186,7 @@ pub enum OperationType {
     Bootstrap,
     /// A broken pod is replaced by one with the declared template.
     ReplacePod,
-    /// A pod is evicted and recreated because of spec.upgrade.restartRequest.
+    /// A pod is evicted and recreated for a rolling restart, an upgrade or a rollback.
     RestartPod,
     /// A node transfers its leases and closes its sessions for maintenance.
     Drain,
@@ -266,12 +294,26 @@ pub struct NodeRow {
     /// Bytes used on the node's disk, in steps of 64 MiB; refreshed at intervals.
     #[serde(default)]
     pub used_bytes: u64,
+    /// The node's volume. Absent while its claim is not bound.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeStatus>,
     /// The result of the decommission preflight check, at most 30 s old.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removal: Option<RemovalStatus>,
     /// The progress of the node's decommission. Absent if there is none or it is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decommission: Option<DecommissionStatus>,
+}
+
+/// State of a node's volume.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeStatus {
+    /// The size that the volume has.
+    pub capacity_bytes: u64,
+    /// The storage class.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class_name: Option<String>,
 }
 
 /// The result of comparing the zone of a node's machine with the declared one.
@@ -352,6 +394,12 @@ pub struct DecommissionStatus {
     /// Replicas that are still there; refreshed at intervals.
     #[serde(default)]
     pub remaining_replicas: u64,
+    /// The size of the node's replicas when the decommission began, or 0 if unknown.
+    #[serde(default)]
+    pub start_bytes: u64,
+    /// The size of the replicas that are still there; refreshed at intervals.
+    #[serde(default)]
+    pub remaining_bytes: u64,
     /// The transfer rate in bytes per second, or 0 if unknown.
     #[serde(default)]
     pub bytes_per_second: u64,

@@ -272,31 +272,23 @@ fn the_zone_of_a_pool_is_fixed_once_initialized() {
 }
 
 #[test]
-fn storage_is_fixed_once_initialized() {
+fn only_the_kind_of_storage_is_fixed_once_initialized() {
     let size = "/spec/nodeDefaults/storage/data/size";
-    let storage = json!({"data": {"size": "3Gi"}, "ephemeral": false});
-    update(base(), size, json!("3Gi")).unwrap();
-    update(base(), "/spec/pools/0/storage", storage.clone()).unwrap();
     let stored = serde_json::to_value(with(initialized("True"), size, json!("2Gi"))).unwrap();
-    update(stored.clone(), "/spec/nodeDefaults/hostAntiAffinity", json!("Required")).unwrap();
-    refused(update(stored.clone(), size, json!("3Gi")), "storage of an initialized cluster");
-    let pointer = "/spec/pools/0/storage";
-    refused(update(stored.clone(), pointer, storage.clone()), "storage of an initialized cluster");
-    let stored = serde_json::to_value(with(stored, pointer, storage.clone())).unwrap();
-    update(stored, pointer, storage).unwrap();
+    update(stored.clone(), size, json!("3Gi")).unwrap();
+    let storage = |ephemeral: bool| json!({"data": {"size": "3Gi"}, "ephemeral": ephemeral});
+    update(stored.clone(), "/spec/pools/0/storage", storage(false)).unwrap();
+    for pointer in ["/spec/pools/0/storage", "/spec/nodeDefaults/storage"] {
+        refused(update(stored.clone(), pointer, storage(true)), "storage.ephemeral of an init");
+    }
 }
 
 #[test]
-fn version_and_digest_are_fixed_once_initialized() {
-    update(initialized("False"), "/spec/version", json!("v0.2.0")).unwrap();
-    update(base(), "/spec/version", json!("v0.2.0")).unwrap();
-    refused(update(initialized("True"), "/spec/version", json!("v0.2.0")), "spec.version");
+fn the_release_of_an_initialized_cluster_can_be_changed() {
+    update(initialized("True"), "/spec/version", json!("v0.2.0")).unwrap();
     update(initialized("True"), "/spec/image/repository", json!("other")).unwrap();
-    update(initialized("True"), "/spec/image/pullSecrets", json!(["pull"])).unwrap();
     let digest = json!(format!("sha256:{}", "0".repeat(64)));
-    update(initialized("False"), "/spec/image/digest", digest.clone()).unwrap();
-    refused(update(initialized("True"), "/spec/image/digest", digest), "spec.image.digest");
-    update(initialized("True"), "/spec/deletionProtection", json!(false)).unwrap();
+    update(initialized("True"), "/spec/image/digest", digest).unwrap();
 }
 
 #[test]

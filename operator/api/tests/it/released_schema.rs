@@ -7,13 +7,14 @@ const RELEASED: &str = include_str!("../../../../compat/operator/crd-0.1-4.yaml"
 /// Parts of the messages of rules that are new, but that no object of the release can violate.
 const HARMLESS_RULES: &[&str] = &[
     // Weaker forms of released rules.
-    "spec.image.digest of an initialized",
+    "storage.ephemeral of an initialized",
     "a pool can be removed once",
     "region and zone of a pool",
     "needs loadBalancerSourceRanges",
     "profile Production needs",
     // Rules about new fields and modes.
     "tls.",
+    "power cannot be Stopped",
     "loadBalancerClass belong to",
     "owner and dialect of a database",
 ];

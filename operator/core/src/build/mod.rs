@@ -14,6 +14,7 @@ mod balancer;
 mod network;
 mod object;
 mod policy;
+mod preflight;
 mod slot;
 
 use crdb_api::keys;
@@ -57,7 +58,17 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
     let mut keep: Vec<(Kind, String)> = apply.iter().map(Object::id).collect();
     keep.extend(plan.balancer.retained.iter().cloned());
     let grace_seconds = grace_period_seconds(desired, plan);
-    let options = slot::PodOptions { grace_seconds, security: plan.security };
+    let options = slot::PodOptions {
+        grace_seconds,
+        security: plan.security,
+        is_upgrading: plan.upgrade.phase.is_some(),
+        is_stopped: plan.power.has_no_pods,
+    };
+    if let Some(planned) = &plan.upgrade.preflight {
+        keep.push((Kind::Pod, planned.name.clone()));
+        let pod = || Object::Pod(Box::new(preflight::pod(desired, planned, operator)));
+        apply.extend((!planned.exists).then(pod));
+    }
     let mut claims = Vec::new();
     for planned in &plan.slots {
         keep.push((Kind::StatefulSet, planned.slot.stateful_set()));
@@ -66,7 +77,7 @@ pub fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Obj
             continue;
         }
         // The update strategy is OnDelete, so a changed template restarts nothing.
-        let set = slot::stateful_set(desired, pool, &planned.slot, options, operator);
+        let set = slot::stateful_set(desired, pool, planned, options, operator);
         apply.push(Object::StatefulSet(Box::new(set)));
         if !desired.spec.storage_of(pool).ephemeral {
             claims.push(planned.slot.clone());

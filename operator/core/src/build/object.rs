@@ -3,7 +3,7 @@
 use crdb_api::keys;
 use crdb_api::names::SlotName;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
-use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
+use k8s_openapi::api::core::v1::{ConfigMap, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -49,6 +49,7 @@ pub enum Object {
     StatefulSet(Box<StatefulSet>),
     ConfigMap(Box<ConfigMap>),
     Deployment(Box<Deployment>),
+    Pod(Box<Pod>),
 }
 
 impl Object {
@@ -62,6 +63,7 @@ impl Object {
             Object::StatefulSet(object) => (Kind::StatefulSet, &object.metadata),
             Object::ConfigMap(object) => (Kind::ConfigMap, &object.metadata),
             Object::Deployment(object) => (Kind::Deployment, &object.metadata),
+            Object::Pod(object) => (Kind::Pod, &object.metadata),
         };
         (kind, metadata.name.clone().unwrap_or_default())
     }

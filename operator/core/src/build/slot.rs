@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crdb_api::keys;
 use crdb_api::names::{self, HTTP_PORT, RPC_PORT, SQL_PORT, SlotName};
-use crdb_api::v1alpha1::Pool;
+use crdb_api::v1alpha1::{Image, Pool, Release};
 use k8s_openapi::DeepMerge as _;
 use k8s_openapi::api::apps::v1::{
     StatefulSet, StatefulSetPersistentVolumeClaimRetentionPolicy, StatefulSetSpec,
@@ -16,6 +16,7 @@ use k8s_openapi::api::core::v1::{
     PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
     SecurityContext, Volume, VolumeMount, VolumeResourceRequirements,
 };
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
@@ -24,7 +25,8 @@ use sha2::{Digest as _, Sha256};
 use super::affinity::add_placement;
 use super::object::OperatorIdentity;
 use crate::node_pod::{CERTS_VOLUME, CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
-use crate::observed::NodeSecurity;
+use crate::observed::{ClaimTemplate, NodeSecurity};
+use crate::plan::PlannedSlot;
 use crate::quantity;
 use crate::validate::Desired;
 
@@ -44,16 +46,25 @@ const CACHE_DEFAULT: &str = "128MiB";
 pub(super) struct PodOptions {
     pub(super) grace_seconds: i64,
     pub(super) security: NodeSecurity,
+    /// Whether nodes must leave the finalization to the operator.
+    pub(super) is_upgrading: bool,
+    pub(super) is_stopped: bool,
 }
 
 /// Returns the hash of all spec fields that affect a pod of the pool. It excludes the slot's name,
-/// so all slots of a pool have the same revision.
-pub(crate) fn revision(desired: &Desired, pool: &Pool, security: NodeSecurity) -> String {
+/// so all slots of a pool with one release have the same revision.
+pub(crate) fn revision(
+    desired: &Desired,
+    pool: &Pool,
+    security: NodeSecurity,
+    release: &Release,
+) -> String {
     let spec = &desired.spec;
+    let Release { version, repository, digest } = release.clone();
     let defaults = &spec.node_defaults;
     let mut inputs = serde_json::json!({
-        "image": spec.image,
-        "version": spec.version,
+        "image": Image { repository, digest, ..spec.image.clone() },
+        "version": version,
         "profile": spec.profile,
         "region": pool.region,
         "zone": pool.zone,
@@ -94,10 +105,11 @@ fn canonical(value: &Value) -> String {
 pub(super) fn stateful_set(
     desired: &Desired,
     pool: &Pool,
-    slot: &SlotName,
+    planned: &PlannedSlot,
     options: PodOptions,
     operator: &OperatorIdentity,
 ) -> StatefulSet {
+    let slot = &planned.slot;
     let labels = keys::slot_labels(&desired.name, &pool.name, slot.number);
     let mut selector = keys::node_selector(&desired.name);
     for key in [keys::LABEL_POOL, keys::LABEL_SLOT] {
@@ -113,7 +125,7 @@ pub(super) fn stateful_set(
             ..ObjectMeta::default()
         },
         spec: StatefulSetSpec {
-            replicas: Some(1),
+            replicas: Some(i32::from(!options.is_stopped)),
             service_name: Some(names::peers_service(&desired.name)),
             // With Parallel, a pod is replaced even if it is not Ready.
             pod_management_policy: Some("Parallel".to_owned()),
@@ -128,8 +140,8 @@ pub(super) fn stateful_set(
                 },
             ),
             selector: LabelSelector { match_labels: Some(selector), ..LabelSelector::default() },
-            template: pod_template(desired, pool, slot, &labels, options, operator),
-            volume_claim_templates: volume_claims(desired, pool, &labels),
+            template: pod_template(desired, pool, planned, &labels, options, operator),
+            volume_claim_templates: volume_claims(desired, pool, planned.claim.as_ref(), &labels),
             ..StatefulSetSpec::default()
         },
         status: None,
@@ -139,13 +151,17 @@ pub(super) fn stateful_set(
 fn volume_claims(
     desired: &Desired,
     pool: &Pool,
+    kept: Option<&ClaimTemplate>,
     labels: &BTreeMap<String, String>,
 ) -> Option<Vec<PersistentVolumeClaim>> {
     let storage = desired.spec.storage_of(pool);
     if storage.ephemeral {
         return None;
     }
-    let size = BTreeMap::from([("storage".to_owned(), storage.data.size.clone())]);
+    let data = &storage.data;
+    let size = kept.and_then(|it| it.bytes).filter(|it| Some(*it) != quantity::bytes(&data.size.0));
+    let size = size.map_or_else(|| data.size.clone(), |bytes| Quantity(quantity::format(bytes)));
+    let size = BTreeMap::from([("storage".to_owned(), size)]);
     Some(vec![PersistentVolumeClaim {
         metadata: ObjectMeta {
             name: Some("data".to_owned()),
@@ -154,7 +170,7 @@ fn volume_claims(
         },
         spec: Some(PersistentVolumeClaimSpec {
             access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: storage.data.storage_class_name.clone(),
+            storage_class_name: kept.map_or(&data.storage_class_name, |it| &it.class).clone(),
             resources: Some(VolumeResourceRequirements { requests: Some(size), limits: None }),
             ..PersistentVolumeClaimSpec::default()
         }),
@@ -165,7 +181,7 @@ fn volume_claims(
 fn pod_template(
     desired: &Desired,
     pool: &Pool,
-    slot: &SlotName,
+    planned: &PlannedSlot,
     labels: &BTreeMap<String, String>,
     options: PodOptions,
     operator: &OperatorIdentity,
@@ -174,9 +190,11 @@ fn pod_template(
     let mut labels = labels.clone();
     labels.extend(pool.zone.clone().map(|zone| (keys::LABEL_ZONE.to_owned(), zone)));
     let ephemeral = spec.storage_of(pool).ephemeral;
-    let PodOptions { grace_seconds, security } = options;
-    let revision = revision(desired, pool, security);
-    let mut annotations = BTreeMap::from([(keys::ANNOTATION_REVISION.to_owned(), revision)]);
+    let PodOptions { grace_seconds, security, .. } = options;
+    let mut annotations = BTreeMap::from([
+        (keys::ANNOTATION_REVISION.to_owned(), planned.revision.clone()),
+        (keys::ANNOTATION_RELEASE.to_owned(), planned.release.to_string()),
+    ]);
     let request = &spec.upgrade.restart_request;
     if !request.is_empty() {
         annotations.insert(keys::ANNOTATION_RESTART.to_owned(), request.clone());
@@ -191,7 +209,7 @@ fn pod_template(
         }),
         spec: Some(PodSpec {
             automount_service_account_token: Some(false),
-            containers: vec![container(desired, pool, slot, security, operator)],
+            containers: vec![container(desired, pool, planned, options, operator)],
             enable_service_links: Some(false),
             image_pull_secrets: (secrets.len() > 0).then(|| secrets.collect()),
             node_selector: (!pool.node_selector.is_empty()).then(|| pool.node_selector.clone()),
@@ -281,11 +299,15 @@ fn seccomp() -> SeccompProfile {
 fn container(
     desired: &Desired,
     pool: &Pool,
-    slot: &SlotName,
-    security: NodeSecurity,
+    planned: &PlannedSlot,
+    options: PodOptions,
     operator: &OperatorIdentity,
 ) -> Container {
-    let spec = &desired.spec;
+    let (spec, slot, security) = (&desired.spec, &planned.slot, options.security);
+    // A panic should leave a backtrace in the pod's log.
+    let mut env = vec![variable("RUST_BACKTRACE", "1")];
+    // Not a flag, which the binary of a rollback may not know.
+    env.extend(options.is_upgrading.then(|| variable("CRDB_NO_AUTO_FINALIZE", "true")));
     let resources = pool.resources.as_ref().or(spec.node_defaults.resources.as_ref());
     let port = |name: &str, port: u16| ContainerPort {
         name: Some(name.to_owned()),
@@ -304,16 +326,11 @@ fn container(
     }
     Container {
         name: CONTAINER.to_owned(),
-        image: Some(operator.in_registry(&spec.image_reference())),
+        image: Some(operator.in_registry(&planned.release.image_reference())),
         image_pull_policy: Some(spec.image.pull_policy.as_str().to_owned()),
         // The image's entry point is the node binary.
         args: Some(arguments(desired, pool, slot, security, resources)),
-        // A panic should leave a backtrace in the pod's log.
-        env: Some(vec![EnvVar {
-            name: "RUST_BACKTRACE".to_owned(),
-            value: Some("1".to_owned()),
-            value_from: None,
-        }]),
+        env: Some(env),
         ports: Some(vec![port("rpc", RPC_PORT), port("sql", SQL_PORT), port("http", HTTP_PORT)]),
         resources: resources.cloned(),
         security_context: Some(SecurityContext {
@@ -332,6 +349,10 @@ fn container(
         volume_mounts: Some(mounts),
         ..Container::default()
     }
+}
+
+pub(super) fn variable(name: &str, value: &str) -> EnvVar {
+    EnvVar { name: name.to_owned(), value: Some(value.to_owned()), value_from: None }
 }
 
 pub(super) fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {

@@ -30,6 +30,8 @@ pub enum PodFailureKind {
     CrashLoop,
     /// The process is repeatedly killed for using too much memory.
     OutOfMemory,
+    /// The process exits because its disk is full.
+    DiskFull,
 }
 
 impl PodFailureKind {
@@ -44,6 +46,7 @@ impl PodFailureKind {
             PodFailureKind::ContainerConfig => Reason::ContainerConfigError,
             PodFailureKind::CrashLoop => Reason::CrashLooping,
             PodFailureKind::OutOfMemory => Reason::OutOfMemory,
+            PodFailureKind::DiskFull => Reason::DiskFull,
         }
     }
 }

@@ -6,7 +6,9 @@
 mod balancer;
 mod failure;
 mod foreign;
+mod slot;
 mod tls;
+mod upgrade;
 mod zone_configs;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,16 +16,19 @@ use std::fmt;
 use std::time::Duration;
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus};
+use crdb_api::v1alpha1::{Liveness, Membership, PowerState, PowerStatus, RemovalStatus};
+use crdb_settings::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::failure::{PodFailure, PodFailureKind};
 pub use self::foreign::ForeignSlot;
+pub use self::slot::{ClaimTemplate, NEVER_JOINED, PodView, SlotView, VolumeMark, VolumeView};
 pub use self::tls::{
     Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, NodeSecurity,
     PrivateKey, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust, Validity, fingerprints,
 };
+pub use self::upgrade::{ImageCheck, StatementCounts};
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
 
 /// Whether at least `duration` has passed between two Kubernetes timestamps.
@@ -50,6 +55,7 @@ pub enum Kind {
     PersistentVolumeClaim,
     ConfigMap,
     Deployment,
+    Pod,
 }
 
 impl fmt::Display for Kind {
@@ -61,6 +67,8 @@ impl fmt::Display for Kind {
 /// Everything that one reconcile observed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Observed {
+    /// The time of the observation in Unix seconds.
+    pub now: i64,
     /// The UIDs of the objects that this cluster controls or adopts, by kind and name.
     pub owned: BTreeMap<(Kind, String), String>,
     /// The resourceVersions of the objects in `owned`.
@@ -78,6 +86,8 @@ pub struct Observed {
     pub terminating_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
     pub responses: BTreeMap<SlotName, NodeResponse>,
+    /// The states of the preflight pods of upgrades, by name.
+    pub image_checks: BTreeMap<String, ImageCheck>,
     /// The labels of the machines that run pods of pinned pools, or why they could not be read.
     pub machines: BTreeMap<String, MachineLabels>,
     /// The time for which some ranges have been reported as unavailable.
@@ -153,6 +163,27 @@ impl Observed {
                 node.membership = Membership::Decommissioned;
             }
         }
+    }
+
+    /// Limits the downtime of nodes to the time since the cluster was started again.
+    pub fn discount_time_off(&mut self, power: Option<&PowerStatus>) {
+        let Some(power) = power else { return };
+        let seconds = match power.state {
+            PowerState::Running => u64::try_from(self.now - power.since.0.as_second()).unwrap_or(0),
+            PowerState::Draining => return,
+            PowerState::Stopping | PowerState::Stopped => 0,
+        };
+        for response in self.responses.values_mut() {
+            let NodeResponse::Member { view, .. } = response else { continue };
+            for node in &mut view.nodes {
+                node.downtime = node.downtime.min(Duration::from_secs(seconds));
+            }
+        }
+    }
+
+    /// Returns the pod of a slot.
+    pub(crate) fn pod(&self, slot: &SlotName) -> Option<&PodView> {
+        self.slots.get(slot)?.pod.as_ref()
     }
 
     /// Ignores stalls that began after `second` (Unix time). The database reports a stall after one
@@ -300,6 +331,10 @@ pub struct DecommissionProgress {
     pub leases: u64,
     /// The number of replicas when the decommission started.
     pub start_replicas: u64,
+    /// The size of the replicas that are left.
+    pub bytes: u64,
+    /// The size of the replicas when the decommission started, or 0 if unknown.
+    pub start_bytes: u64,
     /// The rate at which data leaves the node.
     pub bytes_per_second: u64,
     /// The estimated time until the node is empty.
@@ -308,137 +343,6 @@ pub struct DecommissionProgress {
     pub stalled_since: Option<i64>,
     /// The reasons why replicas cannot move.
     pub blockers: Vec<String>,
-}
-
-/// The volume claim template of a StatefulSet.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClaimTemplate {
-    /// The storage class, or `None` for the default one.
-    pub class: Option<String>,
-    /// The requested size, if it can be parsed.
-    pub bytes: Option<u64>,
-}
-
-/// A slot's StatefulSet and pod.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct SlotView {
-    /// The StatefulSet's UID, used as the precondition for deleting it.
-    pub uid: String,
-    /// Revision of the StatefulSet's template.
-    pub revision: String,
-    /// The restart request in the pod template, or empty.
-    pub restart: String,
-    /// The security flags in the pod template.
-    pub security: NodeSecurity,
-    /// The node's locality in the pod template, or empty.
-    pub locality: String,
-    /// The volume claim template, or `None` for ephemeral storage.
-    pub claim: Option<ClaimTemplate>,
-    /// The StatefulSet's creation time in Unix seconds.
-    pub created: i64,
-    /// The slot's pod.
-    pub pod: Option<PodView>,
-    /// The API server's reason for refusing the pod, such as a quota or a policy.
-    pub creation_error: Option<String>,
-}
-
-/// A slot's pod.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct PodView {
-    /// The pod's UID, used as the precondition for deleting it.
-    pub uid: String,
-    /// The revision of the template from which the pod was created.
-    pub revision: String,
-    /// The restart request with which the pod was created, or empty.
-    pub restart: String,
-    /// The security flags with which the pod was created.
-    pub security: NodeSecurity,
-    /// The annotation that made the kubelet refresh the certificates, or empty.
-    pub certificates_mark: String,
-    /// The Kubernetes node on which the pod is scheduled.
-    pub machine: Option<String>,
-    /// The pod's IP address.
-    pub ip: Option<String>,
-    /// Whether the node's container runs.
-    pub running: bool,
-    /// Whether the node's container ever ran, so that ephemeral storage may hold data.
-    pub ran: bool,
-    /// Whether the node's container has not started within `Limits::pod_start_grace`.
-    pub overdue: bool,
-    /// Whether the StatefulSet's template has changed since the pod was created. Unlike the
-    /// revision, this covers the operator's own settings, such as the registry.
-    pub has_old_template: bool,
-    /// Whether the pod is Ready.
-    pub ready: bool,
-    /// Whether the pod has been Ready for at least `Limits::min_ready`.
-    pub stable: bool,
-    /// Whether the pod is being deleted.
-    pub terminating: bool,
-    /// Whether the kubelet is unresponsive: it has not corrected the pod's Ready condition, or has
-    /// not terminated the pod in time.
-    pub kubelet_unresponsive: bool,
-    /// The failure that keeps the pod from running, if any.
-    pub failure: Option<PodFailure>,
-}
-
-/// A slot's volume claim.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VolumeView {
-    /// The claim's UID, used as the precondition for writing to it.
-    pub uid: String,
-    /// Whether a volume is bound to the claim.
-    pub bound: bool,
-    /// Whether the claim has never had a volume.
-    pub never_bound: bool,
-    /// The claim's creation time in Unix seconds.
-    pub created: i64,
-    /// Whether the claim's bound volume is gone.
-    pub lost: bool,
-    /// The provisioner's last error, if the claim is not bound.
-    pub provisioning_error: Option<String>,
-    /// The requested storage class.
-    pub class: Option<String>,
-    /// Whether the claim is being deleted.
-    pub terminating: bool,
-    /// The operator's annotations on the claim.
-    pub mark: VolumeMark,
-}
-
-impl VolumeView {
-    /// Whether the volume may hold the store of a member.
-    pub fn may_hold_member(&self) -> bool {
-        !self.mark.is_abandoned()
-    }
-}
-
-/// The annotations and labels with which the operator identifies the store on a volume claim.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct VolumeMark {
-    /// The id of the cluster to which the store belongs.
-    pub cluster_id: Option<String>,
-    /// The id of the store's node.
-    pub node_id: Option<u32>,
-    /// The store's UUID.
-    pub store_uuid: Option<String>,
-    /// The node's last known membership, or [`NEVER_JOINED`].
-    pub membership: Option<String>,
-    /// Whether the claim has the cluster and slot labels.
-    pub labelled: bool,
-    /// Whether deletion of the claim is allowed.
-    pub released: bool,
-    /// Whether the policy said to delete the claim at the time its node was decommissioned.
-    pub disposal: bool,
-}
-
-/// The membership in the volume mark of a node that never joined the cluster.
-pub const NEVER_JOINED: &str = "NeverJoined";
-
-impl VolumeMark {
-    /// Whether the volume's node was decommissioned or never joined.
-    pub fn is_abandoned(&self) -> bool {
-        let left = Membership::Decommissioned.as_str();
-        self.membership.as_deref().is_some_and(|found| found == left || found == NEVER_JOINED)
-    }
 }
 
 /// A node's response to the status request.
@@ -470,6 +374,10 @@ pub struct ClusterView {
     pub cluster_id: String,
     /// The cluster version that gates new formats.
     pub active_version: String,
+    /// The newest cluster version that the responder's binary supports.
+    pub newest_version: Option<Version>,
+    /// The statements that the responder has run, if it reports them.
+    pub statements: Option<StatementCounts>,
     /// All known nodes, including decommissioned ones.
     pub nodes: Vec<MemberView>,
     /// Nodes whose liveness records the responder has not read since it started, and which it

@@ -29,6 +29,8 @@ pub enum DecommissionCause {
     Listed(NodeDecommission),
     /// The node's pool has more nodes than the spec declares.
     Surplus,
+    /// The node's volume has another class than the spec declares, or a larger size.
+    Storage,
     /// The node is lost, and the loss policy removes it.
     Lost,
     /// A user started the decommission directly in the database.
@@ -49,10 +51,7 @@ impl PlannedDecommission {
 
     /// Whether the spec or the loss policy asks for the decommission.
     pub fn is_wanted(&self) -> bool {
-        matches!(
-            self.cause,
-            DecommissionCause::Listed(_) | DecommissionCause::Surplus | DecommissionCause::Lost
-        )
+        !matches!(self.cause, DecommissionCause::Database | DecommissionCause::Revoked)
     }
 
     /// Whether the spec asks for the node's removal without a replacement.

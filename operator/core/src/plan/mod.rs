@@ -9,8 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::Database;
-use crdb_api::v1alpha1::ZoneSettings;
+use crdb_api::v1alpha1::{
+    Database, PowerStatus, Release, UpgradePhase, UpgradeStatus, ZoneSettings,
+};
 use crdb_api::zones::ZoneTarget;
 
 pub(crate) use self::balancer::deployment_prefix;
@@ -18,7 +19,7 @@ pub use self::balancer::{BalancerPlan, Zone};
 pub use self::decommission::{DecommissionCause, PlannedDecommission};
 pub use self::loss::Loss;
 pub(crate) use self::loss::{SCHEDULER, strip_scheduler_messages};
-use crate::observed::{NodeSecurity, Observed, RestrictedEgress, VolumeMark};
+use crate::observed::{ClaimTemplate, NodeSecurity, Observed, RestrictedEgress, VolumeMark};
 use crate::reason::Reason;
 
 /// The decisions of one reconcile.
@@ -68,6 +69,14 @@ pub struct Plan {
     pub security: NodeSecurity,
     /// The reason why the change from mode Disabled cannot begin.
     pub migration_blocker: Option<String>,
+    /// The planned upgrade.
+    pub upgrade: UpgradePlan,
+    /// The planned stop or start of the whole cluster.
+    pub power: PowerPlan,
+    /// The volumes that do not have their target size yet.
+    pub resizes: Vec<Resize>,
+    /// The declared cluster settings to write, and those to reset, which have no value.
+    pub settings: Vec<(String, Option<String>)>,
     /// The progress message of a rolling restart.
     pub restarting: Option<String>,
     /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.
@@ -113,8 +122,80 @@ impl Plan {
 pub struct PlannedSlot {
     /// The slot's name.
     pub slot: SlotName,
-    /// The pod template revision that the spec calls for.
+    /// The revision of the slot's pod template.
     pub revision: String,
+    /// The version and image of the slot's pod template. An upgrade changes them slot by slot.
+    pub release: Release,
+    /// The claim template to keep, because that of a StatefulSet is immutable.
+    pub claim: Option<ClaimTemplate>,
+}
+
+/// The part of a plan that describes an upgrade.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct UpgradePlan {
+    /// The new value of `status.release`.
+    pub release: Release,
+    /// The new value of `status.upgrade`.
+    pub status: Option<UpgradeStatus>,
+    /// The stored phase, on which this reconcile acts.
+    pub phase: Option<UpgradePhase>,
+    /// The pod that checks the target image.
+    pub preflight: Option<PreflightPod>,
+    /// Whether to ask the database to finalize.
+    pub finalizes: bool,
+}
+
+impl UpgradePlan {
+    /// Whether pods return to the old release.
+    pub fn is_rolling_back(&self) -> bool {
+        self.phase == Some(UpgradePhase::RollingBack)
+    }
+
+    /// Whether a pod runs `release`, given its annotation. A pod without one predates all upgrades.
+    pub fn runs(&self, annotation: &str, release: &Release) -> bool {
+        if annotation.is_empty() {
+            *release == self.release
+        } else {
+            annotation == release.to_string()
+        }
+    }
+}
+
+/// The pod that checks the image of an upgrade.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PreflightPod {
+    /// The pod's name, which differs for each attempt.
+    pub name: String,
+    /// The release to check.
+    pub release: Release,
+    /// Whether the pod exists. It is applied only once, because most of a pod is immutable.
+    pub exists: bool,
+}
+
+/// The part of a plan that follows `spec.power`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct PowerPlan {
+    /// The new value of `status.power`.
+    pub status: Option<PowerStatus>,
+    /// Whether the cluster is stopping or stopped, which suspends all other operations.
+    pub is_off: bool,
+    /// Whether the StatefulSets have no replica.
+    pub has_no_pods: bool,
+    /// The nodes to drain before the stop.
+    pub drains: Vec<u32>,
+    /// The nodes to undrain, because the stop was cancelled.
+    pub undrains: Vec<u32>,
+}
+
+/// A volume that is smaller than its target.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Resize {
+    /// The volume's slot.
+    pub slot: SlotName,
+    /// The target size.
+    pub bytes: u64,
+    /// Whether the claim requests that size already.
+    pub is_requested: bool,
 }
 
 /// A disruption budget that allows no eviction of a ready pod.

@@ -61,7 +61,7 @@ pub(super) fn plan_claims(
 }
 
 /// Whether the bootstrap has not begun, so that no node holds data.
-fn is_correctable(status: &CrdbClusterStatus, observed: &Observed) -> bool {
+pub(super) fn is_correctable(status: &CrdbClusterStatus, observed: &Observed) -> bool {
     let bootstraps = |type_: OperationType| type_ == OperationType::Bootstrap;
     !is_initialized(status, observed)
         && !status.operation.as_ref().is_some_and(|it| bootstraps(it.type_))

@@ -237,6 +237,7 @@ impl DecommissionPlanner<'_> {
         let entry = match &decommission.cause {
             DecommissionCause::Listed(entry) => Some(entry),
             DecommissionCause::Surplus
+            | DecommissionCause::Storage
             | DecommissionCause::Lost
             | DecommissionCause::Database
             | DecommissionCause::Revoked => None,
@@ -250,7 +251,8 @@ impl DecommissionPlanner<'_> {
                         entry of spec.decommission";
             return (State::Blocked, text.to_owned(), None);
         }
-        let replaced = decommission.cause == DecommissionCause::Lost && decommission.holds_slot;
+        let replaced = decommission.holds_slot
+            && matches!(decommission.cause, DecommissionCause::Lost | DecommissionCause::Storage);
         if (replaced || entry.is_some_and(|entry| entry.replace))
             && let Some(text) = self.replacement_blocker(decommission)
         {

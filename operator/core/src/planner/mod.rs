@@ -10,14 +10,19 @@
 //! security      the TLS flags of the pod templates
 //! loss          which nodes are lost, and which of those to decommission
 //! roster        which slots exist, and which nodes are to be decommissioned
+//! release       the version and image of each slot
 //! bootstrap     once all initial slots wait for Init, initialize the first slot of the first pool
+//! power         stop or start all nodes; a stopped cluster takes no step
+//! volumes       expand volumes
 //! claims        recreate a never-bound volume claim after the storage spec changed
 //! repair        replace a pod that is down and has an outdated template
 //! decommission  advance or cancel a decommission
 //! maintenance   drain or undrain a node
+//! upgrade       advance the phase of an upgrade, and give the next slot the new release
 //! restart       restart the next pod of a rolling restart
 //! eviction      close the disruption budget while the cluster cannot spare a node
 //! balancer      choose the target of the SQL Service, and configure the proxies
+//! settings      write the declared cluster settings
 //! databases     create databases
 //! zone_configs  write and discard zone configurations
 //! ```
@@ -29,37 +34,44 @@
 //! 3. Slot numbers increase and are never reused. A number is consumed only when the slot's
 //!    StatefulSet is written, so after a rejected write the same number is planned again.
 //! 4. A running pod is stopped only if the database says that its node is decommissioned, if it
-//!    never joined and is unwanted, if it belongs to another cluster, or if a restart was
-//!    requested or is needed for TLS.
+//!    never joined and is unwanted, if it belongs to another cluster, or if the spec
+//!    asks for a restart, an upgrade or a stop.
 
 mod balancer;
+mod canary;
 mod claims;
 mod decommission;
 mod eviction;
 mod identity;
 mod loss;
 mod maintenance;
+mod power;
 mod queries;
+mod release;
+mod repair;
 mod restart;
 mod roster;
 mod security;
 mod settings;
+mod upgrade;
+mod volumes;
 mod zone_configs;
 
 use std::time::Duration;
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbClusterStatus, Membership, Operation, OperationType, Reconcile, VolumePolicy,
+    CrdbClusterStatus, Membership, OperationType, PowerState, Reconcile, UpgradePhase, VolumePolicy,
 };
 
 pub(crate) use self::identity::is_initialized;
 pub use self::queries::DecommissionQueries;
+pub(crate) use self::volumes::needs_replacement;
 pub use self::zone_configs::can_read_zone_configs;
 use crate::observed::{ClusterView, NEVER_JOINED, NodeResponse, Observed, VolumeMark};
 use crate::plan::{Halt, HaltReason, Plan, PlannedDecommission, Step};
 use crate::validate::Desired;
-use crate::{Limits, databases};
+use crate::{Limits, databases, declared_settings};
 
 /// Plans one reconcile. `fresh_id` is a random UUID, used if the cluster has no id yet.
 pub fn plan(
@@ -79,19 +91,28 @@ pub fn plan(
             ..plan
         };
     }
+    power::plan_power(desired, status, observed, &mut plan);
     plan.marks = pending_marks(desired, &plan, observed);
     identity::plan_foreign_slots(observed, &mut plan);
     plan.unready_pods = loss::unready_pods(observed);
+    volumes::plan_volumes(desired, observed, &mut plan);
     claims::plan_claims(desired, status, observed, &mut plan);
     if plan.step == Step::None {
-        plan_repair(desired, status, observed, &mut plan);
+        repair::plan_repair(desired, status, observed, &mut plan);
     }
     decommission::plan_decommissions(desired, status, observed, &mut plan);
     maintenance::plan_maintenance(desired, status, observed, &mut plan);
-    restart::plan_restart(desired, observed, &mut plan);
+    if plan.power.is_off {
+        plan.step = Step::None;
+        plan.unready_pods.clear();
+    } else {
+        upgrade::plan_upgrade(desired, status, observed, limits, &mut plan);
+        restart::plan_restart(desired, observed, &mut plan);
+    }
     plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
     plan.restricted_egress = observed.restricted_egress;
+    plan.settings = declared_settings::due(&desired.spec, status, &observed.balancer.settings);
     // The calls would hang whenever those about zone configurations would.
     if can_read_zone_configs(observed, limits) {
         plan.databases = databases::due(&desired.spec, status, observed.databases_applied_recently);
@@ -121,10 +142,10 @@ fn plan_membership(
     security::plan_security(desired, status, observed, plan)
         .map_err(halt(HaltReason::SpecInvalid))?;
     plan.losses = loss::losses(desired, status, observed);
-    let (cluster_id, security) = (plan.cluster_id.as_deref(), plan.security);
-    let roster = roster::roster(desired, status, observed, cluster_id, &plan.losses, security)
+    let cluster_id = plan.cluster_id.as_deref();
+    let roster = roster::roster(desired, status, observed, cluster_id, &plan.losses)
         .map_err(halt(HaltReason::SpecInvalid))?;
-    plan.slots = roster.slots;
+    release::plan_slots(desired, status, observed, roster.slots, plan);
     plan.decommissioned = roster.decommissioned;
     plan.decommissions = roster.decommissions;
     plan.ignored = roster.ignored;
@@ -142,13 +163,27 @@ fn plan_membership(
 /// object, so no watch reports it and it has to be polled.
 fn requeue_after(desired: &Desired, observed: &Observed, plan: &Plan, limits: &Limits) -> Duration {
     let soon = plan.step != Step::None || (!plan.initialized && all_running(plan, observed));
+    let upgrade = plan.upgrade.status.as_ref().map(|it| it.phase);
+    let power = plan.power.status.as_ref().map(|it| it.state);
+    if power == Some(PowerState::Stopped) && plan.resizes.is_empty() {
+        return limits.requeue_settled;
+    }
+    let is_resting = |phase| {
+        use UpgradePhase::{AwaitingFinalize, Refused, RolledBack};
+        matches!(phase, AwaitingFinalize | Refused | RolledBack)
+    };
     let active = plan.restarting.is_some()
+        || plan.power.is_off
+        || upgrade.is_some_and(|phase| !is_resting(phase))
         || plan.decommissions.iter().any(PlannedDecommission::is_in_progress);
     let waiting = !plan.initialized
         || !all_ready(plan, observed)
         || !observed.is_healthy()
         || plan.closed_budget.is_some();
-    let blocked = !plan.decommissions.is_empty() || !desired.spec.maintenance.is_empty();
+    let blocked = !plan.decommissions.is_empty()
+        || !desired.spec.maintenance.is_empty()
+        || !plan.resizes.is_empty()
+        || upgrade == Some(UpgradePhase::AwaitingFinalize);
     let delays = [
         (soon, limits.requeue_soon),
         (active, limits.requeue_active),
@@ -262,49 +297,6 @@ fn all_ready(plan: &Plan, observed: &Observed) -> bool {
     })
 }
 
-/// Replaces a pod that is down and has an outdated template, once its StatefulSet has the current
-/// template.
-fn plan_repair(
-    desired: &Desired,
-    status: &CrdbClusterStatus,
-    observed: &Observed,
-    plan: &mut Plan,
-) {
-    // The recorded bootstrap names the only store that may be initialized, so no other step may
-    // overwrite that record before it completes.
-    let bootstraps = |operation: &Operation| operation.type_ == OperationType::Bootstrap;
-    if !plan.initialized && status.operation.as_ref().is_some_and(bootstraps) {
-        return;
-    }
-    for planned in &plan.slots {
-        let Some(view) = observed.slots.get(&planned.slot) else { continue };
-        let Some(pod) = &view.pod else { continue };
-        let changed =
-            pod.revision != planned.revision || (pod.has_old_template && pod.failure.is_some());
-        let outdated = changed && view.revision == planned.revision;
-        let down = !pod.ready && !pod.terminating && (!plan.initialized || pod.failure.is_some());
-        if !outdated || !down {
-            continue;
-        }
-        // A sidecar may fail beside a node that runs and votes. Stopping that one needs a change of
-        // the spec, and a cluster that can spare it.
-        let votes =
-            matches!(observed.responses.get(&planned.slot), Some(NodeResponse::Member { .. }));
-        let can_spare =
-            || observed.is_healthy() && observed.unresponsive_slots(&desired.name).is_empty();
-        if votes && (pod.revision == planned.revision || !can_spare()) {
-            continue;
-        }
-        let pool = desired.pool(&planned.slot.pool);
-        let ephemeral = pool.is_some_and(|pool| desired.spec.storage_of(pool).ephemeral);
-        if ephemeral && plan.initialized && pod.ran {
-            continue;
-        }
-        plan.step = Step::ReplacePod { slot: planned.slot.clone(), pod_uid: pod.uid.clone() };
-        return;
-    }
-}
-
 /// Returns the marks that make every claim follow the cluster's deletion protection, including the
 /// claims of former nodes. An unreleased one would leave a deleted namespace in Terminating.
 pub fn release_marks(is_protected: bool, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
@@ -331,6 +323,7 @@ fn pending_marks(
         let mut mark = volume.mark.clone();
         mark.labelled = true;
         mark.released = !desired.is_protected;
+        mark.size = volumes::newly_reached_size(desired, observed, slot).or(mark.size);
         if let Some(NodeResponse::Member { node_id, store_uuid, view }) =
             observed.responses.get(slot)
         {

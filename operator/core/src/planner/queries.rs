@@ -8,7 +8,7 @@ use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
 use super::identity::{cluster_id, is_initialized};
 use super::loss::losses;
 use super::roster::{Roster, roster};
-use crate::observed::{NodeSecurity, Observed};
+use crate::observed::Observed;
 use crate::validate::Desired;
 
 /// The largest number of active nodes for which the status reports a preflight result for each.
@@ -39,8 +39,7 @@ impl DecommissionQueries {
         let id = cluster_id(status, observed).ok().filter(|_| is_initialized(status, observed))?;
         let losses = losses(desired, status, observed);
         let Roster { decommissions, .. } =
-            roster(desired, status, observed, id.as_deref(), &losses, NodeSecurity::default())
-                .ok()?;
+            roster(desired, status, observed, id.as_deref(), &losses).ok()?;
         let nodes = observed.view().map_or(&[][..], |view| &view.nodes);
         let with = |membership: Membership| {
             let nodes = nodes.iter().filter(move |node| node.membership == membership);

@@ -1,7 +1,8 @@
-//! Plans the rolling restart that `spec.upgrade.restartRequest` or a change of TLS asks for.
+//! Plans rolling restarts.
 //!
-//! Each pod is annotated with the request that was current when it was created. A pod whose
-//! annotation differs from the spec is due for a restart, and so is one with other security flags.
+//! A pod is due for a restart if it was created before `spec.upgrade.restartRequest` changed, or
+//! has other security flags or another release than its slot. With `podUpdatePolicy: Rolling`, any
+//! outdated revision is due while the maintenance window is open.
 //!
 //! Invariants:
 //! 1. A pod is evicted only while every other node responds, every range is fully replicated and
@@ -10,60 +11,99 @@
 //! 2. Repairs and decommissions take priority.
 //! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::PodUpdatePolicy;
+
 use crate::observed::{NodeSecurity, Observed};
 use crate::plan::{Plan, PlannedDecommission, Step};
 use crate::validate::Desired;
 
+/// The reason why a paused upgrade or restart waits.
+pub(super) const PAUSED: &str = "spec.upgrade.paused is set";
+
 /// Chooses the next pod to restart, if the cluster can tolerate its absence.
 pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Plan) {
-    let request = &desired.spec.upgrade.restart_request;
+    let policy = &desired.spec.upgrade;
+    let request = &policy.restart_request;
     if !plan.initialized {
         return;
     }
+    let rolls = policy.pod_update_policy == Some(PodUpdatePolicy::Rolling)
+        && policy.maintenance_window.as_ref().is_none_or(|window| window.is_open(observed.now));
     let is_current = |restart: &String, security: NodeSecurity| {
         (request.is_empty() || restart == request) && security == plan.security
     };
     let (mut due, mut all) = (Vec::new(), 0);
     for planned in &plan.slots {
         let Some(pool) = desired.pool(&planned.slot.pool) else { continue };
-        if desired.spec.storage_of(pool).ephemeral || plan.should_decommission(&planned.slot) {
+        let Some(view) = observed.slots.get(&planned.slot) else { continue };
+        let has_release = |annotation: &str| plan.upgrade.runs(annotation, &planned.release);
+        let moves = view.pod.as_ref().is_some_and(|pod| !has_release(&pod.release));
+        // A rollback cannot end while a decommission that is blocked keeps the new release.
+        let is_leaving =
+            plan.should_decommission(&planned.slot) && !(moves && plan.upgrade.is_rolling_back());
+        if desired.spec.storage_of(pool).ephemeral || is_leaving {
             continue;
         }
         all += 1;
-        let Some(view) = observed.slots.get(&planned.slot) else { continue };
-        if let Some(pod) = view.pod.as_ref().filter(|it| !is_current(&it.restart, it.security)) {
-            let written = is_current(&view.restart, view.security);
-            due.push((planned.slot.clone(), pod.uid.clone(), written));
+        let Some(pod) = &view.pod else { continue };
+        let is_updated = |revision: &String| !rolls || *revision == planned.revision;
+        if moves || !is_current(&pod.restart, pod.security) || !is_updated(&pod.revision) {
+            let written = is_current(&view.restart, view.security)
+                && has_release(&view.release)
+                && is_updated(&view.revision);
+            due.push((planned.slot.clone(), pod.uid.clone(), written, moves));
         }
     }
     // Unresponsive nodes go first: a restart may fix them, and they block all other restarts.
     let unresponsive = observed.unresponsive_slots(&desired.name);
-    due.sort_by_key(|(slot, ..)| !unresponsive.contains(slot));
-    let Some((slot, pod_uid, written)) = due.first().cloned() else { return };
+    due.sort_by_key(|(slot, .., moves)| {
+        let zone = desired.pool(&slot.pool).map(|pool| (&pool.region, &pool.zone));
+        (!unresponsive.contains(slot), !moves, zone)
+    });
+    let Some((slot, pod_uid, written, moves)) = due.first().cloned() else { return };
     let done = all - due.len();
-    let stable = plan.slots.iter().filter(|planned| !plan.should_decommission(&planned.slot)).all(
-        |planned| {
-            let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
-            pod.is_some_and(|pod| pod.stable && !pod.terminating)
-        },
-    );
-    let waits = if plan.step != Step::None
-        || plan.decommissions.iter().any(PlannedDecommission::is_in_progress)
-    {
-        "waiting for another operation"
-    } else if !observed.is_healthy() {
-        "waiting until every node is live and every range is fully replicated"
-    } else if let Some(other) = unresponsive.iter().find(|other| **other != slot) {
-        &format!("waiting until {other} responds")
-    } else if !stable {
-        "waiting until every pod has been ready for a while"
+    let waits = if policy.paused && !(moves && plan.upgrade.is_rolling_back()) {
+        PAUSED.to_owned()
+    } else if let Some(text) = restart_blocker(desired, observed, plan, &slot) {
+        text
     } else if !written {
         // A pod created from the old template would be due for a restart again.
-        "waiting until its StatefulSet is updated"
+        "waiting until its StatefulSet is updated".to_owned()
     } else {
         plan.step = Step::RestartPod { slot: slot.clone(), pod_uid };
-        "now"
+        "now".to_owned()
     };
+    if let Some(upgrade) =
+        plan.upgrade.status.as_mut().filter(|_| moves && plan.step == Step::None && written)
+    {
+        upgrade.message = format!("{slot} is next: {waits}");
+    }
     plan.restarting =
         Some(format!("{done} of {all} nodes were restarted; {slot} is next: {waits}"));
+}
+
+/// Returns the reason why the pod of `slot` must not be restarted now.
+pub(super) fn restart_blocker(
+    desired: &Desired,
+    observed: &Observed,
+    plan: &Plan,
+    slot: &SlotName,
+) -> Option<String> {
+    let mut staying = plan.slots.iter().filter(|planned| !plan.should_decommission(&planned.slot));
+    let unresponsive = observed.unresponsive_slots(&desired.name);
+    if plan.step != Step::None || plan.decommissions.iter().any(PlannedDecommission::is_in_progress)
+    {
+        Some("waiting for another operation".to_owned())
+    } else if !observed.is_healthy() || observed.view().is_some_and(|view| view.ranges.is_none()) {
+        Some("waiting until every node is live and every range is fully replicated".to_owned())
+    } else if let Some(other) = unresponsive.iter().find(|other| *other != slot) {
+        Some(format!("waiting until {other} responds"))
+    } else if !staying
+        .all(|it| observed.pod(&it.slot).is_some_and(|pod| pod.stable && !pod.terminating))
+    {
+        Some("waiting until every pod has been ready for a while".to_owned())
+    } else {
+        None
+    }
 }

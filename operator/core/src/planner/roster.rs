@@ -4,6 +4,7 @@
 //! existing  slots that have a StatefulSet, or a volume that may hold a member's store
 //! listed    existing slots whose node is in spec.decommission: decommissioned
 //! lost      existing slots whose node the loss policy removes: decommissioned and replaced
+//! outdated  one slot whose volume has the wrong class or size: decommissioned and replaced
 //! wanted    pools[].nodes, minus one for each listed node without `replace`
 //! surplus   the other slots beyond `wanted`: those already decommissioning, then by victimOrder.
 //!           For each down node that may return, one live node is kept.
@@ -27,17 +28,17 @@ use crdb_api::v1alpha1::{
 
 use super::claims::is_retired;
 use super::loss::may_return;
-use crate::build;
-use crate::observed::{MemberView, NodeSecurity, Observed};
-use crate::plan::{DecommissionCause, Loss, PlannedDecommission, PlannedSlot};
+use super::volumes::next_replacement;
+use crate::observed::{MemberView, Observed};
+use crate::plan::{DecommissionCause, Loss, PlannedDecommission};
 use crate::validate::Desired;
 
 /// A cluster's slots and decommissions. The fields become those of the same name in the plan.
 #[derive(Default)]
 pub(super) struct Roster {
-    /// The security flags, on which the revisions of the slots depend.
-    security: NodeSecurity,
-    pub(super) slots: Vec<PlannedSlot>,
+    /// The slot that is replaced because of its volume.
+    outdated: Option<SlotName>,
+    pub(super) slots: Vec<SlotName>,
     pub(super) decommissioned: Vec<SlotName>,
     pub(super) decommissions: Vec<PlannedDecommission>,
     pub(super) ignored: Vec<String>,
@@ -62,10 +63,10 @@ pub(super) fn roster(
     observed: &Observed,
     cluster_id: Option<&str>,
     losses: &[Loss],
-    security: NodeSecurity,
 ) -> Result<Roster, String> {
-    let mut roster = Roster { security, ..Roster::default() };
     let existing = existing_slots(observed);
+    let outdated = next_replacement(desired, status, observed, &existing);
+    let mut roster = Roster { outdated, ..Roster::default() };
     let undeclared = |slot: &&SlotName| desired.pool(&slot.pool).is_none();
     if let Some(stray) =
         existing.iter().filter(undeclared).find(|s| !observed.slots.contains_key(s))
@@ -236,11 +237,19 @@ fn plan_pool(
             ));
         }
     }
+    let outdated = roster.outdated.clone().filter(|slot| staying.contains(&slot));
+    if let Some(slot) = &outdated {
+        staying.retain(|other| *other != slot);
+        let (node, cause) =
+            (observed.member(slot).map(|it| it.node_id), DecommissionCause::Storage);
+        roster.decommissions.push(PlannedDecommission::new(slot.clone(), node, cause));
+    }
     staying.sort_by_key(|slot| scale_down_order(desired, observed, slot));
     let surplus = staying.len().saturating_sub(wanted);
     roster.decommissions.extend(scale_down_decommissions(desired, observed, &staying, surplus));
     let mut slots: Vec<SlotName> =
         leaving.into_iter().chain(retired).chain(staying.iter().copied()).cloned().collect();
+    slots.extend(outdated);
     if !roster.unresolved_entry {
         for _ in staying.len()..wanted {
             last += 1;
@@ -248,15 +257,7 @@ fn plan_pool(
         }
     }
     slots.sort();
-    let revision = pool.map(|pool| build::revision(desired, pool, roster.security));
-    for slot in slots {
-        let revision = match &revision {
-            Some(revision) => revision.clone(),
-            // A slot of an undeclared pool keeps its revision until it is removed.
-            None => observed.slots.get(&slot).map(|view| view.revision.clone()).unwrap_or_default(),
-        };
-        roster.slots.push(PlannedSlot { slot, revision });
-    }
+    roster.slots.extend(slots);
 }
 
 /// Returns the decommissions of the first `surplus` nodes in `staying`. For each down node that may

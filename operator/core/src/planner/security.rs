@@ -104,7 +104,7 @@ fn migration_blocker(desired: &Desired, observed: &Observed) -> Option<String> {
     if !Holder::ALL.into_iter().all(exists) {
         return Some("waiting for the certificates".to_owned());
     }
-    // The version of a cluster cannot be changed, so one that lacks TLS must not get the flags.
+    // A binary that lacks TLS would not start with the flags.
     let silent = observed.slots.keys().find(|slot| !observed.certificates.contains_key(slot));
     silent.map(|slot| format!("waiting until {slot} responds and reports that it supports TLS"))
 }

@@ -1,7 +1,8 @@
 //! Plans the cluster settings that a load balancer or the profile depends on.
 //!
-//! Users can change these settings too. The operator only ever raises the initial wait. In the list
-//! of trusted proxies it owns the bare addresses and leaves entries in CIDR notation alone.
+//! Users can change these settings too. The operator only ever raises the initial wait, unless the
+//! spec declares it. In the list of trusted proxies it owns the bare addresses and leaves entries
+//! in CIDR notation alone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -9,12 +10,11 @@ use std::time::Duration;
 use crdb_api::v1alpha1::{CrdbClusterSpec, LoadBalancerType, Profile};
 use jiff::SignedDuration;
 
+use crate::declared_settings::{ALLOW_DEGRADED, TRUSTED_CIDRS};
 use crate::node_pod::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 use crate::observed::BalancerView;
 
-const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
 const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
-const ALLOW_DEGRADED: &str = "kv.allocator.decommission.allow_degraded";
 /// The settings that limit the phases of a node's drain.
 const DRAIN_WAITS: [&str; 4] = [
     INITIAL_WAIT,
@@ -52,6 +52,7 @@ pub(super) fn changes(
     if members > 1 && duration(view, INITIAL_WAIT).is_some_and(|current| current < needed) {
         changes.push((INITIAL_WAIT, format!("{}ms", needed.as_millis())));
     }
+    changes.retain(|(name, _)| !spec.cluster_settings.contains_key(*name));
     changes
 }
 

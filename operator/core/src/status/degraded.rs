@@ -2,7 +2,7 @@
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, NodeRow, OperationType};
+use crdb_api::v1alpha1::{Liveness, Membership, NodeRow, OperationType, UpgradePhase};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
 use super::placement;
@@ -26,6 +26,9 @@ impl StatusInputs<'_> {
         let applied = &self.outcome.applied;
         if !applied.conflicts.is_empty() {
             return update(Reason::NameConflict, applied.conflicts.join("; "));
+        }
+        if self.plan.power.is_off && applied.rejected.is_empty() {
+            return (conditions::DEGRADED, State::False, Reason::AsExpected, String::new());
         }
         if let Some(text) = self.all_stores_lost() {
             return update(Reason::NodeLost, text);
@@ -58,6 +61,16 @@ impl StatusInputs<'_> {
         }
         if let Some(text) = &self.outcome.step_error {
             return update(Reason::ReconcileError, text.clone());
+        }
+        if let Some(upgrade) = &self.plan.upgrade.status
+            && let Some(why) = &upgrade.failure
+        {
+            let is_refused = upgrade.phase == UpgradePhase::Refused;
+            let reason = if is_refused { Reason::UpgradeRefused } else { Reason::UpgradeFailed };
+            return update(reason, format!("{why}; {}", upgrade.message));
+        }
+        if let Some((reason @ Reason::ResizeFailed, text)) = self.volume_change() {
+            return update(reason, text);
         }
         if let Some((slot, (foreign, _))) = self.observed.foreign.first_key_value() {
             let (claim, id) = (slot.volume_claim(), &foreign.cluster_id);

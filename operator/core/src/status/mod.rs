@@ -13,6 +13,7 @@ mod placement;
 mod progress;
 mod replication;
 mod rows;
+mod storage;
 mod tls;
 mod zone_configs;
 
@@ -22,7 +23,7 @@ use crdb_api::conditions::{self, State, condition, set_condition};
 use crdb_api::names::{self, HTTP_PORT};
 use crdb_api::v1alpha1::{
     CrdbCluster, CrdbClusterStatus, DatabaseState, EndpointsStatus, Liveness, NodeCounts, NodeRow,
-    PoolStatus, RangeStatus, Reconcile, VersionStatus, ZoneState,
+    PoolStatus, PowerState, PowerStatus, RangeStatus, Reconcile, VersionStatus, ZoneState,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -39,7 +40,7 @@ use crate::outcome::Outcome;
 use crate::plan::{HaltReason, Plan};
 use crate::planner::is_initialized;
 use crate::reason::Reason;
-use crate::{Limits, databases};
+use crate::{Limits, databases, declared_settings};
 
 /// Returns the status for an invalid spec. Availability and certificates are still reported; other
 /// fields keep their values.
@@ -119,6 +120,15 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         operator_lease: before.operator_lease.clone(),
         cluster_id: before.cluster_id.clone().or_else(|| plan.cluster_id.clone()),
         version: Some(inputs.version()),
+        release: Some(plan.upgrade.release.clone()),
+        upgrade: plan.upgrade.status.clone(),
+        power: inputs.power(now),
+        cluster_settings: declared_settings::rows(
+            &desired.spec,
+            &before.cluster_settings,
+            &inputs.observed.balancer.settings,
+            &inputs.outcome.settings,
+        ),
         nodes: Some(inputs.counts()),
         ranges: inputs.ranges(),
         endpoints: Some(inputs.endpoints()),
@@ -140,11 +150,22 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
         status.operation.clone_from(&before.operation);
         rows::keep_decommissions(&mut status.node_rows, &before.node_rows);
     }
+    // The phases advance only with the actions that belong to them.
+    if plan.read_only || !inputs.outcome.applied.conflicts.is_empty() {
+        status.release.clone_from(&before.release);
+        status.upgrade.clone_from(&before.upgrade);
+        status.power.clone_from(&before.power);
+    }
+    let of_settings = declared_settings::condition(&status.cluster_settings);
+    status
+        .conditions
+        .retain(|it| it.type_ != conditions::SETTINGS_APPLIED || of_settings.is_some());
     let of_databases = databases::condition(&status.databases);
     status
         .conditions
         .retain(|it| it.type_ != conditions::DATABASES_READY || of_databases.is_some());
-    let updates = inputs.conditions(&status, now).into_iter().chain(of_databases);
+    let updates =
+        inputs.conditions(&status, now).into_iter().chain(of_databases).chain(of_settings);
     for (type_, state, reason, message) in updates {
         let new = condition(type_, state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);
@@ -170,7 +191,10 @@ pub fn requeue_after(
         _ => None,
     });
     let open = status.databases.iter().filter(|row| row.state != DatabaseState::Applied);
-    zones.chain(open.map(|_| limits.requeue_blocked)).fold(planned, Duration::min)
+    let unset =
+        status.cluster_settings.iter().filter(|it| it.applied.is_none() && it.error.is_none());
+    let others = open.map(|_| limits.requeue_blocked).chain(unset.map(|_| limits.requeue_waiting));
+    zones.chain(others).fold(planned, Duration::min)
 }
 
 /// Whether to write a computed status. Changes to volatile counters alone are rate-limited; any
@@ -204,6 +228,7 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
         if let Some(progress) = &mut row.decommission {
             progress.message.clear();
             progress.remaining_replicas = 0;
+            progress.remaining_bytes = 0;
             progress.bytes_per_second = 0;
             progress.eta_seconds = 0;
         }
@@ -229,6 +254,11 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
 impl StatusInputs<'_> {
     fn tls(&self, now: &Time) -> Option<TlsInputs<'_>> {
         TlsInputs::new(self.policy, self.observed, Some(self.plan), now.0.as_second())
+    }
+
+    fn power(&self, now: &Time) -> Option<PowerStatus> {
+        let stopping = PowerStatus { state: PowerState::Stopping, since: now.clone() };
+        self.outcome.is_drained.then_some(stopping).or_else(|| self.plan.power.status.clone())
     }
 
     /// Counts nodes from the observation, because a halted plan has no slots.
@@ -351,6 +381,9 @@ impl StatusInputs<'_> {
                 Reason::Paused,
                 format!("{text}; spec.reconcile is Paused, nothing is changed"),
             ),
+            _ if self.plan.power.is_off => {
+                (State::False, Reason::Stopped, format!("{text}; spec.power stops the cluster"))
+            }
             _ if matches!(degraded.2, Reason::ZoneMismatch | Reason::CertificateExpired) => {
                 (State::False, degraded.2, degraded.3.clone())
             }
@@ -376,39 +409,6 @@ impl StatusInputs<'_> {
         }
         let text = self.plan.waiting.clone().unwrap_or_default();
         (conditions::INITIALIZED, State::False, Reason::WaitingForFirstNode, text)
-    }
-
-    fn storage_ready(&self) -> ConditionUpdate {
-        let mut pending = Vec::new();
-        let mut ephemeral = Vec::new();
-        let mut leaving = Vec::new();
-        for planned in &self.plan.slots {
-            let Some(pool) = self.desired.pool(&planned.slot.pool) else { continue };
-            if self.desired.spec.storage_of(pool).ephemeral {
-                ephemeral.push(planned.slot.to_string());
-                continue;
-            }
-            match self.observed.volumes.get(&planned.slot) {
-                Some(volume) if volume.terminating => leaving.push(planned.slot.volume_claim()),
-                Some(volume) if volume.bound => {}
-                _ => pending.push(planned.slot.volume_claim()),
-            }
-        }
-        let (state, reason, text) = if !leaving.is_empty() {
-            let text = format!(
-                "claims are being deleted and will be gone when their pods stop: {}",
-                leaving.join(", ")
-            );
-            (State::False, Reason::Terminating, text)
-        } else if !pending.is_empty() {
-            (State::False, Reason::Pending, format!("not bound yet: {}", pending.join(", ")))
-        } else if !ephemeral.is_empty() {
-            let text = format!("data is lost with the pod: {}", ephemeral.join(", "));
-            (State::True, Reason::Ephemeral, text)
-        } else {
-            (State::True, Reason::Bound, String::new())
-        };
-        (conditions::STORAGE_READY, state, reason, text)
     }
 
     fn tls_disabled(&self) -> ConditionUpdate {

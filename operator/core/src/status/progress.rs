@@ -2,7 +2,9 @@
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, OperationType, PeerSecurity, Reconcile};
+use crdb_api::v1alpha1::{
+    Liveness, OperationType, PeerSecurity, PodUpdatePolicy, PowerState, Reconcile, UpgradePhase,
+};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
 use crate::observed::NodeResponse;
@@ -26,6 +28,21 @@ impl StatusInputs<'_> {
         if self.desired.spec.reconcile == Reconcile::Paused {
             return update(State::False, Reason::Idle, "spec.reconcile is Paused".to_owned());
         }
+        if self.plan.power.is_off {
+            let (state, reason, text) = match self.plan.power.status.as_ref().map(|it| it.state) {
+                Some(PowerState::Draining) => {
+                    (State::True, Reason::Stopping, "ending all sessions")
+                }
+                Some(PowerState::Stopping) => (State::True, Reason::Stopping, "stopping all pods"),
+                Some(PowerState::Stopped) => {
+                    (State::False, Reason::Stopped, "spec.power is Stopped")
+                }
+                Some(PowerState::Running) | None => {
+                    (State::True, Reason::Restarting, "starting all pods")
+                }
+            };
+            return update(state, reason, text.to_owned());
+        }
         if let Step::ReplacePod { slot, .. } = self.step() {
             return update(State::True, Reason::Repairing, format!("replacing the pod of {slot}"));
         }
@@ -46,13 +63,16 @@ impl StatusInputs<'_> {
             let text = format!("{joined} of {} nodes have joined", self.plan.slots.len());
             return update(State::True, Reason::ScalingUp, text);
         }
-        if let Some(text) = &self.plan.restarting {
-            let refused = self.outcome.refused_eviction.as_ref();
-            let text = refused.map_or_else(
-                || text.clone(),
-                |why| format!("{text}, but a disruption budget refuses the eviction: {why}"),
-            );
-            return update(State::True, Reason::Restarting, text);
+        let restarting = self.plan.restarting.clone().map(|text| (Reason::Restarting, text));
+        if let Some((reason, text)) = self.upgrading().or(restarting) {
+            let text = match &self.outcome.refused_eviction {
+                Some(why) => format!("{text}, but a disruption budget refuses the eviction: {why}"),
+                None => text,
+            };
+            return update(State::True, reason, text);
+        }
+        if let Some((reason @ Reason::Resizing, text)) = self.volume_change() {
+            return update(State::True, reason, text);
         }
         if let Some(blocker) = &self.plan.migration_blocker {
             return update(
@@ -75,10 +95,32 @@ impl StatusInputs<'_> {
         self.idle(ready, wanted)
     }
 
+    /// Describes an upgrade that advances by itself.
+    fn upgrading(&self) -> Option<(Reason, String)> {
+        use UpgradePhase::{AwaitingFinalize, Refused, RolledBack, RollingBack};
+        let upgrade = self.plan.upgrade.status.as_ref()?;
+        let reason = match upgrade.phase {
+            AwaitingFinalize | Refused | RolledBack => return None,
+            RollingBack => Reason::RollingBack,
+            _ => Reason::Upgrading,
+        };
+        let (done, all, version) =
+            (upgrade.upgraded_nodes, upgrade.total_nodes, &upgrade.to.version);
+        Some((reason, format!("{done} of {all} nodes run {version}; {}", upgrade.message)))
+    }
+
     /// Computes the Progressing condition when the operator has no step under way.
     fn idle(&self, ready: u32, wanted: u32) -> ConditionUpdate {
         let update = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
         let outdated: Vec<String> = self.outdated_pods();
+        let policy = &self.desired.spec.upgrade;
+        if !outdated.is_empty()
+            && policy.pod_update_policy == Some(PodUpdatePolicy::Rolling)
+            && policy.maintenance_window.is_some()
+        {
+            let text = format!("{} wait for spec.upgrade.maintenanceWindow", outdated.join(", "));
+            return update(State::False, Reason::Idle, text);
+        }
         if !outdated.is_empty() {
             return update(
                 State::False,
@@ -105,6 +147,14 @@ impl StatusInputs<'_> {
         if !self.plan.decommissions.is_empty() {
             let text = "a decommission is not progressing: see the condition Decommissioning";
             return update(State::False, Reason::Idle, text.to_owned());
+        }
+        if let Some(upgrade) = &self.plan.upgrade.status {
+            let awaits = upgrade.phase == UpgradePhase::AwaitingFinalize;
+            let reason = if awaits { Reason::AwaitingFinalize } else { Reason::Idle };
+            return update(State::False, reason, upgrade.message.clone());
+        }
+        if let Some((_, text)) = self.volume_change() {
+            return update(State::False, Reason::Idle, text);
         }
         update(State::False, Reason::Idle, "everything is as declared".to_owned())
     }

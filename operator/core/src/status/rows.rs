@@ -1,7 +1,7 @@
 //! Builds `status.nodeRows`.
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType};
+use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType, VolumeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::inputs::StatusInputs;
@@ -112,6 +112,12 @@ impl StatusInputs<'_> {
         let pod = self.pod(slot);
         row.k8s_node = pod.and_then(|pod| pod.machine.clone());
         row.placement = self.placement(slot);
+        row.volume = self.observed.volumes.get(slot).and_then(|claim| {
+            Some(VolumeStatus {
+                capacity_bytes: claim.capacity?,
+                storage_class_name: claim.class.clone(),
+            })
+        });
         row.ready = pod.is_some_and(|pod| pod.ready);
         if let Some(node) = self.member(slot) {
             self.fill_from_member(&mut row, node);
@@ -158,6 +164,8 @@ impl StatusInputs<'_> {
         DecommissionStatus {
             start_replicas: progress.start_replicas,
             remaining_replicas: progress.replicas,
+            start_bytes: progress.start_bytes,
+            remaining_bytes: progress.bytes,
             bytes_per_second: progress.bytes_per_second,
             eta_seconds: progress.eta_seconds,
             stalled_since: since.map(Time),
@@ -177,6 +185,8 @@ impl From<&PlannedDecommission> for DecommissionStatus {
             lost: decommission.cause == DecommissionCause::Lost,
             start_replicas: 0,
             remaining_replicas: 0,
+            start_bytes: 0,
+            remaining_bytes: 0,
             bytes_per_second: 0,
             eta_seconds: 0,
             stalled_since: None,

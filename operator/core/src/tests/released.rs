@@ -5,6 +5,7 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use crdb_api::CrdbCluster;
+use crdb_api::v1alpha1::Release;
 
 use crate::build::revision;
 use crate::observed::NodeSecurity;
@@ -23,7 +24,8 @@ fn released_manifests_keep_their_revisions() {
         cluster.metadata.uid = Some("uid".to_owned());
         let (name, desired) = (path.file_name().unwrap().display(), validate(&cluster).unwrap());
         for pool in &desired.spec.pools {
-            let revision = revision(&desired, pool, NodeSecurity::default());
+            let revision =
+                revision(&desired, pool, NodeSecurity::default(), &Release::of(&desired.spec));
             writeln!(found, "{name} {} {revision}", pool.name).unwrap();
         }
     }

@@ -30,8 +30,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
-/// The kinds that pruning may delete.
-const PRUNED: [Kind; 5] = [
+/// The kinds that pruning may delete. The only pods that a cluster owns are preflight pods.
+const PRUNED: [Kind; 6] = [
+    Kind::Pod,
     Kind::ConfigMap,
     Kind::Deployment,
     Kind::Service,
@@ -83,6 +84,7 @@ pub(crate) async fn apply(
             Object::PodDisruptionBudget(object) => writer.apply_or_replace(object.as_ref()).await,
             Object::ConfigMap(object) => writer.apply(object.as_ref()).await,
             Object::Deployment(object) => writer.apply(object.as_ref()).await,
+            Object::Pod(object) => writer.apply(object.as_ref()).await,
             Object::StatefulSet(object) => writer.apply(object.as_ref()).await,
         };
         match written {
@@ -102,7 +104,7 @@ pub(crate) async fn apply(
 }
 
 /// Whether the API server rejected a request for good. Conflicts and throttling are transient.
-fn is_refusal(status: &kube::core::Status) -> bool {
+pub(super) fn is_refusal(status: &kube::core::Status) -> bool {
     (400..500).contains(&status.code) && !matches!(status.code, 409 | 429)
 }
 
@@ -212,6 +214,7 @@ async fn find_conflicts(
             }
             Object::ConfigMap(_) => meta::<ConfigMap>(client, namespace, &name).await?,
             Object::Deployment(_) => meta::<Deployment>(client, namespace, &name).await?,
+            Object::Pod(_) => meta::<Pod>(client, namespace, &name).await?,
             Object::StatefulSet(_) => meta::<StatefulSet>(client, namespace, &name).await?,
         };
         // An object of this cluster that lost its labels is no conflict; the apply restores them.
@@ -281,6 +284,7 @@ async fn prune(
             Kind::NetworkPolicy => delete::<NetworkPolicy>(client, namespace, name, uid).await?,
             Kind::ConfigMap => delete::<ConfigMap>(client, namespace, name, uid).await?,
             Kind::Deployment => delete::<Deployment>(client, namespace, name, uid).await?,
+            Kind::Pod => delete::<Pod>(client, namespace, name, uid).await?,
             Kind::ServiceAccount | Kind::StatefulSet | Kind::PersistentVolumeClaim => {}
         }
     }
@@ -341,6 +345,7 @@ pub(crate) async fn mark_volume(
         (keys::ANNOTATION_STORE_UUID, mark.store_uuid.clone()),
         (keys::ANNOTATION_MEMBERSHIP, mark.membership.clone()),
         (keys::ANNOTATION_DISPOSAL, mark.disposal.then(|| keys::DISPOSAL_DELETE.to_owned())),
+        (keys::ANNOTATION_SIZE, mark.size.map(|bytes| bytes.to_string())),
     ];
     let annotations: BTreeMap<String, String> =
         annotations.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();

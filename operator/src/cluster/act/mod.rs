@@ -1,7 +1,8 @@
 //! Carries out a plan, without making decisions.
 //!
 //! ```text
-//! apply the objects -> mark volumes and pods -> renew drains -> update the load balancer
+//! apply the objects -> mark volumes and pods -> resize volumes -> renew drains
+//!   -> update the load balancer -> write settings -> finalize an upgrade
 //!   -> record and execute the step -> create databases -> write zone configurations
 //! ```
 //!
@@ -11,6 +12,7 @@ mod apply;
 mod balancer;
 mod databases;
 mod step;
+mod upkeep;
 mod zone_configs;
 
 use std::sync::Arc;
@@ -55,8 +57,9 @@ pub(super) async fn act(
     let applied =
         apply_if_changed(ctx, object.key, desired, observed, objects, watch_events).await?;
     ctx.fault.hit(FaultPoint::Applied);
-    let error = match applied.conflicts.is_empty() {
-        true => update_nodes(ctx, object, observed, plan).await?,
+    let mut outcome = Outcome { applied, ..Outcome::default() };
+    let error = match outcome.applied.conflicts.is_empty() {
+        true => Box::pin(update_nodes(ctx, object, observed, plan, &mut outcome)).await?,
         false => None,
     };
     let (error, refused_eviction) = match error {
@@ -67,7 +70,7 @@ pub(super) async fn act(
     let zone_configs = zone_configs::write(ctx, desired, observed, &plan.zone_configs).await;
     let persistent = ctx.clusters.with(object.key, |state| state.is_failing_persistently());
     let step_error = error.as_ref().filter(|_| persistent).map(ToString::to_string);
-    Ok((Outcome { applied, step_error, refused_eviction, databases, zone_configs }, error))
+    Ok((Outcome { step_error, refused_eviction, databases, zone_configs, ..outcome }, error))
 }
 
 /// Releases or protects the claims of a cluster that is otherwise left alone, because it is paused,
@@ -126,12 +129,13 @@ async fn apply_if_changed(
 }
 
 /// Makes the writes that concern single nodes, ending with the step. Returns the step's error, or
-/// else that of a drain renewal or load balancer update.
+/// else that of another call to the database.
 async fn update_nodes(
     ctx: &Context,
     object: &mut ClusterObject<'_>,
     observed: &Observed,
     plan: &Plan,
+    outcome: &mut Outcome,
 ) -> Result<Option<StepError>, Error> {
     let (client, admin, namespace) = (&ctx.client, &ctx.admin, &object.key.namespace);
     mark_volumes(ctx, namespace, observed, &plan.marks).await?;
@@ -139,9 +143,18 @@ async fn update_nodes(
         apply::mark_unready(client, namespace, &slot.pod(), uid, &now()).await?;
     }
     let executor = StepExecutor { client, admin, namespace, observed };
+    outcome.refused_resizes = executor.resize(&plan.resizes).await?;
+    outcome.is_drained = executor.drain_all(&plan.power).await;
     // A failure here must not block the step, which may be the repair of the node at fault.
     let upkeep = executor.renew_drains(&plan.drained).await;
     let upkeep = upkeep.and(executor.update_balancer(&plan.balancer).await);
+    let mut upkeep =
+        upkeep.and(executor.write_settings(&plan.settings, &mut outcome.settings).await);
+    if plan.upgrade.finalizes {
+        object.check_unchanged().await?;
+        ctx.check_leading().await?;
+        upkeep = upkeep.and(executor.finalize_upgrade().await);
+    }
     if plan.step == Step::None {
         return Ok(upkeep.err());
     }

@@ -26,6 +26,9 @@ use crate::admin::{NodeAddress, NodeAdmin};
 use crate::cluster::error::StepError;
 use crate::cluster::observe::volume_view;
 
+/// The reason of a maintenance drain, for the node's log.
+const MAINTENANCE: &str = "spec.maintenance";
+
 /// The clients and the observation with which steps are executed.
 pub(super) struct StepExecutor<'a> {
     pub(super) client: &'a Client,
@@ -57,7 +60,7 @@ impl StepExecutor<'_> {
             }
             Step::Drain { slot, node_id } => {
                 tracing::info!(%slot, node_id, "draining a node");
-                Ok(admin.drain(&self.gateway()?, *node_id).await?)
+                Ok(admin.drain(&self.gateway()?, *node_id, MAINTENANCE).await.map(drop)?)
             }
             Step::Undrain { slot, node_id } => {
                 tracing::info!(%slot, node_id, "undraining a node");
@@ -101,7 +104,7 @@ impl StepExecutor<'_> {
     pub(super) async fn renew_drains(&self, nodes: &[u32]) -> Result<(), StepError> {
         let mut all = Ok(());
         for node in nodes {
-            let renewed = self.admin.drain(&self.gateway()?, *node).await;
+            let renewed = self.admin.drain(&self.gateway()?, *node, MAINTENANCE).await.map(drop);
             all = all.and(renewed.map_err(StepError::from));
         }
         all
@@ -129,7 +132,7 @@ impl StepExecutor<'_> {
         }
     }
 
-    fn gateway(&self) -> Result<NodeAddress, StepError> {
+    pub(super) fn gateway(&self) -> Result<NodeAddress, StepError> {
         self.admin.gateway(self.namespace, self.observed).ok_or(StepError::NoGateway)
     }
 

@@ -1,7 +1,7 @@
 //! Diagnoses from a pod's status why it does not run, and names the image, flag or memory limit at
 //! fault.
 
-use crdb_operator_core::node_pod::CONTAINER;
+use crdb_operator_core::node_pod::{CONTAINER, EXIT_DISK_FULL};
 use crdb_operator_core::observed::{PodFailure, PodFailureKind};
 use k8s_openapi::api::core::v1::{
     Container, ContainerState, ContainerStateTerminated, ContainerStatus, Pod,
@@ -88,7 +88,10 @@ fn container_failure(declared: Option<&Container>, found: &ContainerStatus) -> O
     again.filter(|end| end.exit_code != 0).map(|end| exit_failure(declared, end))
 }
 
-fn exit_failure(declared: Option<&Container>, end: &ContainerStateTerminated) -> PodFailure {
+pub(super) fn exit_failure(
+    declared: Option<&Container>,
+    end: &ContainerStateTerminated,
+) -> PodFailure {
     if end.reason.as_deref() == Some("OOMKilled") {
         let resources = declared.and_then(|container| container.resources.as_ref());
         let limit = resources.and_then(|resources| resources.limits.as_ref()?.get("memory"));
@@ -103,7 +106,9 @@ fn exit_failure(declared: Option<&Container>, end: &ContainerStateTerminated) ->
         Some(line) => format!("its process exits with status {code}: {line}"),
         None => format!("its process exits with status {code}"),
     };
-    PodFailure { kind: PodFailureKind::CrashLoop, message }
+    let is_full = code == EXIT_DISK_FULL && declared.is_some_and(|it| it.name == CONTAINER);
+    let kind = if is_full { PodFailureKind::DiskFull } else { PodFailureKind::CrashLoop };
+    PodFailure { kind, message }
 }
 
 /// Picks the log line that explains an exit: the first that starts with `error`, or else the last.

@@ -12,15 +12,18 @@ use crdb_operator_core::observed::{
 use crdb_operator_core::{Limits, quantity};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{
-    ConfigMap, PersistentVolumeClaim, Pod, PodCondition, PodSpec, Service, ServiceAccount,
+    ConfigMap, Container, PersistentVolumeClaim, Pod, PodCondition, PodSpec, Service,
+    ServiceAccount,
 };
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt as _};
 
 use super::failure::{failure_of, unfinished_init_container};
+use super::image_check::{image_check, is_preflight_pod};
 use super::{balancer, egress};
 use crate::cluster::context::now;
 
@@ -75,6 +78,11 @@ pub(crate) async fn read_objects(
     observed.disruptions_allowed = budget.and_then(|it| it.status.as_ref()?.disruptions_allowed);
     let pods = list::<Pod>(client, cluster).await?;
     let now = now();
+    observed.now = now.0.as_second();
+    let (checks, pods): (Vec<Pod>, Vec<Pod>) = pods.into_iter().partition(is_preflight_pod);
+    record_owned(&mut observed, cluster, Kind::Pod, &checks);
+    let checks = checks.iter().map(|pod| (pod.name_any(), image_check(pod, &now, limits)));
+    observed.image_checks = checks.collect();
     observed.balancer = balancer::view(cluster.name, &services, &deployments, &pods);
     let mut pods: BTreeMap<SlotName, Pod> = pods
         .into_iter()
@@ -189,6 +197,10 @@ fn slot_view(set: &StatefulSet, pod: Option<PodView>) -> SlotView {
     SlotView {
         uid: set.uid().unwrap_or_default(),
         revision: template.map(revision_of).unwrap_or_default(),
+        release: template.map(|it| annotation(it, keys::ANNOTATION_RELEASE)).unwrap_or_default(),
+        image: node_container(set.spec.template.spec.as_ref())
+            .and_then(|it| it.image.clone())
+            .unwrap_or_default(),
         restart: template.map(|it| annotation(it, keys::ANNOTATION_RESTART)).unwrap_or_default(),
         security: NodeSecurity::from_arguments(arguments(set.spec.template.spec.as_ref())),
         locality: locality(set).unwrap_or_default(),
@@ -212,7 +224,13 @@ fn pod_view(pod: &Pod, set: &StatefulSet, now: &Time, limits: &Limits) -> PodVie
     let created = pod.metadata.creation_timestamp.as_ref();
     let overdue = status.phase.as_deref() == Some("Pending")
         && created.is_some_and(|since| has_elapsed(since, now, limits.pod_start_grace));
+    let changed = conditions.iter().find(|it| it.type_ == "Ready");
+    let changed = changed.and_then(|it| it.last_transition_time.as_ref()).or(created);
     PodView {
+        release: annotation(&pod.metadata, keys::ANNOTATION_RELEASE),
+        created: self::created(&pod.metadata),
+        ready_changed: changed.unwrap_or(now).0.as_second(),
+        restarts: container.map_or(0, |container| container.restart_count.unsigned_abs()),
         overdue,
         has_old_template: has_old_template(pod, set),
         uid: pod.uid().unwrap_or_default(),
@@ -245,10 +263,13 @@ fn created(metadata: &ObjectMeta) -> i64 {
     metadata.creation_timestamp.as_ref().map_or(0, |at| at.0.as_second())
 }
 
+fn node_container(spec: Option<&PodSpec>) -> Option<&Container> {
+    spec?.containers.iter().find(|it| it.name == CONTAINER)
+}
+
 /// Returns the arguments of the node's container.
 fn arguments(spec: Option<&PodSpec>) -> &[String] {
-    let container = spec.and_then(|spec| spec.containers.iter().find(|it| it.name == CONTAINER));
-    container.and_then(|container| container.args.as_deref()).unwrap_or_default()
+    node_container(spec).and_then(|container| container.args.as_deref()).unwrap_or_default()
 }
 
 fn locality(set: &StatefulSet) -> Option<String> {
@@ -289,7 +310,22 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
     let annotations = claim.annotations();
     let text = |key: &str| annotations.get(key).filter(|value| !value.is_empty()).cloned();
     let phase = claim.status.as_ref().and_then(|status| status.phase.as_deref());
+    let status = claim.status.as_ref();
+    let bytes =
+        |sizes: Option<&BTreeMap<String, Quantity>>| quantity::bytes(&sizes?.get("storage")?.0);
+    let resources = claim.spec.as_ref().and_then(|spec| spec.resources.as_ref());
+    let condition = |type_: &str| {
+        let mut conditions = status?.conditions.iter().flatten();
+        conditions.find(|it| it.type_ == type_ && it.status == "True")
+    };
+    let resize_error = condition("ControllerResizeError").or_else(|| condition("NodeResizeError"));
+    let pending = condition("FileSystemResizePending");
     VolumeView {
+        requested: bytes(resources.and_then(|it| it.requests.as_ref())),
+        capacity: bytes(status.and_then(|it| it.capacity.as_ref())),
+        resize_error: resize_error.map(|it| it.message.clone().unwrap_or_else(|| it.type_.clone())),
+        file_system_pending_since: pending
+            .and_then(|it| Some(it.last_transition_time.as_ref()?.0.as_second())),
         uid: claim.uid().unwrap_or_default(),
         bound: phase == Some("Bound"),
         // The bind-completed annotation remains even if the volume is lost later.
@@ -308,6 +344,7 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
             store_uuid: text(keys::ANNOTATION_STORE_UUID),
             membership: text(keys::ANNOTATION_MEMBERSHIP),
             disposal: text(keys::ANNOTATION_DISPOSAL).as_deref() == Some(keys::DISPOSAL_DELETE),
+            size: text(keys::ANNOTATION_SIZE).and_then(|bytes| bytes.parse().ok()),
             labelled: claim.labels().contains_key(keys::LABEL_CLUSTER)
                 && claim.labels().contains_key(keys::LABEL_SLOT),
             released: claim.labels().get(keys::LABEL_RELEASE).is_some_and(|value| value == "true"),

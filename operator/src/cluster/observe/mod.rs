@@ -15,6 +15,7 @@ mod database;
 mod egress;
 mod events;
 mod failure;
+mod image_check;
 mod kubernetes;
 mod machines;
 
@@ -57,6 +58,7 @@ pub(super) async fn observe_database(
         observed.certificates = database::certificates(ctx, key, &observed).await;
     }
     observed.infer_decommissioned_from_marks();
+    observed.discount_time_off(object.status().power.as_ref());
     let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
     observed.unavailable_for =
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));

@@ -35,7 +35,8 @@ use std::time::Duration;
 use crdb_api::keys::LABEL_TOPOLOGY_ZONE;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbCluster, CrdbClusterStatus, Liveness, Membership, Pool, RemovalStatus, RemovalVerdict,
+    CrdbCluster, CrdbClusterStatus, Liveness, Membership, Pool, Release, RemovalStatus,
+    RemovalVerdict,
 };
 use goldenscript::Command;
 use serde_json::{Value, json};
@@ -236,8 +237,9 @@ impl Scenario {
         let desired = self.desired()?;
         let before = self.observed.slots.get(&slot).cloned();
         let security = self.security_of(&slot, &desired);
-        let current =
-            desired.pool(&slot.pool).map(|pool| build::revision(&desired, pool, security));
+        let current = desired
+            .pool(&slot.pool)
+            .map(|pool| build::revision(&desired, pool, security, &Release::of(&desired.spec)));
         let kept = before.as_ref().map(|view| view.revision.clone());
         let pick = |key: &str, kept: Option<String>| match keys.get(key).map(String::as_str) {
             Some("declared") => current.clone().unwrap_or_default(),
@@ -247,18 +249,7 @@ impl Scenario {
         let pod_kept = before.as_ref().and_then(|v| v.pod.as_ref()).map(|p| p.revision.clone());
         let revision = pick("template", kept);
         let pod_revision = pick("made-from", pod_kept);
-        let failure = |kind, message: &str| Some(PodFailure { kind, message: message.to_owned() });
-        let failure = match state {
-            "image-pull" => failure(PodFailureKind::ImagePull, "ErrImagePull: not found"),
-            "crash" => failure(PodFailureKind::CrashLoop, "CrashLoopBackOff: back-off 10s"),
-            "memory" => failure(PodFailureKind::OutOfMemory, "it is killed"),
-            "unschedulable" => {
-                let message = keys.get("message").map_or("0/3 nodes are available", String::as_str);
-                failure(PodFailureKind::Unschedulable, message)
-            }
-            "ready" | "running" | "silent" | "pending" | "gone" => None,
-            other => return Err(format!("unknown state of a pod: {other}").into()),
-        };
+        let failure = pod_failure(state, keys)?;
         let running = matches!(state, "ready" | "running" | "silent");
         let uid = format!("set-{slot}");
         let restart = desired.spec.upgrade.restart_request.clone();
@@ -279,6 +270,7 @@ impl Scenario {
             has_old_template: keys.contains_key("old-template"),
             kubelet_unresponsive: state == "silent",
             failure,
+            ..PodView::default()
         });
         let claim = desired.pool(&slot.pool).and_then(|pool| {
             let storage = desired.spec.storage_of(pool);
@@ -304,6 +296,7 @@ impl Scenario {
             created,
             pod,
             creation_error,
+            ..SlotView::default()
         };
         self.observed.slots.insert(slot, view);
         Ok(())
@@ -373,6 +366,7 @@ impl Scenario {
             membership: keys.get("membership").cloned(),
             labelled: keys.get("labelled").is_none_or(|value| value == "true"),
             released: false,
+            size: None,
             disposal: keys.get("disposal").is_some_and(|value| value == "true"),
         };
         let uid = format!("volume-{slot}");
@@ -391,6 +385,7 @@ impl Scenario {
             class,
             terminating,
             mark,
+            ..VolumeView::default()
         };
         self.observed.volumes.insert(slot, volume);
         Ok(())
@@ -459,6 +454,7 @@ impl Scenario {
             eta_seconds: number(keys, "eta")?,
             stalled_since: keys.get("stalled").map(|text| text.parse()).transpose()?,
             blockers: keys.get("blocker").cloned().into_iter().collect(),
+            ..DecommissionProgress::default()
         };
         self.observed.progress.insert(node.parse()?, progress);
         Ok(())
@@ -559,6 +555,24 @@ impl Scenario {
         self.status = new;
         text
     }
+}
+
+fn pod_failure(
+    state: &str,
+    keys: &BTreeMap<String, String>,
+) -> Result<Option<PodFailure>, Box<dyn Error>> {
+    let failure = |kind, message: &str| Some(PodFailure { kind, message: message.to_owned() });
+    Ok(match state {
+        "image-pull" => failure(PodFailureKind::ImagePull, "ErrImagePull: not found"),
+        "crash" => failure(PodFailureKind::CrashLoop, "CrashLoopBackOff: back-off 10s"),
+        "memory" => failure(PodFailureKind::OutOfMemory, "it is killed"),
+        "unschedulable" => {
+            let message = keys.get("message").map_or("0/3 nodes are available", String::as_str);
+            failure(PodFailureKind::Unschedulable, message)
+        }
+        "ready" | "running" | "silent" | "pending" | "gone" => None,
+        other => return Err(format!("unknown state of a pod: {other}").into()),
+    })
 }
 
 fn number(keys: &BTreeMap<String, String>, key: &str) -> Result<u64, Box<dyn Error>> {

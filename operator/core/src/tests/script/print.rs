@@ -82,6 +82,7 @@ impl Scenario {
                 Object::PodDisruptionBudget(object) => serde_yaml::to_string(&object)?,
                 Object::ConfigMap(object) => serde_yaml::to_string(&object)?,
                 Object::Deployment(object) => serde_yaml::to_string(&object)?,
+                Object::Pod(object) => serde_yaml::to_string(&object)?,
                 Object::StatefulSet(object) => serde_yaml::to_string(&object)?,
             });
         }

@@ -5,15 +5,19 @@
 //! Each [`Intent`] is injected at points of each [`Situation`], and so are operator crashes. Calls
 //! to a real API server are left to the `operator` test tier.
 
+mod day_two;
+mod images;
 mod reconcile;
 mod tls;
 mod world;
 
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
-    CrdbCluster, DepartureSource, Finalization, Membership, NodeDecommission, Reconcile,
+    CrdbCluster, DepartureSource, Finalization, Membership, NodeDecommission, Power, Reconcile,
     VolumePolicy,
 };
+use images::Binary;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use reconcile::{Interruption, Simulation};
 use serde_json::json;
 use world::World;
@@ -38,6 +42,8 @@ enum Situation {
     Loss,
     /// A volume is deleted, and a new node starts in its slot.
     Displacement,
+    /// The situation that an intent creates.
+    Of(Intent),
 }
 
 /// A change that the user makes during the operation.
@@ -55,9 +61,20 @@ pub(super) enum Intent {
     Pause,
     /// Recommissions a decommissioned node directly in the database.
     Recommission,
+    /// Sets `spec.version`, which upgrades or rolls back.
+    Upgrade(Binary),
+    /// Sets the size of the volumes, in GiB. It starts at 10.
+    Resize(u32),
+    /// Stops the cluster for longer than a node may be down.
+    Stop,
 }
 
-const MATRIX: [Intent; 7] = [
+const MATRIX: [Intent; 12] = [
+    Intent::Upgrade(Binary::New),
+    Intent::Upgrade(Binary::Old),
+    Intent::Resize(30),
+    Intent::Resize(8),
+    Intent::Stop,
     Intent::ScaleUp,
     Intent::ScaleDown,
     Intent::DecommissionAnother,
@@ -77,6 +94,7 @@ fn declared() -> CrdbCluster {
             "profile": "Dev",
             "tls": {"mode": "Disabled"},
             "pools": [{"name": "a", "nodes": NODES}],
+            "upgrade": {"canary": {"soakSeconds": 15, "readyTimeoutSeconds": 30}, "finalizeAfterSeconds": 15},
             "nodeLoss": {"autoReplace": "Always", "graceSeconds": 30},
             "deletionPolicy": {"whenDecommissioned": "Delete"},
         },
@@ -124,6 +142,10 @@ impl Intent {
             Intent::Delete => {
                 world.later = world.cluster.take().map(|mut cluster| {
                     cluster.status = None;
+                    // A new object has no release to return to.
+                    if cluster.spec.version == Binary::Crashing.version() {
+                        cluster.spec.version = Binary::Old.version();
+                    }
                     cluster.metadata.uid = Some("uid-2".to_owned());
                     (world.now + 20, cluster)
                 });
@@ -134,6 +156,16 @@ impl Intent {
                 world.resume = Some(world.now + 60);
             }
             Intent::Recommission => world.recommission(2),
+            Intent::Upgrade(binary) => {
+                world.edit(|cluster| cluster.spec.version = binary.version())
+            }
+            Intent::Resize(size) => world.edit(|cluster| {
+                cluster.spec.node_defaults.storage.data.size = Quantity(format!("{size}Gi"));
+            }),
+            Intent::Stop => {
+                world.edit(|cluster| cluster.spec.power = Power::Stopped);
+                world.start = Some(world.now + 60);
+            }
         }
     }
 }
@@ -153,6 +185,7 @@ impl Situation {
             Situation::Replacement => request_decommission(world, 2, true),
             Situation::Loss => world.cut_off(3, true),
             Situation::Displacement => world.lose_volume(3),
+            Situation::Of(intent) => intent.inject(world),
         }
         run.points = 0;
         run
@@ -186,7 +219,9 @@ impl Simulation {
                 return Ok(());
             }
         }
-        Err(format!("not settled: {why}"))
+        let status = self.world.cluster.iter().flat_map(|it| &it.status);
+        let messages: Vec<_> = status.flat_map(|it| &it.conditions).map(|it| &it.message).collect();
+        Err(format!("not settled: {messages:?}: {why}"))
     }
 }
 
@@ -197,13 +232,16 @@ impl World {
             self.cluster = Some(cluster);
             self.version += 1;
         }
+        if self.cluster.is_some() && self.start.take_if(|at| *at <= self.now).is_some() {
+            self.edit(|cluster| cluster.spec.power = Power::Running);
+        }
         if self.resume.take_if(|at| *at <= self.now).is_some() {
             self.edit(|cluster| cluster.spec.reconcile = Reconcile::Enabled);
         }
     }
 
     fn is_pending(&self) -> bool {
-        self.later.is_some() || self.resume.is_some()
+        self.later.is_some() || self.resume.is_some() || self.start.is_some()
     }
 
     /// Describes how the cluster differs from its spec, or returns `None` if it has converged.
@@ -237,6 +275,9 @@ impl World {
         let left: Vec<_> = known.map(|(slot, _)| slot).filter(|slot| !used(slot)).collect();
         if !left.is_empty() && spec.deletion_policy.when_decommissioned == VolumePolicy::Delete {
             return Some(format!("volumes of nodes that left: {left:?}"));
+        }
+        if let Some(text) = self.release_or_volume_divergence(cluster, &status) {
+            return Some(text);
         }
         let ready = conditions::is_true(&status.conditions, conditions::READY);
         (!ready || status.operation.is_some()).then(|| {
@@ -311,7 +352,8 @@ fn any_change_after_a_volume_loss_converges() {
 fn any_change_at_any_point_converges() {
     use Situation::{Bootstrap, Displacement, Loss, Removal, Replacement};
     let all = [Bootstrap, Removal, Replacement, Loss, Displacement];
-    all.into_iter().for_each(|situation| run_matrix(situation, None));
+    let all = all.into_iter().chain(day_two::OPERATIONS.map(Situation::Of));
+    all.for_each(|situation| run_matrix(situation, None));
 }
 
 /// A decommissioned node is recommissioned directly in the database, while the nodes' caches still

@@ -12,6 +12,7 @@ use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus, Membership};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::Intent;
+use super::images::Binary;
 use super::world::{Set, World};
 use crate::observed::{ClaimTemplate, NodeResponse, Observed};
 use crate::outcome::{Applied, Outcome};
@@ -87,6 +88,7 @@ impl Simulation {
         let desired = validate(&cluster).expect("the spec is valid");
         let stored = cluster.status.clone().unwrap_or_default();
         let mut observed = self.observe();
+        observed.discount_time_off(stored.power.as_ref());
         self.interruption_point()?;
         if let Some(queries) = DecommissionQueries::select(&desired, &stored, &observed) {
             self.world.run_queries(&queries, &mut observed);
@@ -96,6 +98,7 @@ impl Simulation {
         if !plan.read_only {
             self.apply(&desired, &plan, &mut outcome.applied)?;
             self.mark(&observed, &plan)?;
+            self.upkeep(&plan, &mut outcome)?;
             if let Some(recorded) = status::record(&stored, &plan, &self.time()) {
                 self.write(&mut cluster, &mut version, recorded)?;
             }
@@ -156,7 +159,16 @@ impl Simulation {
             };
             applied.stateful_sets.insert(slot.stateful_set());
             if let Some(set) = self.world.sets.get_mut(slot) {
-                set.revision.clone_from(&planned.revision);
+                assert!(
+                    planned.claim.is_none() || planned.claim == set.claim,
+                    "claim templates are immutable"
+                );
+                let new =
+                    (planned.revision.clone(), planned.release.to_string(), plan.power.has_no_pods);
+                if new != (set.revision.clone(), set.release.clone(), set.is_stopped) {
+                    (set.revision, set.release, set.is_stopped) = new;
+                    self.interruption_point()?;
+                }
                 continue;
             }
             self.interruption_point()?;
@@ -168,10 +180,37 @@ impl Simulation {
             let set = Set {
                 uid: self.world.new_id("set"),
                 revision: planned.revision.clone(),
+                release: planned.release.to_string(),
+                is_stopped: plan.power.has_no_pods,
                 claim: Some(claim),
                 created: self.world.now,
             };
             self.world.sets.insert(slot.clone(), set);
+            self.interruption_point()?;
+        }
+        Ok(())
+    }
+
+    /// Makes the writes for the preflight pod, volumes, a stop and a finalization.
+    fn upkeep(&mut self, plan: &Plan, outcome: &mut Outcome) -> Result<(), Interruption> {
+        let check =
+            plan.upgrade.preflight.iter().map(|it| (it.name.clone(), it.release.to_string()));
+        let checks = check.collect();
+        if self.world.checks != checks {
+            self.world.checks = checks;
+            self.interruption_point()?;
+        }
+        for resize in plan.resizes.iter().filter(|it| !it.is_requested) {
+            if let Some(claim) = self.world.claims.get_mut(&resize.slot) {
+                claim.view.requested = Some(resize.bytes);
+            }
+            self.interruption_point()?;
+        }
+        outcome.is_drained = !plan.power.drains.is_empty();
+        if plan.upgrade.finalizes {
+            let members = self.world.pods.iter().filter(|(slot, _)| !self.world.is_leaving(slot));
+            let newest = members.map(|(_, pod)| Binary::of(&pod.release).newest());
+            self.world.active = newest.min().unwrap_or(self.world.active).max(self.world.active);
             self.interruption_point()?;
         }
         Ok(())
@@ -208,6 +247,12 @@ impl Simulation {
                 }
             }
             Step::ReplacePod { slot, pod_uid } | Step::RestartPod { slot, pod_uid } => {
+                let is_down = |pod| !world.is_ready(pod);
+                let is_safe = world.pods.get(slot).is_none_or(is_down)
+                    || world.pods.iter().all(|(other, pod)| {
+                        other == slot || !is_down(pod) || world.is_leaving(other)
+                    });
+                assert!(is_safe, "{slot} is stopped while another node is down");
                 if world.pods.get(slot).is_some_and(|pod| pod.uid == *pod_uid) {
                     world.pods.remove(slot);
                 }

@@ -5,10 +5,12 @@ use std::time::Duration;
 
 use crdb_api::names::{RPC_PORT, SlotName};
 use crdb_api::v1alpha1::{CrdbCluster, Liveness, Membership, RemovalStatus, RemovalVerdict};
+use crdb_settings::Version;
 
+use super::images::Binary;
 use crate::observed::{
-    ClaimTemplate, ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed, PodView,
-    Preflight, RangeCounts, SlotView, VolumeView,
+    ClaimTemplate, ClusterView, DecommissionProgress, MemberView, NodeResponse, Observed,
+    PodFailure, PodFailureKind, PodView, Preflight, RangeCounts, SlotView, VolumeView,
 };
 use crate::planner::DecommissionQueries;
 
@@ -17,11 +19,16 @@ const REPLICAS: usize = 3;
 /// The seconds after which the database declares an unresponsive node dead.
 const DEAD_AFTER: i64 = 300;
 
+/// The size beyond which an expansion never ends.
+const VOLUME_MAX: u64 = 1 << 40;
+
 /// A StatefulSet.
 #[derive(Clone, Debug)]
 pub(super) struct Set {
     pub(super) uid: String,
     pub(super) revision: String,
+    pub(super) release: String,
+    pub(super) is_stopped: bool,
     pub(super) claim: Option<ClaimTemplate>,
     pub(super) created: i64,
 }
@@ -29,7 +36,8 @@ pub(super) struct Set {
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
     pub(super) uid: String,
-    revision: String,
+    pub(super) revision: String,
+    pub(super) release: String,
     store: String,
     started: i64,
     /// Whether the pod's machine is unreachable.
@@ -75,6 +83,14 @@ pub(super) struct World {
     /// Stores destroyed by an injected fault, as opposed to by the operator.
     destroyed: BTreeSet<String>,
     made: u64,
+    /// The active cluster version.
+    pub(super) active: Version,
+    /// The preflight pods by name, with their releases.
+    pub(super) checks: BTreeMap<String, String>,
+    /// The time at which a stopped cluster is started again.
+    pub(super) start: Option<i64>,
+    /// The size of every store.
+    pub(super) used_bytes: u64,
 }
 
 impl World {
@@ -94,6 +110,10 @@ impl World {
             resume: None,
             destroyed: BTreeSet::new(),
             made: 0,
+            active: Version::PLACEMENT,
+            checks: BTreeMap::new(),
+            start: None,
+            used_bytes: 0,
         }
     }
 
@@ -109,6 +129,9 @@ impl World {
             self.sets.clear();
         }
         self.run_pods();
+        for claim in self.claims.values_mut().filter(|it| it.view.requested <= Some(VOLUME_MAX)) {
+            claim.view.capacity = claim.view.requested;
+        }
         self.join();
         self.replicate();
     }
@@ -116,9 +139,10 @@ impl World {
     /// Models the StatefulSet controller and the kubelets.
     fn run_pods(&mut self) {
         let sets = &self.sets;
-        self.pods.retain(|slot, pod| pod.cut_off || sets.contains_key(slot));
+        self.pods
+            .retain(|slot, pod| pod.cut_off || sets.get(slot).is_some_and(|it| !it.is_stopped));
         for (slot, set) in self.sets.clone() {
-            if self.pods.contains_key(&slot) {
+            if self.pods.contains_key(&slot) || set.is_stopped {
                 continue;
             }
             if !self.claims.contains_key(&slot) {
@@ -126,6 +150,12 @@ impl World {
                     uid: self.new_id("claim"),
                     bound: true,
                     created: self.now,
+                    requested: set.claim.as_ref().and_then(|it| it.bytes),
+                    class: set
+                        .claim
+                        .as_ref()
+                        .and_then(|it| it.class.clone())
+                        .or(Some("standard".to_owned())),
                     ..VolumeView::default()
                 };
                 self.claims.insert(slot.clone(), Claim { view, store: None });
@@ -134,7 +164,15 @@ impl World {
             let Some(claim) = self.claims.get_mut(&slot) else { continue };
             let store = claim.store.get_or_insert(new).clone();
             let (revision, started) = (set.revision.clone(), self.now);
-            let pod = Pod { uid, revision, store, started, cut_off: false, unready: None };
+            let pod = Pod {
+                uid,
+                revision,
+                release: set.release,
+                store,
+                started,
+                cut_off: false,
+                unready: None,
+            };
             self.pods.insert(slot, pod);
         }
     }
@@ -144,7 +182,7 @@ impl World {
         let running: Vec<(SlotName, String)> = self
             .pods
             .iter()
-            .filter(|(_, pod)| !pod.cut_off)
+            .filter(|(_, pod)| !pod.cut_off && !self.crashes(pod))
             .map(|(slot, pod)| (slot.clone(), pod.store.clone()))
             .collect();
         for node in self.nodes.values_mut() {
@@ -240,16 +278,25 @@ impl World {
                 draining: false,
                 replicas: self.replicas(*id),
                 leases: 0,
-                used_bytes: 0,
+                used_bytes: self.used_bytes,
             }
         };
         self.nodes.iter().map(member).collect()
     }
 
-    fn is_ready(&self, pod: &Pod) -> bool {
+    pub(super) fn is_leaving(&self, slot: &SlotName) -> bool {
+        !self.nodes.values().any(|it| it.slot == *slot && it.membership == Membership::Active)
+    }
+
+    fn crashes(&self, pod: &Pod) -> bool {
+        !Binary::of(&pod.release).runs_at(self.active)
+    }
+
+    pub(super) fn is_ready(&self, pod: &Pod) -> bool {
         let node = self.nodes.values().find(|node| node.store == pod.store);
         let serves = node.is_some_and(|node| node.membership == Membership::Active);
-        pod.unready.is_none() && (pod.cut_off || serves)
+        let is_stuck = self.crashes(pod) || Binary::of(&pod.release) == Binary::Unready;
+        pod.unready.is_none() && (pod.cut_off || serves) && !is_stuck
     }
 
     /// Returns the observation, without the decommission queries.
@@ -260,7 +307,9 @@ impl World {
         });
         let view = ClusterView {
             cluster_id: self.cluster_id.clone().unwrap_or_default(),
-            active_version: "v0.1".to_owned(),
+            active_version: self.active.to_string(),
+            newest_version: None,
+            statements: None,
             nodes: self.members(),
             unread: BTreeSet::new(),
             ranges: Some(RangeCounts {
@@ -270,12 +319,16 @@ impl World {
                 constraint_violations: 0,
             }),
         };
-        let mut observed = Observed::default();
+        let mut observed = Observed { now: self.now, ..Observed::default() };
+        let checks = self.checks.iter().map(|(name, it)| (name.clone(), Binary::of(it).check()));
+        observed.image_checks = checks.collect();
         for (slot, set) in &self.sets {
             let pod = self.pods.get(slot).map(|pod| self.pod_view(pod));
             let view = SlotView {
                 uid: set.uid.clone(),
                 revision: set.revision.clone(),
+                release: set.release.clone(),
+                image: set.release.clone(),
                 claim: set.claim.clone(),
                 created: set.created,
                 pod,
@@ -284,12 +337,15 @@ impl World {
             observed.slots.insert(slot.clone(), view);
         }
         // Kubernetes still shows an unreachable pod, but its node does not respond.
-        for (slot, pod) in self.pods.iter().filter(|(_, pod)| !pod.cut_off) {
+        for (slot, pod) in self.pods.iter().filter(|(_, pod)| !pod.cut_off && !self.crashes(pod)) {
+            let binary = Binary::of(&pod.release);
+            let (newest_version, statements) = (Some(binary.newest()), Some(binary.statements()));
+            let view = ClusterView { newest_version, statements, ..view.clone() };
             let store_uuid = pod.store.clone();
             let node = self.nodes.iter().find(|(_, node)| node.store == pod.store);
             let response = match node {
                 Some((id, _)) => {
-                    NodeResponse::Member { node_id: *id, store_uuid, view: Box::new(view.clone()) }
+                    NodeResponse::Member { node_id: *id, store_uuid, view: Box::new(view) }
                 }
                 None => NodeResponse::Uninitialized { store_uuid },
             };
@@ -303,13 +359,20 @@ impl World {
     }
 
     fn pod_view(&self, pod: &Pod) -> PodView {
-        let ready = self.is_ready(pod);
+        let (ready, crashes) = (self.is_ready(pod), self.crashes(pod));
+        let failure =
+            PodFailure { kind: PodFailureKind::CrashLoop, message: "it exits".to_owned() };
         PodView {
+            release: pod.release.clone(),
+            created: pod.started,
+            ready_changed: pod.started,
+            restarts: crashes.into(),
+            failure: crashes.then_some(failure),
             uid: pod.uid.clone(),
             revision: pod.revision.clone(),
             machine: Some("w1".to_owned()),
             ip: Some("10.0.0.1".to_owned()),
-            running: true,
+            running: !crashes,
             ran: true,
             ready,
             stable: ready && self.now - pod.started >= 10,

@@ -1,0 +1,92 @@
+//! Validates, plans and reports `spec.clusterSettings`.
+//!
+//! The database prints a value in its own form, `1GiB` as `1.0 GiB`. So each status row keeps the
+//! printed form of the declared value, and a setting has drifted if it reads otherwise.
+//!
+//! Invariant: a setting is written only after its row is stored, so it is reset when it leaves the
+//! spec, whenever the operator crashed.
+
+use std::collections::BTreeMap;
+
+use crdb_api::conditions::{SETTINGS_APPLIED, State};
+use crdb_api::v1alpha1::{CrdbClusterSpec, CrdbClusterStatus, Profile, SettingStatus};
+
+use crate::reason::Reason;
+
+pub(crate) const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
+pub(crate) const ALLOW_DEGRADED: &str = "kv.allocator.decommission.allow_degraded";
+
+/// Lists the declared settings that the operator manages itself.
+pub(crate) fn violations(spec: &CrdbClusterSpec) -> impl Iterator<Item = String> {
+    spec.cluster_settings.keys().filter_map(|name| {
+        let why = match name.as_str() {
+            "version" => "is raised by upgrades; see spec.upgrade",
+            TRUSTED_CIDRS => "also holds the addresses of the proxies; add your networks with SQL",
+            ALLOW_DEGRADED if spec.profile == Profile::Production => {
+                "is false in profile Production"
+            }
+            _ if *name != name.to_lowercase() => "must be written in lower case",
+            _ => return None,
+        };
+        Some(format!("spec.clusterSettings: `{name}` {why}"))
+    })
+}
+
+/// Returns the settings to write, and those to reset. `current` is empty if it could not be read.
+pub(crate) fn due(
+    spec: &CrdbClusterSpec,
+    status: &CrdbClusterStatus,
+    current: &BTreeMap<String, String>,
+) -> Vec<(String, Option<String>)> {
+    let rows = status.cluster_settings.iter().filter(|_| !current.is_empty());
+    let due = rows.filter_map(|row| {
+        let (declared, found) = (spec.cluster_settings.get(&row.name), current.get(&row.name));
+        let is_due = match declared {
+            Some(value) => {
+                *value != row.value || row.applied.is_none() || found != row.applied.as_ref()
+            }
+            None => found.is_some(),
+        };
+        is_due.then(|| (row.name.clone(), declared.cloned()))
+    });
+    due.collect()
+}
+
+/// Returns the status rows after the writes that had the given `results`.
+pub(crate) fn rows(
+    spec: &CrdbClusterSpec,
+    before: &[SettingStatus],
+    current: &BTreeMap<String, String>,
+    results: &BTreeMap<String, Result<String, String>>,
+) -> Vec<SettingStatus> {
+    let declared = spec.cluster_settings.iter().map(|(name, value)| {
+        let row = SettingStatus { name: name.clone(), value: value.clone(), ..Default::default() };
+        let known = before.iter().find(|it| it.name == *name && it.value == *value);
+        match results.get(name).cloned() {
+            Some(result) => {
+                SettingStatus { applied: result.clone().ok(), error: result.err(), ..row }
+            }
+            None => known.cloned().unwrap_or(row),
+        }
+    });
+    let to_reset = before.iter().filter(|row| {
+        let is_unknown = !current.is_empty() && !current.contains_key(&row.name);
+        let is_reset = results.get(&row.name).is_some_and(Result::is_ok);
+        !spec.cluster_settings.contains_key(&row.name) && !is_unknown && !is_reset
+    });
+    declared.chain(to_reset.cloned()).collect()
+}
+
+/// Computes the SettingsApplied condition, if there are rows.
+pub(crate) fn condition(rows: &[SettingStatus]) -> Option<(&'static str, State, Reason, String)> {
+    let errors =
+        rows.iter().filter_map(|row| Some(format!("{}: {}", row.name, row.error.as_ref()?)));
+    let errors: Vec<String> = errors.collect();
+    let (state, reason, text) = match rows.iter().find(|row| row.applied.is_none()) {
+        _ if rows.is_empty() => return None,
+        _ if !errors.is_empty() => (State::False, Reason::SettingRejected, errors.join("; ")),
+        Some(row) => (State::False, Reason::Pending, format!("{} is not set yet", row.name)),
+        None => (State::True, Reason::Applied, String::new()),
+    };
+    Some((SETTINGS_APPLIED, state, reason, text))
+}

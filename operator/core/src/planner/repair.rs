@@ -1,0 +1,67 @@
+//! Replaces pods that are down, when a new pod is likely to run.
+
+use crdb_api::names::SlotName;
+use crdb_api::v1alpha1::{CrdbClusterStatus, Operation, OperationType};
+
+use super::volumes::is_unblocked_by_restart;
+use crate::observed::{NodeResponse, Observed};
+use crate::plan::{Plan, Step};
+use crate::validate::Desired;
+
+/// Replaces a pod that is down and has an outdated template, once its StatefulSet has the current
+/// template, or whose volume has grown.
+pub(super) fn plan_repair(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    plan: &mut Plan,
+) {
+    // The recorded bootstrap names the only store that may be initialized, so no other step may
+    // overwrite that record before it completes.
+    let bootstraps = |operation: &Operation| operation.type_ == OperationType::Bootstrap;
+    if !plan.initialized && status.operation.as_ref().is_some_and(bootstraps) {
+        return;
+    }
+    for planned in &plan.slots {
+        let Some(view) = observed.slots.get(&planned.slot) else { continue };
+        let Some(pod) = &view.pod else { continue };
+        let changed =
+            pod.revision != planned.revision || (pod.has_old_template && pod.failure.is_some());
+        let outdated = (changed && view.revision == planned.revision)
+            || is_unblocked_by_restart(desired, observed, &planned.slot);
+        // The cluster may be unhealthy because of this very pod, so its rollback cannot wait.
+        let is_rolled_back =
+            plan.upgrade.is_rolling_back() && !plan.upgrade.runs(&pod.release, &planned.release);
+        let has_failed = !plan.initialized || pod.failure.is_some() || is_rolled_back;
+        let down = !pod.ready && !pod.terminating && has_failed;
+        if !outdated || !down {
+            continue;
+        }
+        // A sidecar may fail beside a node that runs and votes. Stopping that one needs a change of
+        // the spec, and a cluster that can spare it.
+        let votes =
+            matches!(observed.responses.get(&planned.slot), Some(NodeResponse::Member { .. }));
+        let can_spare = || {
+            (observed.is_healthy() && observed.unresponsive_slots(&desired.name).is_empty())
+                || (is_rolled_back && are_others_stable(observed, plan, &planned.slot))
+        };
+        if votes && (pod.revision == planned.revision || !can_spare()) {
+            continue;
+        }
+        let pool = desired.pool(&planned.slot.pool);
+        let ephemeral = pool.is_some_and(|pool| desired.spec.storage_of(pool).ephemeral);
+        if ephemeral && plan.initialized && pod.ran {
+            continue;
+        }
+        plan.step = Step::ReplacePod { slot: planned.slot.clone(), pod_uid: pod.uid.clone() };
+        return;
+    }
+}
+
+/// Whether the nodes of all other slots respond and have been Ready for a while.
+fn are_others_stable(observed: &Observed, plan: &Plan, slot: &SlotName) -> bool {
+    plan.slots.iter().map(|it| &it.slot).filter(|other| *other != slot).all(|other| {
+        observed.responses.get(other).and_then(NodeResponse::view).is_some()
+            && observed.pod(other).is_some_and(|pod| pod.stable && !pod.terminating)
+    })
+}
