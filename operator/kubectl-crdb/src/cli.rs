@@ -2,16 +2,20 @@
 
 use clap::{Parser, Subcommand};
 
+use crate::bundle::BundleArgs;
 use crate::create::CreateArgs;
 use crate::decommission::DecommissionArgs;
 use crate::events::EventsArgs;
 use crate::flags::{ChangeFlags, GlobalFlags, NodesToChange};
+use crate::logs::LogsArgs;
 use crate::nodes::NodesArgs;
 use crate::output::ListFlags;
 use crate::ranges::RangesArgs;
+use crate::resize::ResizeArgs;
 use crate::scale::ScaleArgs;
 use crate::sql::SqlArgs;
 use crate::status::StatusArgs;
+use crate::upgrade::UpgradeArgs;
 use crate::version::VersionArgs;
 use crate::zones::ZonesCommand;
 
@@ -73,6 +77,26 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         kubectl crdb events --warnings")]
     Events(EventsArgs),
+    /// Print the logs of all nodes, or of some
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb logs --since 10m\n  \
+        kubectl crdb logs -f --tail 20\n  \
+        kubectl crdb logs node-2 --previous   the run that crashed")]
+    Logs(LogsArgs),
+    /// Collect a cluster's objects, events and logs into a zip archive for a bug report
+    #[command(after_help = "The archive has no Secrets and no rows. Environment values, the \
+        commands of sidecars,\nother tools' annotations and the column values in logged keys are \
+        removed. Parts that\ncannot be read are listed in errors.txt; the exit status is still \
+        0.\n\n\
+        Read the logs before you share them. They name users, client addresses, databases \
+        and\ntables. Audit lines quote statements that change roles, privileges, zones and \
+        settings,\nwith passwords masked, and an error message may quote a value. The operator's \
+        log\nalso covers its other clusters.\n\n\
+        Examples:\n  \
+        kubectl crdb debug-bundle\n  \
+        kubectl crdb debug-bundle report.zip --since 2h\n  \
+        kubectl crdb debug-bundle --no-logs")]
+    DebugBundle(BundleArgs),
     /// Remove nodes from a cluster: move their data to other nodes, then delete their pods
     #[command(after_help = "A node is named by its id (2, n2, node-2), its pod or its slot.\n\n\
         Exit status: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed out.\n\n\
@@ -123,6 +147,37 @@ pub(crate) enum Command {
         kubectl crdb restart -y --wait=false"
     )]
     Restart(ChangeFlags),
+    /// Upgrade the nodes one at a time, or show, pause, roll back or finalize an upgrade
+    #[command(after_help = "The operator checks the image, upgrades and watches one canary node, \
+        then upgrades the\nothers. The command waits until all nodes run the new version. \
+        Repeating it retries an\nupgrade that failed.\n\n\
+        Exit status: 0 success, 1 failure or rolled back, 2 usage error, 3 refused, 4 timed \
+        out.\n\n\
+        Examples:\n  \
+        kubectl crdb upgrade v0.2.0\n  \
+        kubectl crdb upgrade v0.2.0 --image registry.example.com/crdb-node\n  \
+        kubectl crdb upgrade status --watch\n  \
+        kubectl crdb upgrade rollback\n  \
+        kubectl crdb upgrade finalize")]
+    Upgrade(UpgradeArgs),
+    /// Change the size or the storage class of the nodes' volumes
+    #[command(after_help = "Volumes grow online. For a smaller size or another class the nodes \
+        are replaced one at\na time, which asks for confirmation.\n\n\
+        Exit status: 0 success, 1 failure, 2 usage error, 3 refused or the volumes cannot grow,\n\
+        4 timed out.\n\n\
+        Examples:\n  \
+        kubectl crdb resize 200Gi\n  \
+        kubectl crdb resize 500Gi --pool east-a\n  \
+        kubectl crdb resize 200Gi --storage-class fast")]
+    Resize(ResizeArgs),
+    /// Stop all nodes, and keep their volumes
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb stop -c staging -y")]
+    Stop(ChangeFlags),
+    /// Start a stopped cluster
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb start -c staging --timeout 5m")]
+    Start(ChangeFlags),
     /// Show or change the load balancer
     #[command(
         subcommand,

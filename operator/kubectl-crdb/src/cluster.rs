@@ -113,14 +113,21 @@ pub(crate) mod tests {
         ))
     }
 
+    /// Returns a client whose requests `respond` answers with a status code and a body.
+    pub(crate) fn mock_client(
+        respond: impl Fn(&http::Uri) -> (u16, Vec<u8>) + Send + 'static,
+    ) -> Client {
+        let service = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let (code, body) = respond(request.uri());
+            let response = http::Response::builder().status(code);
+            std::future::ready(response.body(kube::client::Body::from(body)))
+        });
+        Client::new(service, "db")
+    }
+
     /// Returns a mock API that gives the same response to every request.
     fn mock_api(code: u16, body: &'static str) -> Api<CrdbCluster> {
-        let service = tower::service_fn(move |_: http::Request<kube::client::Body>| async move {
-            let body = kube::client::Body::from(body.as_bytes().to_vec());
-            let response = http::Response::builder().status(code).body(body);
-            response.map_err(Box::<dyn std::error::Error + Send + Sync>::from)
-        });
-        Api::namespaced(Client::new(service, "db"), "db")
+        Api::namespaced(mock_client(move |_| (code, body.into())), "db")
     }
 
     #[tokio::test]

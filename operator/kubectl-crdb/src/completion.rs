@@ -62,6 +62,8 @@ enum NameKind {
     Cluster,
     Node,
     Pool,
+    /// A pool followed by `=`.
+    PoolSize,
 }
 
 /// Returns the kind of name being typed, if completing it needs the API server.
@@ -70,12 +72,15 @@ fn name_kind_at_cursor(typed: &[String], current: &str) -> Option<NameKind> {
     if matches!(previous, "-c" | "--cluster") {
         return Some(NameKind::Cluster);
     }
+    if previous == "--pool" {
+        return Some(NameKind::Pool);
+    }
     // The word after a flag may be the flag's value.
     if current.starts_with('-') || previous.starts_with('-') {
         return None;
     }
     let command = |names: &[&str]| typed.iter().any(|word| names.contains(&word.as_str()));
-    if previous == "status" {
+    if previous == "status" && !command(&["upgrade"]) {
         Some(NameKind::Cluster)
     } else if command(&[
         "decommission",
@@ -85,10 +90,11 @@ fn name_kind_at_cursor(typed: &[String], current: &str) -> Option<NameKind> {
         "drain",
         "undrain",
         "why",
+        "logs",
     ]) {
         Some(NameKind::Node)
     } else {
-        command(&["scale"]).then_some(NameKind::Pool)
+        command(&["scale"]).then_some(NameKind::PoolSize)
     }
 }
 
@@ -136,7 +142,10 @@ async fn names(typed: &[String], wanted: NameKind) -> Vec<String> {
 fn names_in(cluster: &CrdbCluster, wanted: NameKind) -> Vec<String> {
     match wanted {
         NameKind::Cluster => vec![cluster.name_any()],
-        NameKind::Pool => cluster.spec.pools.iter().map(|pool| format!("{}=", pool.name)).collect(),
+        NameKind::Pool => cluster.spec.pools.iter().map(|pool| pool.name.clone()).collect(),
+        NameKind::PoolSize => {
+            cluster.spec.pools.iter().map(|pool| format!("{}=", pool.name)).collect()
+        }
         NameKind::Node => {
             let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
             rows.filter_map(|row| Some(format!("node-{}", row.node_id?))).collect()
@@ -148,7 +157,7 @@ fn names_in(cluster: &CrdbCluster, wanted: NameKind) -> Vec<String> {
 fn global_flags(typed: &[String]) -> GlobalFlags {
     // Drop a trailing flag whose value is still being typed, because it would not parse.
     let complete = match typed.last().map(String::as_str) {
-        Some("-c" | "--cluster") => typed.get(..typed.len() - 1).unwrap_or_default(),
+        Some("-c" | "--cluster" | "--pool") => typed.get(..typed.len() - 1).unwrap_or_default(),
         _ => typed,
     };
     let words = std::iter::once("kubectl-crdb".to_owned()).chain(complete.iter().cloned());
@@ -177,7 +186,9 @@ mod tests {
 
     #[test]
     fn commands_flags_and_values() {
-        assert_eq!(complete("s"), ["status", "scale", "sql"]);
+        assert_eq!(complete("s"), ["status", "scale", "stop", "start", "sql"]);
+        assert_eq!(complete("upgrade r"), ["resume", "rollback"]);
+        assert_eq!(complete("upgrade status x"), Vec::<String>::new());
         assert_eq!(complete("decommission --re"), ["--replace", "--reason"]);
         assert_eq!(complete("-n db nod"), ["nodes"]);
         assert_eq!(complete("lb s"), ["status", "switch"]);
@@ -195,10 +206,13 @@ mod tests {
         assert_eq!(name_kind_at_cursor(&words("-n db status"), "-"), None);
         assert_eq!(name_kind_at_cursor(&words("decommission node-2"), "no"), Some(NameKind::Node));
         assert_eq!(name_kind_at_cursor(&words("decommission --reason"), "x"), None);
-        assert_eq!(name_kind_at_cursor(&words("scale"), ""), Some(NameKind::Pool));
+        assert_eq!(name_kind_at_cursor(&words("scale"), ""), Some(NameKind::PoolSize));
+        assert_eq!(name_kind_at_cursor(&words("resize 1Ti --pool"), ""), Some(NameKind::Pool));
+        assert_eq!(name_kind_at_cursor(&words("logs"), ""), Some(NameKind::Node));
         let cluster = crate::cluster::tests::from_yaml(crate::status::tests::HEALTHY);
         assert_eq!(names_in(&cluster, NameKind::Node), ["node-2", "node-1"]);
-        assert_eq!(names_in(&cluster, NameKind::Pool), ["a=", "b="]);
+        assert_eq!(names_in(&cluster, NameKind::PoolSize), ["a=", "b="]);
+        assert_eq!(names_in(&cluster, NameKind::Pool), ["a", "b"]);
         assert_eq!(global_flags(&words("-n db sql -c")).namespace.as_deref(), Some("db"));
         assert_eq!(global_flags(&words("-n db -c")).namespace.as_deref(), Some("db"));
     }

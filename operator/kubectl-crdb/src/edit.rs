@@ -6,7 +6,7 @@
 
 use std::io::{IsTerminal as _, Write as _};
 
-use crdb_api::v1alpha1::LoadBalancer;
+use crdb_api::v1alpha1::{Image, LoadBalancer, NodeDefaults, Power};
 use crdb_api::{CrdbCluster, keys};
 use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
@@ -31,13 +31,33 @@ pub(crate) async fn patch(
     field: &str,
     change: impl Fn(&CrdbCluster) -> Result<Vec<Value>, Failure>,
 ) -> Result<(), Failure> {
-    let name = handle.cluster.name_any();
+    check_ownership(&handle.cluster, change_flags, field)?;
+    send(handle, change_flags, change).await
+}
+
+/// Refuses to change a field that a deployment tool manages, unless `--force` is given.
+pub(crate) fn check_ownership(
+    cluster: &CrdbCluster,
+    change_flags: &ChangeFlags,
+    field: &str,
+) -> Result<(), Failure> {
+    let name = cluster.name_any();
     if !change_flags.force
-        && let Some(manager) = deployment_manager(&handle.cluster, field)
+        && let Some(manager) = deployment_manager(cluster, field)
     {
         return Err(Failure::refused(format!("spec.{field} of {name} is managed by {manager}"))
             .hint("change it in that tool's source manifest, or use --force"));
     }
+    Ok(())
+}
+
+/// Works like [`patch`], but leaves [`check_ownership`] to the caller.
+pub(crate) async fn send(
+    handle: &mut ClusterHandle,
+    change_flags: &ChangeFlags,
+    change: impl Fn(&CrdbCluster) -> Result<Vec<Value>, Failure>,
+) -> Result<(), Failure> {
+    let name = handle.cluster.name_any();
     for _ in 0..ATTEMPTS {
         let mut operations = change(&handle.cluster)?;
         if operations.is_empty() {
@@ -89,7 +109,12 @@ fn is_written(cluster: &CrdbCluster, field: &str) -> bool {
     if let Some(manifest) = applied.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
         return manifest.pointer(&format!("/spec{pointer}")).is_some();
     }
-    let defaults = json!({"loadBalancer": LoadBalancer::default()});
+    let defaults = json!({
+        "image": Image::default(),
+        "loadBalancer": LoadBalancer::default(),
+        "nodeDefaults": NodeDefaults::default(),
+        "power": Power::default(),
+    });
     json!(cluster.spec).pointer(&pointer) != defaults.pointer(&pointer)
 }
 
@@ -136,12 +161,14 @@ mod tests {
         let manager = |operation: &str, more: &str, field: &str| {
             let fields = format!(
                 "generation: 1, {more} managedFields: [{{manager: helm, operation: {operation}, \
-                 fieldsV1: {{'f:spec': {{'f:upgrade': {{}}, 'f:loadBalancer': {{'f:type': {{}}}}}}}}}}]}}"
+                 fieldsV1: {{'f:spec': {{'f:upgrade': {{}}, 'f:power': {{}}, \
+                 'f:loadBalancer': {{'f:type': {{}}}}}}}}}}]}}"
             );
             deployment_manager(&from_yaml(&HEALTHY.replace("generation: 1}", &fields)), field)
         };
         assert_eq!(manager("Update", "", "upgrade.restartRequest"), None);
         assert_eq!(manager("Update", "", "loadBalancer.type"), None);
+        assert_eq!(manager("Update", "", "power"), None);
         assert!(manager("Apply", "", "loadBalancer.type").is_some());
         let applied = r#"annotations: {kubectl.kubernetes.io/last-applied-configuration:
             '{"spec": {"loadBalancer": {"type": "Service"}}}'},"#;

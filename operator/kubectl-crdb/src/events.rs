@@ -53,7 +53,7 @@ fn text(
 }
 
 /// Whether an event belongs to the cluster. Events have no labels, so this matches object names.
-fn belongs_to_cluster(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
+pub(crate) fn belongs_to_cluster(cluster: &crdb_api::CrdbCluster, event: &Event) -> bool {
     let name = event.involved_object.name.as_deref().unwrap_or_default();
     if event.involved_object.kind.as_deref() == Some("CrdbCluster") {
         return name == cluster.name_any();

@@ -66,6 +66,14 @@ pub(crate) struct ChangeFlags {
     pub(crate) output: Output,
 }
 
+impl ChangeFlags {
+    /// Whether every flag has its default value.
+    pub(crate) fn is_default(&self) -> bool {
+        let Self { yes, wait, timeout, dry_run, force, output } = *self;
+        wait && !(yes || dry_run || force) && timeout.is_none() && output == Output::default()
+    }
+}
+
 /// The arguments of commands that change specific nodes.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodesToChange {

@@ -1,5 +1,5 @@
-//! `kubectl crdb`: inspects database clusters, opens SQL shells on them, and adds and removes
-//! nodes.
+//! `kubectl crdb`: inspects database clusters, opens SQL shells on them, adds and removes nodes,
+//! and upgrades them.
 //!
 //! It reads custom resources and forwards ports with the caller's permissions, and runs no command
 //! in any pod. It only creates a cluster or changes its spec; the operator does the work.
@@ -7,12 +7,14 @@
 //! A command parses its flags ([`cli`]) and finds one cluster ([`cluster`]). Then it prints text
 //! ([`status`], [`nodes`], [`why`]), opens a shell over a forwarded port ([`sql`]), or applies one
 //! patch ([`edit`]) and watches the progress ([`decommission`], [`scale`], [`restart`],
-//! [`maintenance`]). Rendering is pure.
+//! [`maintenance`], [`upgrade`], [`resize`], [`power`]). Rendering is pure.
 //!
 //! Exit codes: 0 success, 1 failure, 2 usage error, 3 refused, 4 timed out.
 
 mod balancer;
+mod bundle;
 mod cert;
+mod change;
 mod cli;
 mod client;
 mod cluster;
@@ -26,13 +28,16 @@ mod events;
 mod failure;
 mod flags;
 mod infrastructure;
+mod logs;
 mod maintenance;
 mod nodes;
 mod output;
+mod power;
 mod preflight;
 mod progress;
 mod ranges;
 mod regions;
+mod resize;
 mod restart;
 mod scale;
 mod sql;
@@ -40,6 +45,7 @@ mod staleness;
 mod status;
 mod style;
 mod tunnel;
+mod upgrade;
 mod version;
 mod watch;
 mod why;
@@ -48,6 +54,7 @@ mod zones;
 use std::process::ExitCode;
 
 use clap::Parser as _;
+use crdb_api::v1alpha1::Power;
 
 use crate::cli::{Cli, Command};
 use crate::decommission::DecommissionArgs;
@@ -101,6 +108,12 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         Command::Drain(args) => Box::pin(maintenance::run(&cli.global, args, true)).await,
         Command::Undrain(args) => Box::pin(maintenance::run(&cli.global, args, false)).await,
         Command::Restart(change_flags) => Box::pin(restart::run(&cli.global, change_flags)).await,
+        Command::Upgrade(args) => Box::pin(upgrade::run(&cli.global, args)).await,
+        Command::Resize(args) => Box::pin(resize::run(&cli.global, args)).await,
+        Command::Stop(flags) => Box::pin(power::run(&cli.global, flags, Power::Stopped)).await,
+        Command::Start(flags) => Box::pin(power::run(&cli.global, flags, Power::Running)).await,
+        Command::Logs(args) => Box::pin(logs::run(&cli.global, args)).await,
+        Command::DebugBundle(args) => Box::pin(bundle::run(&cli.global, args)).await,
         Command::Lb(command) => Box::pin(balancer::run(&cli.global, command)).await,
         Command::Cert(command) => Box::pin(cert::run(&cli.global, command)).await,
         Command::Scale(args) => Box::pin(scale::run(&cli.global, args)).await,

@@ -30,6 +30,20 @@ pub(crate) struct Progress {
     pub(crate) result: Option<Result<(), Failure>>,
 }
 
+impl Progress {
+    pub(crate) fn waiting(line: &str) -> Self {
+        Self { lines: vec![line.to_owned()], result: None }
+    }
+
+    pub(crate) fn done(line: &str) -> Self {
+        Self { lines: vec![line.to_owned()], result: Some(Ok(())) }
+    }
+
+    pub(crate) fn failed(failure: Failure) -> Self {
+        Self { lines: Vec::new(), result: Some(Err(failure)) }
+    }
+}
+
 /// Watches a cluster until `check` returns a final result, or `--timeout` passes.
 pub(crate) async fn watch(
     handle: &mut ClusterHandle,
@@ -48,7 +62,7 @@ pub(crate) async fn watch(
 fn timed_out(limit: Duration) -> Failure {
     let seconds = i64::try_from(limit.as_secs()).unwrap_or(i64::MAX);
     Failure::timed_out(format!("timed out after {}; the operator continues", style::age(seconds)))
-        .hint("follow the progress with 'kubectl crdb nodes --watch'")
+        .hint("follow the progress with 'kubectl crdb status --watch'")
 }
 
 async fn watch_until_done(
@@ -105,18 +119,12 @@ fn redraw_output(shown: &[String], lines: &[String], terminal: bool) -> String {
 /// Formats the progress line of a decommissioning node.
 pub(crate) fn line(name: &str, status: &DecommissionStatus) -> String {
     let state = status.state.as_str();
-    let moves = matches!(
-        status.state,
-        DecommissionState::MovingReplicas | DecommissionState::DrainingLeases
-    );
-    if !moves || status.start_replicas == 0 {
+    let Some(percent) = percent_moved(status) else {
         return format!("{name}  {state}  {}", status.message);
-    }
-    let (start, left) =
-        (status.start_replicas, status.remaining_replicas.min(status.start_replicas));
-    let done = (start - left).saturating_mul(BAR) / start;
-    let bar: String = (0..BAR).map(|at| if at < done { '#' } else { '-' }).collect();
-    let mut text = format!("{name}  {state}  {start} -> {left}  [{bar}]  {}", short(status));
+    };
+    let bar: String = (0..BAR).map(|at| if at < percent * BAR / 100 { '#' } else { '-' }).collect();
+    let left = style::bytes(status.remaining_bytes);
+    let mut text = format!("{name}  {state}  [{bar}]  {percent}%  {left} left");
     if status.bytes_per_second > 0 {
         text.push_str(&format!("  {}/s", style::bytes(status.bytes_per_second)));
     }
@@ -129,15 +137,19 @@ pub(crate) fn line(name: &str, status: &DecommissionStatus) -> String {
 
 /// Formats a node's decommission progress as a percentage or a state.
 pub(crate) fn short(status: &DecommissionStatus) -> String {
-    let left = status.remaining_replicas.min(status.start_replicas);
-    let done =
-        (status.start_replicas - left).saturating_mul(100).checked_div(status.start_replicas);
-    match (status.state, done) {
-        (DecommissionState::MovingReplicas | DecommissionState::DrainingLeases, Some(done)) => {
-            format!("{done}%")
-        }
-        (state, _) => state.as_str().to_owned(),
-    }
+    percent_moved(status).map_or_else(|| status.state.as_str().to_owned(), |it| format!("{it}%"))
+}
+
+/// Returns the share of a node's bytes that have moved, or `None` if none are moving or the node is
+/// too old to report them. A count of replicas is no substitute, because most ranges may be empty.
+fn percent_moved(status: &DecommissionStatus) -> Option<u64> {
+    let moves = matches!(
+        status.state,
+        DecommissionState::MovingReplicas | DecommissionState::DrainingLeases
+    );
+    let moved = status.start_bytes.saturating_sub(status.remaining_bytes);
+    let percent = moved.saturating_mul(100).checked_div(status.start_bytes).filter(|_| moves)?;
+    Some(percent.min(if status.remaining_replicas > 0 { 99 } else { 100 }))
 }
 
 #[cfg(test)]
@@ -149,8 +161,10 @@ mod tests {
             state,
             message: "words".to_owned(),
             declared: true,
-            start_replicas: start,
-            remaining_replicas: left,
+            start_replicas: 1000,
+            remaining_replicas: 990,
+            start_bytes: start << 20,
+            remaining_bytes: left << 20,
             bytes_per_second: 30 << 20,
             eta_seconds: 900,
             stalled_since: None,
@@ -164,10 +178,20 @@ mod tests {
         let moving = status(DecommissionState::MovingReplicas, 180, 61);
         assert_eq!(
             line("n2", &moving),
-            "n2  MovingReplicas  180 -> 61  [#############-------]  66%  30.0MiB/s  eta 15m"
+            "n2  MovingReplicas  [#############-------]  66%  61.0MiB left  30.0MiB/s  eta 15m"
         );
         assert_eq!(line("n2", &status(DecommissionState::Blocked, 0, 0)), "n2  Blocked  words");
         assert_eq!(short(&status(DecommissionState::Stalled, 9, 3)), "Stalled");
+    }
+
+    #[test]
+    fn only_bytes_give_a_percentage_or_an_estimate() {
+        let moving = |start, left| status(DecommissionState::MovingReplicas, start, left);
+        assert_eq!(line("n2", &moving(0, 0)), "n2  MovingReplicas  words");
+        assert_eq!(short(&moving(0, 0)), "MovingReplicas");
+        assert_eq!(short(&moving(10, 12)), "0%");
+        assert_eq!(short(&moving(10, 0)), "99%");
+        assert_eq!(short(&DecommissionStatus { remaining_replicas: 0, ..moving(10, 0) }), "100%");
     }
 
     #[test]

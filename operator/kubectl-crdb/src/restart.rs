@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
+use crdb_api::v1alpha1::Power;
 use crdb_api::{CrdbCluster, conditions};
 use kube::ResourceExt as _;
-use serde_json::json;
 
-use crate::edit::{confirm, patch};
+use crate::change::{self, Change};
 use crate::failure::Failure;
 use crate::flags::{ChangeFlags, GlobalFlags};
 use crate::output::print;
@@ -19,14 +19,9 @@ pub(crate) async fn run(
     change_flags: &ChangeFlags,
 ) -> Result<ExitCode, Failure> {
     let mut handle = cluster::find(global, None).await?;
-    let question = format!("Restart every node of {}, one at a time?", handle.cluster.name_any());
-    confirm(&question, change_flags)?;
     // Any new value triggers a restart. A timestamp also records when it was requested.
     let request = staleness::now().to_string();
-    let change = |_: &CrdbCluster| {
-        Ok(vec![json!({"op": "add", "path": "/spec/upgrade/restartRequest", "value": request})])
-    };
-    patch(&mut handle, change_flags, "upgrade.restartRequest", change).await?;
+    change::apply(&mut handle, change_flags, |cluster| plan(cluster, &request)).await?;
     if change_flags.dry_run {
         return print("dry run: nothing was changed\n");
     }
@@ -38,6 +33,19 @@ pub(crate) async fn run(
     Ok(ExitCode::SUCCESS)
 }
 
+fn plan(cluster: &CrdbCluster, request: &str) -> Result<Change, Failure> {
+    let name = cluster.name_any();
+    if cluster.spec.power == Power::Stopped {
+        return Err(Failure::refused(format!("{name} is stopped"))
+            .hint("start it with 'kubectl crdb start'"));
+    }
+    Ok(Change {
+        operations: vec![change::set("upgrade.restartRequest", request)],
+        question: Some(format!("Restart every node of {name}, one at a time?")),
+        ..Change::default()
+    })
+}
+
 /// Returns the progress of the restart, from the Progressing condition.
 fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress {
     let status = cluster.status.clone().unwrap_or_default();
@@ -45,6 +53,13 @@ fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress 
     let Some(condition) = condition.filter(|_| status.observed_generation >= generation) else {
         return Progress { lines: vec!["waiting for the operator".to_owned()], result: None };
     };
+    // Progressing may also be False while nodes are left that the operator must not restart.
+    if cluster.spec.power == Power::Stopped {
+        return Progress::failed(Failure::new("the cluster was stopped while this command waited"));
+    }
+    if cluster.spec.upgrade.paused {
+        return Progress::waiting("restarts are paused until 'kubectl crdb upgrade resume'");
+    }
     let over = condition.status == "False" && status.operation.is_none();
     let line = if over { "every node was restarted".to_owned() } else { condition.message.clone() };
     Progress { lines: vec![line], result: over.then_some(Ok(())) }
@@ -53,8 +68,27 @@ fn restart_progress(cluster: &CrdbCluster, generation: Option<i64>) -> Progress 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::change::tests::{cluster_with, exit_code, false_condition, show_plan};
     use crate::cluster::tests::from_yaml;
     use crate::status::tests::{DOWN, HEALTHY};
+
+    #[test]
+    fn the_rest_of_the_upgrade_settings_is_kept() {
+        let cluster = cluster_with("upgrade: {paused: true, finalization: Manual}", "");
+        let path = "/spec/upgrade/restartRequest";
+        let operation = serde_json::json!({"op": "add", "path": path, "value": "now"});
+        assert_eq!(plan(&cluster, "now").unwrap().operations, [operation]);
+        let stopped = cluster_with("power: Stopped", "");
+        assert_eq!(show_plan(plan(&stopped, "now")), "exit 3: prod is stopped");
+    }
+
+    #[test]
+    fn a_held_restart_is_not_complete() {
+        let idle = false_condition("Progressing", "Idle");
+        let code = |spec| exit_code(restart_progress(&cluster_with(spec, &idle), Some(1)));
+        assert_eq!(code("upgrade: {paused: true}"), None);
+        assert_eq!(code("power: Stopped"), Some(1));
+    }
 
     #[test]
     fn completion_is_detected() {

@@ -6,8 +6,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, NodeRow};
+use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, NodeRow, Power};
+use crdb_api::{CrdbCluster, CrdbClusterSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -18,7 +18,7 @@ use crate::output::{self, Output};
 use crate::staleness::now;
 use crate::style::{self, Palette, Severity};
 use crate::watch::print_cluster;
-use crate::{cluster, nodes};
+use crate::{cluster, nodes, power, resize, upgrade};
 
 /// The conditions that are healthy when False.
 const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
@@ -94,7 +94,7 @@ fn summary(
         }
     }
     text.push_str("\nNext:\n");
-    for step in next_steps(&name, &namespace, status) {
+    for step in next_steps(&name, &namespace, &cluster.spec, status) {
         text.push_str(&format!("  - {step}\n"));
     }
     text
@@ -146,11 +146,14 @@ fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Pal
         let text = format!("the status is for generation {observed}, but the spec is at {latest}");
         rows.push(("Warning", palette.paint(Severity::Note, &text)));
     }
-    let rows: Vec<Vec<String>> = rows
+    let mut rows: Vec<Vec<String>> = rows
         .into_iter()
         .filter(|(_, value)| !value.is_empty())
         .map(|(label, value)| vec![format!("{label}:"), value])
         .collect();
+    rows.extend(style::labelled("Power", power::summary(status).map(ToOwned::to_owned)));
+    rows.extend(style::labelled("Upgrade", upgrade::report::details(&cluster.spec, status)));
+    rows.extend(style::labelled("Volumes", resize::details(&cluster.spec, status)));
     style::table(None, &rows)
 }
 
@@ -204,7 +207,9 @@ fn severity(condition: &Condition) -> Severity {
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")
         | ("DatabasesReady", "False", "Pending")
         | ("LoadBalancerReady", _, "Switching" | "ReducedCapacity")
+        | ("StorageReady", "False", "Resizing" | "Replacing")
         | (_, "Unknown", _) => Severity::Note,
+        (_, "False", "Stopped") if !negative => Severity::Note,
         // A decommission that makes progress is not a problem.
         ("Decommissioning", "True", reason) if !matches!(reason, "Blocked" | "Stalled") => {
             Severity::Note
@@ -217,7 +222,12 @@ fn severity(condition: &Condition) -> Severity {
 }
 
 /// Returns the suggested commands, most urgent first.
-fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<String> {
+fn next_steps(
+    name: &str,
+    namespace: &str,
+    spec: &CrdbClusterSpec,
+    status: &CrdbClusterStatus,
+) -> Vec<String> {
     let mut steps = Vec::new();
     let reason = |type_: &str| {
         let found = crdb_api::conditions::find(&status.conditions, type_);
@@ -230,6 +240,20 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
     if reason("Ready") == Some("Paused") {
         steps.push(format!("{edit}   (spec.reconcile: Enabled lets the operator act again)"));
     }
+    let plugin = |command: &str, effect: &str| {
+        format!("kubectl crdb {command} -n {namespace} -c {name}   ({effect})")
+    };
+    if spec.power == Power::Stopped {
+        steps.push(plugin("start", "start the nodes again"));
+        return steps;
+    }
+    match reason("StorageReady") {
+        Some("DiskFull") => steps.push(plugin("resize SIZE", "enlarge the volumes")),
+        Some("ResizeFailed") => steps.push(plugin("resize SIZE", "the old size takes it back")),
+        _ => {}
+    }
+    let choices = upgrade::report::choices(spec, status).iter();
+    steps.extend(choices.map(|(command, effect)| plugin(&format!("upgrade {command}"), effect)));
     match reason("Degraded") {
         Some(
             "PodUnschedulable"
@@ -286,6 +310,7 @@ pub(crate) mod tests {
     use expect_test::expect;
 
     use super::*;
+    use crate::change::tests::{cluster_with, false_condition};
 
     /// A healthy cluster.
     pub(crate) const HEALTHY: &str = "
@@ -405,6 +430,43 @@ status:
         let text = show(&yaml.replace("'False', reason: AsExpected", "'True', reason: NodeLost"));
         assert!(!text.contains("prod-b-1") && text.contains("and 1 decommissioned"), "{text}");
         assert!(text.contains("State:       NodeLost"), "{text}");
+    }
+
+    #[test]
+    fn upgrades_power_and_resizing_are_shown_with_their_next_steps() {
+        let power = "power: {state: Stopped, since: '2026-01-01T00:00:00Z'}";
+        let stopped = format!("{power}, {}", false_condition("Available", "Stopped"));
+        let resizing = false_condition("StorageReady", "ResizeFailed");
+        let clusters = [
+            upgrade::tests::upgrading("version: v0.2.0", "AwaitingFinalize"),
+            cluster_with("power: Stopped", &stopped),
+            resize::tests::with_volumes("size: 20Gi", "", &resizing),
+        ];
+        let plain = show(HEALTHY);
+        let new_lines = |cluster: CrdbCluster| -> String {
+            let now = "2026-01-01T00:02:05Z".parse().unwrap();
+            let text = summary(&cluster, Palette(false), now, false, false);
+            text.split_inclusive('\n').filter(|line| !plain.contains(line)).collect()
+        };
+        expect![[r#"
+            Version:     v0.1.0, wanted v0.2.0
+            Upgrade:     v0.1.0 -> v0.2.0  AwaitingFinalize  1 of 2 nodes upgraded
+                         words
+              - kubectl crdb upgrade finalize -n db -c prod   (enable the new features)
+              - kubectl crdb upgrade rollback -n db -c prod   (return to the old version)
+
+            State:       unknown
+            Power:       Stopped: no node runs, and the volumes are kept
+              note  Available=False  Stopped  2m5s  words
+              - kubectl crdb start -n db -c prod   (start the nodes again)
+
+            State:       unknown
+            Volumes:     n2 (prod-b-1)  10.0GiB slow, declared 20Gi
+                         n1 (prod-a-1)  10.0GiB slow, declared 20Gi
+              not ok  StorageReady=False  ResizeFailed  2m5s  words
+              - kubectl crdb resize SIZE -n db -c prod   (the old size takes it back)
+        "#]]
+        .assert_eq(&clusters.map(new_lines).join("\n"));
     }
 
     #[test]

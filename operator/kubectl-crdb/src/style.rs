@@ -74,6 +74,12 @@ pub(crate) fn table(header: Option<&[&str]>, rows: &[Vec<String>]) -> String {
     text
 }
 
+/// Returns table rows for the lines of a value, with the label before the first.
+pub(crate) fn labelled(label: &str, lines: impl IntoIterator<Item = String>) -> Vec<Vec<String>> {
+    let labels = std::iter::once(format!("{label}:")).chain(std::iter::repeat(String::new()));
+    labels.zip(lines).map(|(label, line)| vec![label, line]).collect()
+}
+
 /// Formats a size in the largest binary unit that gives a value of at least one.
 pub(crate) fn bytes(count: u64) -> String {
     let units = [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")];

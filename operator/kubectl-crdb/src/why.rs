@@ -3,13 +3,13 @@
 use std::process::ExitCode;
 
 use crdb_api::v1alpha1::{CrdbClusterStatus, NodeRow, RemovalVerdict};
-use crdb_api::{CrdbCluster, conditions};
+use crdb_api::{CrdbCluster, CrdbClusterSpec, conditions};
 
-use crate::cluster;
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
 use crate::nodes::{find_node, label};
 use crate::output::print;
+use crate::{cluster, power, resize, upgrade};
 
 /// Runs `why`.
 pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<ExitCode, Failure> {
@@ -23,7 +23,7 @@ pub(crate) async fn run(global: &GlobalFlags, node: Option<&str>) -> Result<Exit
 fn text(cluster: &CrdbCluster, node: Option<&str>) -> Result<String, Failure> {
     match node {
         Some(node) => Ok(explain_node(find_node(cluster, node)?)),
-        None => Ok(explain_cluster(&cluster.status.clone().unwrap_or_default())),
+        None => Ok(explain_cluster(&cluster.spec, &cluster.status.clone().unwrap_or_default())),
     }
 }
 
@@ -54,16 +54,24 @@ fn explain_node(row: &NodeRow) -> String {
     text
 }
 
-fn explain_cluster(status: &CrdbClusterStatus) -> String {
+fn explain_cluster(spec: &CrdbClusterSpec, status: &CrdbClusterStatus) -> String {
     let negative = [conditions::PROGRESSING, conditions::DEGRADED, conditions::DECOMMISSIONING];
     let problems = status.conditions.iter().filter(|condition| {
         let healthy = if negative.contains(&condition.type_.as_str()) { "False" } else { "True" };
         (condition.status != healthy && condition.reason != "Disabled")
             || condition.reason == "DrainRefused"
     });
-    let lines: String = problems
+    let mut lines: String = problems
         .map(|it| format!("{} is {} ({}): {}\n", it.type_, it.status, it.reason, it.message))
         .collect();
+    let sections = [
+        ("Power", power::summary(status).map(ToOwned::to_owned).into_iter().collect()),
+        ("Upgrade", upgrade::report::details(spec, status)),
+        ("Volumes", resize::details(spec, status)),
+    ];
+    for (title, details) in sections.iter().filter(|(_, details)| !details.is_empty()) {
+        lines.push_str(&format!("{title}:\n  {}\n", details.join("\n  ")));
+    }
     if lines.is_empty() { "The operator is not waiting for anything.\n".to_owned() } else { lines }
 }
 
@@ -74,6 +82,18 @@ mod tests {
     use super::*;
     use crate::cluster::tests::from_yaml;
     use crate::status::tests::{DOWN, HEALTHY};
+
+    #[test]
+    fn a_paused_upgrade_is_explained() {
+        let cluster = upgrade::tests::upgrading("upgrade: {paused: true}", "Rolling");
+        expect![[r#"
+            Upgrade:
+              v0.1.0 -> v0.2.0  Rolling  1 of 2 nodes upgraded
+              words
+              upgrades and restarts are paused until 'kubectl crdb upgrade resume'
+        "#]]
+        .assert_eq(&text(&cluster, None).unwrap());
+    }
 
     #[test]
     fn blockers_are_named() {

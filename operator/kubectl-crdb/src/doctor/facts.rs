@@ -21,11 +21,13 @@ use crate::version::OPERATOR;
 pub(super) type Fact<T> = Result<T, String>;
 
 /// The rights that the plugin's commands need: verb, API group, resource and subresource.
-const RIGHTS: [(&str, &str, &str, &str); 5] = [
+const RIGHTS: [(&str, &str, &str, &str); 7] = [
     ("create", crdb_api::GROUP, "crdbclusters", ""),
     ("patch", crdb_api::GROUP, "crdbclusters", ""),
     ("watch", crdb_api::GROUP, "crdbclusters", ""),
     ("create", "", "pods", "portforward"),
+    ("list", "", "pods", ""),
+    ("get", "", "pods", "log"),
     ("list", "", "events", ""),
 ];
 
