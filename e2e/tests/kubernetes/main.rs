@@ -17,6 +17,7 @@
 
 mod balancer;
 mod balancer_soak;
+mod day_two;
 mod decommission;
 mod durability;
 mod fixture;
