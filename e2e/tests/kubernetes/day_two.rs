@@ -82,7 +82,7 @@ impl<'a> Database<'a> {
 }
 
 #[test]
-#[ignore = "takes ten minutes"]
+#[ignore = "takes five minutes"]
 fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabaseLong)?;
     let (namespace, environment) = (Namespace::new("e2e-upgrade")?, environment()?);

@@ -19,7 +19,7 @@ fn changed(pointer: &str, value: Value) -> Result<Value> {
     Ok(manifest)
 }
 
-/// A running cluster refuses what cannot be done yet, and goes on as it is.
+/// A running cluster refuses changes that would lose data, and goes on as it is.
 #[test]
 fn a_change_that_is_not_possible_is_refused_and_changes_nothing() -> Result<()> {
     zones::shared(|| {
@@ -29,8 +29,8 @@ fn a_change_that_is_not_possible_is_refused_and_changes_nothing() -> Result<()> 
             pools.pop();
         }
         ensure_refused(&apply(NAMESPACE, &two)?, "a pool can be removed once its nodes is 0")?;
-        let version = changed("/spec/version", json!("v9.9.9"))?;
-        ensure_refused(&apply(NAMESPACE, &version)?, "spec.version of an initialized cluster")?;
+        let ephemeral = changed("/spec/nodeDefaults/storage", json!({"ephemeral": true}))?;
+        ensure_refused(&apply(NAMESPACE, &ephemeral)?, "storage.ephemeral of an initialized")?;
         let delete = kubectl("delete crdbcluster")?.arg(NAME).within(NAMESPACE);
         ensure_refused(&delete, "is protected")?;
         let claim = kubectl("delete persistentvolumeclaim")?.arg("data-zones-a-1-0");

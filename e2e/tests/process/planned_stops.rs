@@ -116,6 +116,7 @@ async fn restart(cluster: &mut TestCluster, victim: usize, ranges: &[String]) ->
     cluster.node(victim)?.start()
 }
 
+#[expect(clippy::print_stderr, reason = "the counts are shown with the test")]
 async fn stop_nodes_in_turn(stops: usize) -> Result<()> {
     let mut cluster = TestCluster::start(NODES).await?;
     let (first, mut ranges) = (cluster.node(1)?, Vec::new());
