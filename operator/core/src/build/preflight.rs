@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crdb_api::keys;
 use k8s_openapi::api::core::v1::{
-    Container, LocalObjectReference, Pod, PodSpec, ResourceRequirements, SecurityContext,
+    Affinity, Container, LocalObjectReference, Pod, PodSpec, ResourceRequirements, SecurityContext,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
@@ -47,7 +47,10 @@ pub(super) fn pod(desired: &Desired, planned: &PreflightPod, operator: &Operator
     let secrets = spec.image.pull_secrets.iter();
     let pool = spec.pools.iter().find(|pool| pool.nodes > 0);
     let spec = PodSpec {
-        affinity: overlay.affinity,
+        // The nodes' rules about other pods could leave no machine for this one.
+        affinity: overlay
+            .affinity
+            .map(|it| Affinity { node_affinity: it.node_affinity, ..Affinity::default() }),
         automount_service_account_token: Some(false),
         containers: vec![container],
         enable_service_links: Some(false),
@@ -62,4 +65,44 @@ pub(super) fn pod(desired: &Desired, planned: &PreflightPod, operator: &Operator
         ..PodSpec::default()
     };
     Pod { metadata, spec: Some(spec), status: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_api::v1alpha1::Release;
+    use serde_json::json;
+
+    use super::*;
+    use crate::validate::validate;
+
+    #[test]
+    fn the_pod_keeps_only_the_node_affinity_of_the_nodes() {
+        let apart = json!([{"topologyKey": "kubernetes.io/hostname", "labelSelector": {}}]);
+        let affinity = json!({
+            "nodeAffinity": {},
+            "podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart},
+        });
+        let cluster = json!({
+            "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
+            "metadata": {"name": "prod", "uid": "uid"},
+            "spec": {
+                "version": "v0.2.0", "profile": "Dev", "tls": {"mode": "Disabled"},
+                "pools": [{"name": "a", "nodes": 3}],
+                "nodeDefaults": {"podTemplate": {"spec": {"affinity": affinity}}},
+            },
+        });
+        let desired = validate(&serde_json::from_value(cluster).unwrap()).unwrap();
+        let release = Release::of(&desired.spec);
+        let operator = OperatorIdentity {
+            namespace: String::new(),
+            kubernetes_minor: 34,
+            envoy_image: String::new(),
+            haproxy_image: String::new(),
+            image_registry: String::new(),
+            assigned_user_ids: false,
+        };
+        let planned = PreflightPod { name: "check".to_owned(), release, exists: false };
+        let spec = pod(&desired, &planned, &operator).spec.unwrap();
+        assert_eq!(json!(spec.affinity), json!({"nodeAffinity": {}}));
+    }
 }
