@@ -90,3 +90,39 @@ pub(crate) fn condition(rows: &[SettingStatus]) -> Option<(&'static str, State, 
     };
     Some((SETTINGS_APPLIED, state, reason, text))
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_setting_is_written_after_its_row_then_restored_and_finally_reset() {
+        let spec = json!({
+            "version": "v0.1.0", "tls": {"mode": "Disabled"}, "pools": [],
+            "clusterSettings": {"rate": "1GiB"},
+        });
+        let mut spec: CrdbClusterSpec = serde_json::from_value(spec).unwrap();
+        let mut status = CrdbClusterStatus::default();
+        // Returns the writes of one reconcile, and the number of rows after it.
+        let mut reconcile = |spec: &CrdbClusterSpec, found: &str| {
+            let current = BTreeMap::from([("rate".to_owned(), found.to_owned())]);
+            let writes = due(spec, &status, &current);
+            let results = writes.iter().map(|(name, _)| (name.clone(), Ok("1.0 GiB".to_owned())));
+            status.cluster_settings =
+                rows(spec, &status.cluster_settings, &current, &results.collect());
+            (
+                writes.into_iter().map(|(_, value)| value).collect::<Vec<_>>(),
+                status.cluster_settings.len(),
+            )
+        };
+        let written = (vec![Some("1GiB".to_owned())], 1);
+        assert_eq!(reconcile(&spec, "32 MiB"), (vec![], 1));
+        assert_eq!(reconcile(&spec, "32 MiB"), written);
+        assert_eq!(reconcile(&spec, "1.0 GiB"), (vec![], 1));
+        assert_eq!(reconcile(&spec, "2.0 GiB"), written);
+        spec.cluster_settings.clear();
+        assert_eq!(reconcile(&spec, "1.0 GiB"), (vec![None], 0));
+    }
+}

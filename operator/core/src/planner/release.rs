@@ -90,3 +90,46 @@ fn infer_release(desired: &Desired, status: &CrdbClusterStatus, observed: &Obser
     let other = releases.find(|release| *release != wanted);
     other.unwrap_or_else(|| wanted.clone())
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::validate::validate;
+
+    /// A wrong result would restart every node when the operator is upgraded.
+    #[test]
+    fn the_release_is_inferred_from_the_templates_of_an_earlier_operator() {
+        let digest = format!("sha256:{}", "0".repeat(64));
+        let (pinned, pinned_release) = (format!("node@{digest}"), format!("node:v0.2.0@{digest}"));
+        let cases = [
+            (json!({}), "crdb-node:v0.2.0", "crdb-node:v0.2.0"),
+            (json!({}), "example.com:5000/db/crdb-node:v0.2.0", "crdb-node:v0.2.0"),
+            (
+                json!({"repository": "example.com/node"}),
+                "example.com/node:v0.2.0",
+                "example.com/node:v0.2.0",
+            ),
+            (json!({"repository": "node", "digest": digest}), &pinned, &pinned_release),
+            // The version was changed together with the operator.
+            (json!({}), "example.com/crdb-node:v0.1.0", "crdb-node:v0.1.0"),
+        ];
+        for (declared, image, expected) in cases {
+            let cluster = json!({
+                "apiVersion": "crdb.dev/v1alpha1", "kind": "CrdbCluster",
+                "metadata": {"name": "prod", "uid": "uid"},
+                "spec": {
+                    "version": "v0.2.0", "image": declared, "profile": "Dev",
+                    "tls": {"mode": "Disabled"}, "pools": [{"name": "a", "nodes": 1}],
+                },
+            });
+            let desired = validate(&serde_json::from_value(cluster).unwrap()).unwrap();
+            let view = SlotView { image: image.to_owned(), ..SlotView::default() };
+            let slots = [(SlotName::new("prod", "a", 1), view)].into();
+            let observed = Observed { slots, ..Observed::default() };
+            let found = infer_release(&desired, &CrdbClusterStatus::default(), &observed);
+            assert_eq!(found.to_string(), expected, "{image}");
+        }
+    }
+}
