@@ -211,7 +211,11 @@ async fn get_metrics(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Res
     stream.write_all(b"GET /_status/vars HTTP/1.0\r\n\r\n").await?;
     stream.flush().await?;
     let mut response = String::new();
-    stream.take(METRICS_BYTES_MAX).read_to_string(&mut response).await?;
+    let mut limited = stream.take(METRICS_BYTES_MAX);
+    limited.read_to_string(&mut response).await?;
+    if limited.limit() == 0 {
+        return Err(io::Error::other(format!("the metrics exceed {METRICS_BYTES_MAX} bytes")));
+    }
     Ok(response)
 }
 
