@@ -121,7 +121,7 @@ fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
             ensure!(db.pods_of(OLD)? == 3, "a pod has kept the new image");
             Ok(())
         })?;
-        db.under_load("an upgrade during which a node is killed", || {
+        db.under_load("an upgrade during which a pod is deleted by force", || {
             db.run(&format!("upgrade {new} --wait=false"))?;
             db.wait_for_upgraded(2)?;
             db.wait_for_ready()?;
