@@ -172,6 +172,10 @@ impl Node {
             drained = member.drainer.drain(false).await.then_some(member);
             // Intents that stay behind block other gateways until their transaction expires.
             drain::wait(process.limits().cleanup_wait, || member.txns.is_cleaned_up()).await;
+            // An idle node drains faster than its heartbeat is written. It would then count as
+            // running after its exit, and an upgrade could be finalized before it is rolled back.
+            let is_announced = || !member.liveness.appears_to_serve(&process.clock);
+            drain::wait(process.limits().liveness_timeout, is_announced).await;
         }
         let closed = process.kv_streams.close();
         if tokio::time::timeout(process.limits().kv_close_wait, closed).await.is_err() {

@@ -1,7 +1,7 @@
 //! The liveness heartbeat: it renews this node's liveness record, and reads those of all others.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use crdb_keys::hlc::Clock;
@@ -29,6 +29,8 @@ pub(crate) struct OwnLiveness {
     heartbeat_requested: Notify,
     /// The expiration of the last record written, in wall nanoseconds, or 0 before the first.
     expiration: AtomicU64,
+    /// Whether the last record written says that the node is draining.
+    draining: AtomicBool,
 }
 
 impl OwnLiveness {
@@ -40,6 +42,11 @@ impl OwnLiveness {
     /// Whether the node has a valid liveness record.
     pub(crate) fn is_live(&self, clock: &Clock) -> bool {
         clock.wall_nanos() < self.expiration.load(Ordering::Acquire)
+    }
+
+    /// Whether other nodes would read from the record that this one is live and not draining.
+    pub(crate) fn appears_to_serve(&self, clock: &Clock) -> bool {
+        self.is_live(clock) && !self.draining.load(Ordering::Acquire)
     }
 
     /// Whether the node had a liveness record, and it has expired.
@@ -149,6 +156,7 @@ impl Heartbeater {
         state.stored = Some(bytes);
         state.epoch = Some(record.epoch);
         self.liveness.expiration.store(record.expiration.wall_nanos, Ordering::Release);
+        self.liveness.draining.store(record.draining, Ordering::Release);
         self.sql.set_liveness_expiration(record.expiration);
         self.catalog_adoption.record(version);
         self.view.update_liveness(record);
