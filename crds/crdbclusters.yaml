@@ -2257,6 +2257,18 @@ spec:
                       format: date-time
                       nullable: true
                       type: string
+                    bytes:
+                      description: The size of the keys and values in all ranges of the zone. Present with `bytesToGo`.
+                      format: uint64
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
+                    bytesToGo:
+                      description: The size of those ranges' keys and values. Absent unless data still has to move.
+                      format: uint64
+                      minimum: 0.0
+                      nullable: true
+                      type: integer
                     live:
                       additionalProperties:
                         type: string

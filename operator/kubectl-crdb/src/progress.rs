@@ -116,15 +116,19 @@ fn redraw_output(shown: &[String], lines: &[String], terminal: bool) -> String {
     new.map(|line| format!("{line}\n")).collect()
 }
 
+/// Formats a progress bar with its percentage and the bytes that are left.
+pub(crate) fn bar(percent: u64, left: u64) -> String {
+    let bar: String = (0..BAR).map(|at| if at < percent * BAR / 100 { '#' } else { '-' }).collect();
+    format!("[{bar}]  {percent}%  {} left", style::bytes(left))
+}
+
 /// Formats the progress line of a decommissioning node.
 pub(crate) fn line(name: &str, status: &DecommissionStatus) -> String {
     let state = status.state.as_str();
     let Some(percent) = percent_moved(status) else {
         return format!("{name}  {state}  {}", status.message);
     };
-    let bar: String = (0..BAR).map(|at| if at < percent * BAR / 100 { '#' } else { '-' }).collect();
-    let left = style::bytes(status.remaining_bytes);
-    let mut text = format!("{name}  {state}  [{bar}]  {percent}%  {left} left");
+    let mut text = format!("{name}  {state}  {}", bar(percent, status.remaining_bytes));
     if status.bytes_per_second > 0 {
         text.push_str(&format!("  {}/s", style::bytes(status.bytes_per_second)));
     }

@@ -122,6 +122,8 @@ fn decode_conformance(report: admin::ZoneConformance) -> Conformance {
     Conformance {
         applied_time: second.and_then(|at| jiff::Timestamp::from_second(at).ok()).map(Time),
         ranges_to_go: report.ranges_to_go,
+        bytes_to_go: report.bytes_to_go,
+        bytes: report.bytes,
         under_replicated: report.ranges.unwrap_or_default().under_replicated,
         violations: violations.take(MESSAGES_MAX).collect(),
         unsatisfiable: report.unsatisfiable,

@@ -162,6 +162,12 @@ pub struct ZoneStatus {
     /// The number of ranges that still have to split or move replicas. Absent until it is measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ranges_to_go: Option<u64>,
+    /// The size of those ranges' keys and values. Absent unless data still has to move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes_to_go: Option<u64>,
+    /// The size of the keys and values in all ranges of the zone. Present with `bytesToGo`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<u64>,
     /// Ranges that lack replicas.
     #[serde(default)]
     pub under_replicated: u64,

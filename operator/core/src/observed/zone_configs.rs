@@ -49,6 +49,10 @@ pub struct Conformance {
     pub applied_time: Option<Time>,
     /// The number of ranges that do not conform yet.
     pub ranges_to_go: u64,
+    /// The size of those ranges, or 0 if the node is too old to report it.
+    pub bytes_to_go: u64,
+    /// The size of all ranges of the zone.
+    pub bytes: u64,
     /// The number of under-replicated ranges.
     pub under_replicated: u64,
     /// The violated constraints, each with some of its ranges.

@@ -55,9 +55,13 @@ pub(crate) fn zone_config_rows(
         let live = found.map(|it| it.settings.fields()).unwrap_or_default();
         let row = ZoneStatus { live, ..row(&target.to_string(), state, message) };
         let Some(conformance) = view.conformance.get(target).cloned() else { return row };
+        // The size of a zone changes with every write, and each change would be a status update.
+        let is_moving = conformance.bytes_to_go > 0;
         ZoneStatus {
             applied_time: conformance.applied_time,
             ranges_to_go: Some(conformance.ranges_to_go),
+            bytes_to_go: is_moving.then_some(conformance.bytes_to_go),
+            bytes: is_moving.then_some(conformance.bytes),
             under_replicated: conformance.under_replicated,
             violations: conformance.violations,
             unsatisfiable: conformance.unsatisfiable,
@@ -84,7 +88,28 @@ fn truncate_by_urgency(mut rows: Vec<ZoneStatus>) -> Vec<ZoneStatus> {
 
 #[cfg(test)]
 mod tests {
+    use crdb_api::v1alpha1::ZoneSettings;
+
     use super::*;
+    use crate::observed::{Conformance, StoredZoneConfig};
+
+    #[test]
+    fn sizes_are_reported_only_while_data_moves() {
+        let sizes = |bytes_to_go| {
+            let target: ZoneTarget = "DATABASE shop".parse().unwrap();
+            let stored = StoredZoneConfig { settings: ZoneSettings::default(), ours: false };
+            let conformance = Conformance { bytes: 900, bytes_to_go, ..Conformance::default() };
+            let view = ZoneConfigsView {
+                stored: [(target.clone(), stored)].into(),
+                conformance: [(target, conformance)].into(),
+                ..ZoneConfigsView::default()
+            };
+            let row = zone_config_rows(&Declared::default(), &view, &BTreeMap::new()).remove(0);
+            (row.bytes_to_go, row.bytes)
+        };
+        assert_eq!(sizes(300), (Some(300), Some(900)));
+        assert_eq!(sizes(0), (None, None));
+    }
 
     #[test]
     fn rows_that_need_attention_survive_the_cut() {

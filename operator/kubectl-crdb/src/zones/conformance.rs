@@ -113,6 +113,10 @@ fn text(report: &ConformanceResponse, doubts: &PlacementDoubts) -> String {
 fn detail_fields(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Vec<(&'static str, String)> {
     let total = zone.ranges.unwrap_or_default().total;
     let mut facts = vec![("Ranges", format!("{total}, {} to go", zone.ranges_to_go))];
+    if zone.bytes > 0 {
+        let [total, left] = [zone.bytes, zone.bytes_to_go].map(style::bytes);
+        facts.push(("Size", format!("{total}, {left} to go")));
+    }
     facts.extend(time(zone.applied_at_nanos).map(|at| ("Applied", at)));
     if !zone.unsatisfiable.is_empty() {
         facts.push(("Unsatisfiable", zone.unsatisfiable.clone()));
@@ -178,6 +182,8 @@ fn zone_document(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Value {
         "conforms": conforms(zone, doubts),
         "ranges": zone.ranges.unwrap_or_default().total,
         "rangesToGo": zone.ranges_to_go,
+        "bytes": zone.bytes,
+        "bytesToGo": zone.bytes_to_go,
         "appliedTime": time(zone.applied_at_nanos),
         "unsatisfiable": zone.unsatisfiable,
         "violations": violations.collect::<Value>(),
@@ -212,6 +218,7 @@ mod tests {
         let zone = ZoneConformance {
             target: Some(ZoneTarget::default()),
             name: "DATABASE shop".to_owned(),
+            bytes: 3 << 20,
             residency: Some(Residency { summary, history: vec![gap], ..Residency::default() }),
             ..ZoneConformance::default()
         };
@@ -221,6 +228,7 @@ mod tests {
         expect![[r#"
             DATABASE shop
               Ranges:     0, 0 to go
+              Size:       3.0MiB, 0B to go
               Residency:  a copy may be outside
               History:    1970-01-01T00:01:00Z to now gap: n3 does not answer
 

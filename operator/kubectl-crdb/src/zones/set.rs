@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use crdb_api::v1alpha1::{ConstraintSet, Replication, ZoneConfig, ZoneSettings, ZoneState};
+use crdb_api::v1alpha1::{
+    ConstraintSet, Replication, ZoneConfig, ZoneSettings, ZoneState, ZoneStatus,
+};
 use crdb_api::zones::{Declared, ZoneTarget};
 use serde_json::json;
 
@@ -187,7 +189,7 @@ fn zone_progress(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> 
         return Progress { lines: vec![format!("{name}  done")], result: Some(Ok(())) };
     };
     let detail = match row.ranges_to_go {
-        Some(ranges) if pending_reason(row).is_empty() => format!("{ranges} ranges pending"),
+        Some(ranges) if pending_reason(row).is_empty() => pending_work(row, ranges),
         _ => pending_reason(row).to_owned(),
     };
     let result = match row.state {
@@ -202,6 +204,15 @@ fn zone_progress(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> 
     Progress { lines: vec![format!("{name}  {}  {detail}", row.state.as_str())], result }
 }
 
+/// Describes the data that still has to move. Only bytes give a percentage, because most ranges may
+/// be empty.
+fn pending_work(row: &ZoneStatus, ranges: u64) -> String {
+    let pending = format!("{ranges} ranges pending");
+    let (Some(left), Some(total @ 1..)) = (row.bytes_to_go, row.bytes) else { return pending };
+    let percent = total.saturating_sub(left).saturating_mul(100) / total;
+    format!("{}  {pending}", progress::bar(percent, left))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -213,6 +224,15 @@ mod tests {
             .map(|text| Fields { constraints: constraint_sets(text).ok(), ..Fields::default() });
         edited_replication(&cluster, &target.parse()?, fields)
             .map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn progress_counts_bytes_where_the_database_reports_them() {
+        let row = ZoneStatus::default();
+        assert_eq!(pending_work(&row, 40), "40 ranges pending");
+        let row = ZoneStatus { bytes_to_go: Some(3 << 30), bytes: Some(4 << 30), ..row };
+        let expected = "[#####---------------]  25%  3.0GiB left  1 ranges pending";
+        assert_eq!(pending_work(&row, 1), expected);
     }
 
     #[test]
