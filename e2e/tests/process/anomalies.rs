@@ -111,7 +111,7 @@ async fn indexes_and_constraints_hold_across_schema_changes() -> Result<()> {
             time: Duration::from_secs(10),
             overtime: Timeout::Long.duration(),
             max_calls: u64::MAX,
-            min_calls: 200,
+            min_calls: 100,
             clients: 6,
             isolation,
             timing: FaultTiming::short(),

@@ -5,7 +5,8 @@
 //!         └─ add NOT VALID ─> NotValid ─ validate ─┘
 //! ```
 //!
-//! An object is `Added` whatever the outcome, so that an audit also sees what a failure left.
+//! A failed validation is repeated. After any other step an object is `Added` whatever the outcome,
+//! so that an audit also sees what a failure left.
 
 use rand::Rng as _;
 use rand::rngs::StdRng;
@@ -20,6 +21,7 @@ const CONCURRENT_CHANGES: usize = 2;
 enum Stage {
     Absent,
     NotValid,
+    ValidationFailed,
     Added,
     Audited,
 }
@@ -47,7 +49,10 @@ impl Lifecycles {
         if self.0.iter().filter(|slot| slot.running.is_some()).count() >= CONCURRENT_CHANGES {
             return None;
         }
-        let place = rng.random_range(0..self.0.len());
+        // A run is inconclusive until a validation has succeeded, so a failed one goes first.
+        let has_failed = |it: &Slot| it.stage == Stage::ValidationFailed && it.running.is_none();
+        let retry = self.0.iter().position(has_failed);
+        let place = retry.unwrap_or_else(|| rng.random_range(0..self.0.len()));
         let slot = self.0.get_mut(place).filter(|slot| slot.running.is_none())?;
         let (object, repair) = (slot.object, rng.random_bool(0.75));
         let op = match slot.stage {
@@ -56,6 +61,7 @@ impl Lifecycles {
             }
             Stage::Absent => Op::Add { object, repair },
             Stage::NotValid => Op::Validate { object, repair },
+            Stage::ValidationFailed => Op::Validate { object, repair: true },
             Stage::Added => return Some(self.audit()),
             Stage::Audited => Op::Drop(object),
         };
@@ -68,8 +74,7 @@ impl Lifecycles {
         let Some(slot) = self.0.iter_mut().find(|slot| slot.object == object) else { return };
         slot.stage = match slot.running.take() {
             Some(Op::AddNotValid(_)) if is_ok => Stage::NotValid,
-            // Retried, so that a run does not end before any validation has succeeded.
-            Some(Op::Validate { .. }) if !is_ok => Stage::NotValid,
+            Some(Op::Validate { .. }) if !is_ok => Stage::ValidationFailed,
             Some(Op::Drop(_)) if is_ok => {
                 slot.object.serial += 1;
                 Stage::Absent
@@ -111,5 +116,24 @@ impl Lifecycles {
             let has_rule = slot.object.definition().rule.is_some();
             has_rule && matches!(slot.running, Some(Op::Add { repair: true, .. }))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::SeedableRng as _;
+
+    use super::*;
+
+    #[test]
+    fn a_failed_validation_is_the_next_change_and_repairs_the_rows() {
+        let mut rng = StdRng::seed_from_u64(crdb_testkit::seed());
+        let mut lifecycles = Lifecycles::new();
+        let slot = lifecycles.0.last_mut().unwrap();
+        let object = slot.object;
+        slot.running = Some(Op::Validate { object, repair: false });
+        lifecycles.finish(object, false);
+        let next = lifecycles.start(&mut rng);
+        assert!(matches!(next, Some(Op::Validate { object: it, repair: true }) if it == object));
     }
 }

@@ -25,6 +25,7 @@ mod op;
 mod schema;
 mod writes;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use audit::Audit;
@@ -47,6 +48,8 @@ use crate::workload::{Table, Workload};
 pub struct Constraints {
     prefix: String,
     lifecycles: Mutex<Lifecycles>,
+    /// Whether a cascade has succeeded, which a conclusive run needs.
+    has_cascaded: AtomicBool,
 }
 
 /// A running schema change, which ends on drop because the driver abandons calls that time out.
@@ -73,7 +76,11 @@ impl Workload for Constraints {
     }
 
     fn new(prefix: &str) -> Self {
-        Constraints { prefix: format!("{prefix}con_"), lifecycles: Mutex::new(Lifecycles::new()) }
+        Constraints {
+            prefix: format!("{prefix}con_"),
+            lifecycles: Mutex::new(Lifecycles::new()),
+            has_cascaded: AtomicBool::new(false),
+        }
     }
 
     fn tables(&self) -> Vec<Table> {
@@ -101,7 +108,9 @@ impl Workload for Constraints {
             writes::draw(rng, &self.prefix, is_hostile)
         };
         let id = rng.random_range(1..=Level::Top.last_id());
-        match rng.random_range(0..100) {
+        // A cascade reads every row, so it often conflicts. A slow run must not wait for luck.
+        let choices = if self.has_cascaded.load(Ordering::Relaxed) { 100 } else { 10 };
+        match rng.random_range(0..choices) {
             0 => lifecycles.audit(),
             1 => Op::Cascade(Cascade::Delete(id), None),
             2 => Op::Cascade(Cascade::Rekey(id, id + 1000), None),
@@ -127,6 +136,7 @@ impl Workload for Constraints {
             }
             Op::Cascade(cascade, difference) => {
                 *difference = Audit::begin(session, prefix).await?.cascade(*cascade).await?;
+                self.has_cascaded.store(true, Ordering::Relaxed);
             }
             Op::Add { object, repair } => {
                 self.change(session, *object, *repair, &object.add_sql(prefix)).await?;
