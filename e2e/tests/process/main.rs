@@ -4,7 +4,7 @@
 //! behind. Several tests share the cores, so none may rely on the machine being idle.
 //! `CRDB_SOAK_ROUNDS` sets the number of kill rounds.
 
-// Tests start in alphabetical order, and this module has the longest.
+// `cargo xtask test` runs this module first, with a core for each test.
 mod anomalies;
 mod availability;
 mod bad_input;

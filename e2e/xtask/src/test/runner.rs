@@ -112,7 +112,17 @@ impl Runner<'_> {
             // Tests that are too long for a whole tier run when they are named.
             command = command.arg("--include-ignored").arg(name);
         }
-        let threads = self.tier.threads(std::thread::available_parallelism()?.get());
+        let cores = std::thread::available_parallelism()?.get();
+        let threads = self.tier.threads(cores);
+        let Some(module) = self.tier.cpu_bound_module().filter(|_| self.filter.is_none()) else {
+            return self.run_tests(binary, command, threads);
+        };
+        let mut results = self.run_tests(binary, command.clone().arg(module), cores)?;
+        results += self.run_tests(binary, command.arg("--skip").arg(module), threads)?;
+        Ok(results)
+    }
+
+    fn run_tests(&self, binary: &TestBinary, command: Cmd, threads: usize) -> Result<Results> {
         let mut parser =
             Parser::new(&binary.name, &command.clone().arg("--list").output()?, threads);
         if parser.is_empty() {

@@ -71,6 +71,14 @@ impl Tier {
         }
     }
 
+    /// Returns the module whose tests run before the tier's others, with one core each.
+    ///
+    /// The workloads keep a cluster busy under limits and timeouts that are drawn at random. With
+    /// half a core, such a cluster can spend all of it on background loops and commit nothing.
+    pub(super) fn cpu_bound_module(self) -> Option<&'static str> {
+        (self == Tier::Process).then_some("anomalies::")
+    }
+
     /// Returns the timeout for one test binary or other command, several times its usual duration.
     pub(super) fn timeout(self) -> Duration {
         let minutes = if self == Tier::Unit { 10 } else { 40 };
