@@ -7,8 +7,8 @@ use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use crate::fixture::{
-    InNamespace as _, Namespace, apply, environment, is_replicated, kubectl, list, note, plugin,
-    refusal, settled, step, until, with_diagnostics,
+    Namespace, apply, environment, get, is_replicated, kubectl, list, note, plugin, refusal,
+    settled, step, until, with_diagnostics,
 };
 use crate::schedule::Access;
 use crate::sql::{Address, Writer};
@@ -60,6 +60,18 @@ impl<'a> Database<'a> {
         let images =
             pods.iter().filter_map(|pod| pod.spec.as_ref()?.containers.first()?.image.as_ref());
         Ok(images.filter(|image| image.ends_with(tag)).count())
+    }
+
+    /// Sends SIGKILL to the node in a pod. Even a forced deletion sends SIGTERM first.
+    fn kill(&self, pod: &str) -> Result<()> {
+        let pod: Pod = get(self.namespace, pod)?.context("no such pod")?;
+        let machine = pod.spec.and_then(|spec| spec.node_name).context("no machine")?;
+        let containers = pod.status.and_then(|status| status.container_statuses);
+        let node = containers.into_iter().flatten().find(|it| it.name == "crdb");
+        let id = node.and_then(|it| it.container_id).context("no container")?;
+        let exec = crdb_kind::Cmd::new("docker").arg("exec").arg(machine);
+        let kill = exec.words("ctr --namespace k8s.io tasks kill --signal KILL");
+        kill.arg(id.trim_start_matches("containerd://")).run()
     }
 
     fn wait_for_upgraded(&self, nodes: u32) -> Result<()> {
@@ -121,11 +133,11 @@ fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
             ensure!(db.pods_of(OLD)? == 3, "a pod has kept the new image");
             Ok(())
         })?;
-        db.under_load("an upgrade during which a pod is deleted by force", || {
+        db.under_load("an upgrade during which a node is killed", || {
             db.run(&format!("upgrade {new} --wait=false"))?;
             db.wait_for_upgraded(2)?;
             db.wait_for_ready()?;
-            kubectl("delete pod prod-a-1-0 --grace-period=0 --force")?.within(namespace).run()?;
+            db.kill("prod-a-1-0")?;
             db.run(&format!("upgrade {new}"))
         })?;
         ensure!(db.pods_of(new)? == 3 && db.cluster_version()? == "0.1-4", "finalized early");
