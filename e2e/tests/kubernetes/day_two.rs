@@ -14,7 +14,7 @@ use crate::schedule::Access;
 use crate::sql::{Address, Writer};
 use crate::{installation, scaling, zones};
 
-/// The tag of the image that acts as an older release.
+/// The tag of the image of an older release.
 const OLD: &str = "v0.0.1-old";
 /// The tag of the image whose nodes exit at once.
 const CRASHING: &str = "v9.0.0-crash";

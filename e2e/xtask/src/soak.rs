@@ -99,9 +99,10 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
             _ => (Tier::Clients, ""),
         };
         let (name, seed) = (Some(name.to_owned()), Some(soak.seed.unwrap_or_else(fresh_seed)));
+        let with_release = suite == "day-two";
         return test::run(
             workspace,
-            &test::Options { name, seed, ..test::Options::for_tier(tier) },
+            &test::Options { name, seed, with_release, ..test::Options::for_tier(tier) },
         );
     }
     if soak.sim {

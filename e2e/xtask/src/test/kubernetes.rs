@@ -1,32 +1,49 @@
 //! The kind cluster of the `e2e` tier.
 
+use std::fs;
+
 use anyhow::Result;
+use crdb_kind::docker::Docker;
 use crdb_kind::{ClusterConfig, Host, TestEnvironment};
 
 use super::tiers::Env;
-use crate::images;
 use crate::workspace::{Profile, Workspace};
+use crate::{images, released};
 
 /// The name of the test cluster, which differs from that of `cargo xtask up`.
 pub(crate) const CLUSTER: &str = "crdb-test";
 
-/// The tags and variables of node images for upgrade tests: one that acts as an older release, and
-/// one that passes the preflight check but fails to start.
-const NODE_VARIANTS: [(&str, &str); 2] =
-    [("v0.0.1-old", "CRDB_TEST_NEWEST_VERSION=0.1-4"), ("v9.0.0-crash", "CRDB_LIMITS=unknown=1")];
+/// The node image from which the upgrade tests start.
+const OLD_IMAGE: &str = "crdb-node:v0.0.1-old";
+/// The node image that passes the preflight check of an upgrade but fails to start.
+const CRASHING_IMAGE: &str = "crdb-node:v9.0.0-crash";
+
+/// Builds the images of the upgrade tests from the current node image. The old one has the released
+/// binary, or else today's, which then acts as that release.
+fn build_variants(workspace: &Workspace, docker: &Docker, with_release: bool) -> Result<()> {
+    let context = tempfile::tempdir()?;
+    let old = if with_release {
+        fs::copy(released::binary(workspace)?, context.path().join("crdb"))?;
+        "COPY crdb /usr/local/bin/crdb"
+    } else {
+        "ENV CRDB_TEST_NEWEST_VERSION=0.1-4"
+    };
+    for (name, change) in [(OLD_IMAGE, old), (CRASHING_IMAGE, "ENV CRDB_LIMITS=unknown=1")] {
+        let dockerfile = format!("FROM {}\n{change}\n", images::name("node"));
+        fs::write(context.path().join("Dockerfile"), dockerfile)?;
+        let build = docker.cmd().env("DOCKER_BUILDKIT", 0).words("build --quiet --tag").arg(name);
+        build.path(context.path()).run()?;
+    }
+    Ok(())
+}
 
 /// Creates the cluster, loads the images and returns the environment of the tests. With `keep`,
 /// an existing cluster is reused.
-pub(super) fn start(workspace: &Workspace, keep: bool) -> Result<Env> {
+pub(super) fn start(workspace: &Workspace, keep: bool, with_release: bool) -> Result<Env> {
     let docker = images::package(workspace, Profile::Dev)?;
+    build_variants(workspace, &docker, with_release)?;
     let mut names = images::TARGETS.map(images::name).to_vec();
-    for (tag, variable) in NODE_VARIANTS {
-        let name = format!("crdb-node:{tag}");
-        let dockerfile = format!("FROM {}\nENV {variable}\n", images::name("node"));
-        let build = docker.cmd().env("DOCKER_BUILDKIT", 0).words("build --quiet --tag").arg(&name);
-        build.arg("-").stdin(dockerfile).run()?;
-        names.push(name);
-    }
+    names.extend([OLD_IMAGE, CRASHING_IMAGE].map(str::to_owned));
     let host = Host::find(workspace.cache(), workspace.progress())?;
     if !keep && host.clusters()?.iter().any(|name| name == CLUSTER) {
         host.delete(CLUSTER)?;

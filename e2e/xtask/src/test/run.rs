@@ -43,12 +43,22 @@ pub(crate) struct Options {
     /// Seed of all random choices [default: derived from the commit]
     #[arg(long, env = "CRDB_SEED")]
     pub(crate) seed: Option<u64>,
+    /// Whether the upgrade tests on kind start from the released binary, which takes long to build.
+    #[arg(skip)]
+    pub(crate) with_release: bool,
 }
 
 impl Options {
     /// Returns the options for one run of one tier.
     pub(crate) fn for_tier(tier: Tier) -> Options {
-        Options { tier: Some(tier), name: None, repeat: 1, keep: false, seed: None }
+        Options {
+            tier: Some(tier),
+            name: None,
+            repeat: 1,
+            keep: false,
+            seed: None,
+            with_release: false,
+        }
     }
 }
 
@@ -133,7 +143,7 @@ impl Schedule<'_> {
             let background = scope.spawn(|| run_lane(true));
             let mut runs = run_lane(false);
             let cluster = self.envs.get(&Tier::E2e).map(|prepared| match prepared {
-                Ok(_) => kubernetes::start(self.workspace, keep),
+                Ok(_) => kubernetes::start(self.workspace, keep, self.options.with_release),
                 Err(error) => Err(anyhow::anyhow!("{error:#}")),
             });
             runs.extend(join(background));
