@@ -54,6 +54,9 @@ states! {
     NULL_NOT_ALLOWED = "22004", "NULL where a value is needed.";
     DATETIME_OVERFLOW = "22008", "A date or time is outside its range.";
     DIVISION_BY_ZERO = "22012", "Division by zero.";
+    INVALID_FRAME_OFFSET = "22013", "The offset of a window frame is negative.";
+    NTILE_ARGUMENT = "22014", "The argument of ntile is not positive.";
+    NTH_VALUE_ARGUMENT = "22016", "The position of nth_value is not positive.";
     INVALID_ESCAPE = "22025", "An escape sequence is wrong.";
     INVALID_PARAMETER_VALUE = "22023", "An argument or setting has a value that is not allowed.";
     INVALID_REGEX = "2201B", "A regular expression does not parse.";

@@ -8,25 +8,11 @@ use super::Analyzer;
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
 use super::scope::{Clause, Scope};
 use super::types::common_type;
+use super::window::window_function;
 use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
 use crate::plan::{AdvisoryMode, BlockingFn, LockWait, SizedPart};
-
-/// The functions that require an OVER clause.
-const WINDOW_ONLY: &[&str] = &[
-    "row_number",
-    "rank",
-    "dense_rank",
-    "percent_rank",
-    "cume_dist",
-    "ntile",
-    "lag",
-    "lead",
-    "first_value",
-    "last_value",
-    "nth_value",
-];
 
 /// Returns a function's lower-case name, without a `pg_catalog.` prefix.
 pub(super) fn function_name(name: &ast::ObjectName) -> String {
@@ -46,7 +32,7 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let name = function_name(&call.name);
         let pos = call.name.pos();
-        if call.over.is_some() || WINDOW_ONLY.contains(&name.as_str()) {
+        if call.over.is_some() || window_function(&name).is_some() {
             return self.window_call(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
         if !call.within_group.is_empty() {

@@ -123,7 +123,7 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock, tables: &mut Vec<u64
             mark(&mut join.left, name, lock, tables).and(mark(&mut join.right, name, lock, tables))
         }
         Plan::Aggregate { .. } => LockTargets::merged("aggregate functions"),
-        Plan::Rank { .. } => LockTargets::merged("window functions"),
+        Plan::Window { .. } => LockTargets::merged("window functions"),
         Plan::Distinct { .. } => LockTargets::merged("DISTINCT clause"),
         Plan::SetOp { .. } => LockTargets::merged("UNION/INTERSECT/EXCEPT"),
         Plan::Scan(_)

@@ -9,6 +9,7 @@ mod composite;
 mod conflict;
 mod constraint;
 mod expr;
+mod frame;
 mod from;
 mod group;
 mod index;

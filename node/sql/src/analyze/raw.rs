@@ -14,7 +14,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use crate::expr::{AggCall, Expr, SortKey, SrfKind, srf_not_allowed};
 use crate::func::agg::AggKind;
-use crate::plan::{BlockingFn, Plan, Ranking, SubqueryKind};
+use crate::plan::{BlockingFn, Frame, Plan, SubqueryKind, Window, WindowFunction};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -23,7 +23,7 @@ pub(crate) type Raw = Expr<Unplanned>;
 pub(crate) enum Unplanned {
     Set(SrfKind),
     Call(BlockingFn),
-    Window(Box<RankingCall>),
+    Window(Box<WindowCall>),
     Aggregate(Box<Aggregate>),
     Subquery(Box<Subquery>),
 }
@@ -48,20 +48,37 @@ impl Aggregate {
     pub(super) fn call(self, mut args: Vec<Expr>) -> AggCall {
         let Self { kind, arg_type, result, distinct, order, filtered } = self;
         let filter = args.pop_if(|_| filtered);
-        let keys = args.split_off(args.len().saturating_sub(order.len()));
-        let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
-        let order_by = keys.into_iter().zip(order).map(key).collect();
+        let order_by = split_sort_keys(&mut args, order);
         AggCall { kind, args, arg_type, result, distinct, filter, order_by }
     }
 }
 
-/// A call of a ranking function. Its operands are the PARTITION BY and ORDER BY keys.
+/// A call of a window function. Its operands are the arguments, then the keys of PARTITION BY and
+/// ORDER BY, then the FILTER.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct RankingCall {
-    pub(super) function: Ranking,
+pub(crate) struct WindowCall {
+    pub(super) function: WindowFunction,
     pub(super) partitioning: usize,
     /// `(descending, nulls_first)` for each key.
     pub(super) order: Vec<(bool, bool)>,
+    pub(super) filtered: bool,
+    pub(super) frame: Frame,
+}
+
+impl WindowCall {
+    pub(super) fn plan(self, mut args: Vec<Expr>) -> Window {
+        let Self { function, partitioning, order, filtered, frame } = self;
+        let filter = args.pop_if(|_| filtered);
+        let keys = split_sort_keys(&mut args, order);
+        Window { function, args, filter, keys, partitioning, frame }
+    }
+}
+
+/// Removes one sort key from the end of `operands` for each entry of `order`.
+fn split_sort_keys(operands: &mut Vec<Expr>, order: Vec<(bool, bool)>) -> Vec<SortKey> {
+    let keys = operands.split_off(operands.len().saturating_sub(order.len()));
+    let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
+    keys.into_iter().zip(order).map(key).collect()
 }
 
 /// A subquery. Its operands are the left side of an ANY or ALL comparison.

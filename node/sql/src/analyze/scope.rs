@@ -1,5 +1,6 @@
 //! Scopes: the columns and CTEs that an expression can name, and column name resolution.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
@@ -56,11 +57,13 @@ pub(crate) struct Scope {
     pub(super) columns: Vec<ScopeColumn>,
     /// The aggregates over this scope that appear in subqueries, which read them as extra columns.
     pub(super) aggregates: Vec<Raw>,
+    /// The windows of the query's WINDOW clause, each merged with its base.
+    pub(super) windows: HashMap<String, ast::WindowSpec>,
 }
 
 impl Scope {
     pub(super) fn of(columns: Vec<ScopeColumn>) -> Self {
-        Self { columns, aggregates: Vec::new() }
+        Self { columns, ..Self::default() }
     }
 }
 

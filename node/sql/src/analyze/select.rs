@@ -8,7 +8,7 @@ use super::call::function_name;
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
 use super::scope::{Clause, Relation, Scope, ScopeColumn};
-use super::window::plan_windows;
+use super::window::{define_windows, plan_windows};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{
     Column, Plan, WantedOrder, optimize_from, optimize_min_max, push_filter, use_columns,
@@ -35,10 +35,8 @@ impl Analyzer<'_> {
         order_by: &[ast::OrderBy],
         limit: Option<&ast::Expr>,
     ) -> Result<Relation> {
-        if !select.windows.is_empty() {
-            return Err(SqlError::unsupported("WINDOW").with_position(select.pos.0));
-        }
         let (plan, mut scope) = self.from(&select.from)?;
+        define_windows(&mut scope, &select.windows)?;
         let mut stage = Stage { plan, width: scope.columns.len() };
         if let Some(filter) = &select.filter {
             let condition = self.condition(&mut scope, filter, Clause::Plain("WHERE"), "WHERE")?;

@@ -1,14 +1,87 @@
-//! Analysis of the ranking window functions. Frames and window aggregates are not supported.
+//! Analysis of window functions and of the WINDOW clause.
 
 use crdb_sqlfront::ast;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::raw::{RankingCall, Raw, Typed, Unplanned, lower_all};
+use super::call::undefined;
+use super::frame::windowing_error;
+use super::raw::{Raw, Typed, Unplanned, WindowCall, lower_all};
 use super::scope::{Clause, Scope};
 use super::select::Stage;
-use crate::expr::SortKey;
-use crate::plan::{Plan, Ranking, Window};
+use super::types::common_type;
+use crate::func::agg;
+use crate::plan::{Plan, Ranking, WindowFunction};
+
+/// Looks up a function that requires an OVER clause.
+pub(super) fn window_function(name: &str) -> Option<WindowFunction> {
+    Some(match name {
+        "row_number" => WindowFunction::Ranking(Ranking::RowNumber),
+        "rank" => WindowFunction::Ranking(Ranking::Rank),
+        "dense_rank" => WindowFunction::Ranking(Ranking::DenseRank),
+        "percent_rank" => WindowFunction::PercentRank,
+        "cume_dist" => WindowFunction::CumeDist,
+        "ntile" => WindowFunction::Ntile,
+        "lag" => WindowFunction::Lag,
+        "lead" => WindowFunction::Lead,
+        "first_value" => WindowFunction::FirstValue,
+        "last_value" => WindowFunction::LastValue,
+        "nth_value" => WindowFunction::NthValue,
+        _ => return None,
+    })
+}
+
+/// A resolved call: the function, its argument types and its result type.
+type Signature = (WindowFunction, Vec<SqlType>, SqlType);
+
+fn resolve(name: &str, types: &[SqlType]) -> Result<Signature> {
+    use SqlType::{Float8, Int4, Int8, Unknown};
+    use WindowFunction as F;
+    let Some(function) = window_function(name) else {
+        if !agg::is_aggregate(name) {
+            crate::func::resolve(name, types)?;
+            let message = format!(
+                "OVER specified, but {name} is not a window function nor an aggregate function"
+            );
+            return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
+        }
+        let (kind, takes, result) =
+            agg::resolve(name, types).ok_or_else(|| undefined(name, types))?;
+        let arg_type = takes.first().copied().unwrap_or(Unknown);
+        return Ok((F::Aggregate { kind, arg_type, result }, takes, result));
+    };
+    let is_count = |ty: &SqlType| ty.is_int() || *ty == Unknown;
+    let common = |types: &[SqlType]| common_type(name, types);
+    let (takes, result) = match (function, types) {
+        (F::Ranking(_), []) => (Vec::new(), Int8),
+        (F::PercentRank | F::CumeDist, []) => (Vec::new(), Float8),
+        (F::Ntile, [n]) if is_count(n) => (vec![Int4], Int4),
+        (F::Lag | F::Lead | F::FirstValue | F::LastValue, [value]) => {
+            common(&[*value]).map(|ty| (vec![ty], ty))?
+        }
+        (F::Lag | F::Lead | F::NthValue, [value, n]) if is_count(n) => {
+            common(&[*value]).map(|ty| (vec![ty, Int8], ty))?
+        }
+        (F::Lag | F::Lead, [value, n, default]) if is_count(n) => {
+            common(&[*value, *default]).map(|ty| (vec![ty, Int8, ty], ty))?
+        }
+        _ => return Err(undefined(name, types)),
+    };
+    Ok((function, takes, result))
+}
+
+/// Fails for the clauses of a call that only a plain aggregate accepts.
+fn check_clauses(call: &ast::FunctionCall, name: &str) -> Result<()> {
+    let refused = [
+        (call.distinct, "DISTINCT in a window function"),
+        (!call.order_by.is_empty(), "ORDER BY in the arguments of a window function"),
+        (!call.within_group.is_empty(), "WITHIN GROUP"),
+        (call.filter.is_some() && !agg::is_aggregate(name), "FILTER without an aggregate"),
+    ];
+    let refused = refused.into_iter().find(|(is_present, _)| *is_present);
+    refused.map_or(Ok(()), |(_, feature)| Err(SqlError::unsupported(feature)))
+}
 
 impl Analyzer<'_> {
     pub(super) fn window_call(
@@ -18,60 +91,129 @@ impl Analyzer<'_> {
         name: &str,
         clause: Clause,
     ) -> Result<Typed> {
-        let plain = matches!(&call.args, ast::FunctionArgs::List(args) if args.is_empty())
-            && call.filter.is_none();
-        let function = match name {
-            "row_number" if plain => Ranking::RowNumber,
-            "rank" if plain => Ranking::Rank,
-            "dense_rank" if plain => Ranking::DenseRank,
-            _ => {
-                return Err(SqlError::unsupported(format!("window function {name}"))
-                    .with_hint("row_number(), rank() and dense_rank() are available."));
-            }
-        };
+        check_clauses(call, name)?;
         let spec = match &call.over {
-            Some(ast::WindowClause::Spec(spec)) if spec.base.is_none() => spec,
-            Some(_) => return Err(SqlError::unsupported("named windows")),
+            Some(ast::WindowClause::Spec(spec)) => merge_with_base(scope, spec)?,
+            Some(ast::WindowClause::Named(name)) => named_window(scope, name)?.clone(),
             None => {
-                return Err(SqlError::new(
-                    SqlState::WRONG_OBJECT_TYPE,
-                    format!("window function {name} requires an OVER clause"),
-                ));
+                let message = format!("window function {name} requires an OVER clause");
+                return Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, message));
             }
         };
-        let keys = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
-        let keys =
-            keys.map(|key| Ok(self.expr(scope, key, clause)?.expr)).collect::<Result<_>>()?;
-        let partitioning = spec.partition_by.len();
+        if self.in_aggregate {
+            let message = "aggregate function calls cannot contain window function calls";
+            return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
+        }
+        let (function, mut operands, result) = self.window_arguments(scope, call, name, clause)?;
+        let exprs = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
+        // A named window is out of scope in its own keys, or the analysis would never end.
+        let windows = std::mem::take(&mut scope.windows);
+        let keys: Result<Vec<Typed>> = exprs.map(|key| self.expr(scope, key, clause)).collect();
+        scope.windows = windows;
+        let (keys, partitioning) = (keys?, spec.partition_by.len());
+        let order_types: Vec<SqlType> = keys.iter().skip(partitioning).map(Typed::ty).collect();
+        let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
         let mut order = vec![(false, true); partitioning];
         order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
-        let call = Unplanned::Window(Box::new(RankingCall { function, partitioning, order }));
-        Ok(Typed::new(Raw::Unplanned(call, keys), SqlType::Int8))
+        operands.extend(keys.into_iter().map(|key| key.expr));
+        if let Some(filter) = &call.filter {
+            operands.push(self.condition(scope, filter, clause, "FILTER")?);
+        }
+        let (filtered, frame) = (call.filter.is_some(), frame.unwrap_or_default());
+        let call = Box::new(WindowCall { function, partitioning, order, filtered, frame });
+        Ok(Typed { expr: Raw::Unplanned(Unplanned::Window(call), operands), spec: result })
     }
+
+    fn window_arguments(
+        &mut self,
+        scope: &mut Scope,
+        call: &ast::FunctionCall,
+        name: &str,
+        clause: Clause,
+    ) -> Result<(WindowFunction, Vec<Raw>, TypeSpec)> {
+        let args = match &call.args {
+            ast::FunctionArgs::List(args) => self.exprs(scope, args, clause)?,
+            ast::FunctionArgs::Star if name == "count" => {
+                let (kind, ty) = (agg::AggKind::CountRows, SqlType::Int8);
+                let count = WindowFunction::Aggregate { kind, arg_type: ty, result: ty };
+                return Ok((count, Vec::new(), TypeSpec::plain(ty)));
+            }
+            ast::FunctionArgs::Star => Vec::new(),
+        };
+        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        let (function, takes, result) = resolve(name, &types)?;
+        // The type modifier of a record names its fields.
+        let record = args.first().map(|arg| arg.spec).filter(|_| result == SqlType::Record);
+        let args = args.into_iter().zip(takes);
+        let args =
+            args.map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(ty), CastContext::Assignment));
+        Ok((function, args.collect::<Result<_>>()?, record.unwrap_or(TypeSpec::plain(result))))
+    }
+}
+
+/// Adds the windows of a WINDOW clause to the scope.
+pub(super) fn define_windows(
+    scope: &mut Scope,
+    windows: &[(ast::Ident, ast::WindowSpec)],
+) -> Result<()> {
+    for (name, spec) in windows {
+        let spec = merge_with_base(scope, spec)?;
+        if scope.windows.insert(name.value.clone(), spec).is_some() {
+            let message = format!("window \"{}\" is already defined", name.value);
+            return Err(windowing_error(message).with_position(name.pos.0));
+        }
+    }
+    Ok(())
+}
+
+fn named_window<'a>(scope: &'a Scope, name: &ast::Ident) -> Result<&'a ast::WindowSpec> {
+    scope.windows.get(&name.value).ok_or_else(|| {
+        let message = format!("window \"{}\" does not exist", name.value);
+        SqlError::new(SqlState::UNDEFINED_OBJECT, message).with_position(name.pos.0)
+    })
+}
+
+/// Returns a window with the clauses that it inherits.
+fn merge_with_base(scope: &Scope, spec: &ast::WindowSpec) -> Result<ast::WindowSpec> {
+    let Some(name) = &spec.base else { return Ok(spec.clone()) };
+    let (base, shown) = (named_window(scope, name)?, &name.value);
+    let refusal = if !spec.partition_by.is_empty() {
+        format!("cannot override PARTITION BY clause of window \"{shown}\"")
+    } else if !spec.order_by.is_empty() && !base.order_by.is_empty() {
+        format!("cannot override ORDER BY clause of window \"{shown}\"")
+    } else if base.frame.is_some() {
+        format!("cannot copy window \"{shown}\" because it has a frame clause")
+    } else {
+        return Ok(ast::WindowSpec {
+            base: None,
+            partition_by: base.partition_by.clone(),
+            order_by: [base.order_by.as_slice(), &spec.order_by].concat(),
+            frame: spec.frame.clone(),
+        });
+    };
+    Err(windowing_error(refusal).with_position(name.pos.0))
 }
 
 /// Plans each window function of `exprs` as an appended column, and replaces the call with it.
 pub(super) fn plan_windows(mut stage: Stage, exprs: &mut [Raw]) -> Result<Stage> {
-    let mut calls = Vec::new();
+    let mut windows = Vec::new();
     for e in exprs {
         e.rewrite_down(&mut |part| {
-            let Raw::Unplanned(Unplanned::Window(call), keys) = part else { return Ok(false) };
-            calls.push(((**call).clone(), lower_all(std::mem::take(keys))?));
-            *part = Raw::Column(stage.width + calls.len() - 1);
+            let Raw::Unplanned(Unplanned::Window(call), operands) = part else { return Ok(false) };
+            windows.push((**call).clone().plan(lower_all(std::mem::take(operands))?));
+            *part = Raw::Column(stage.width + windows.len() - 1);
             Ok(true)
         })?;
     }
-    for (RankingCall { function, partitioning, order }, keys) in calls {
-        let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
-        let sorted: Vec<SortKey> = keys.iter().cloned().zip(order).map(key).collect();
+    for window in windows {
+        let is_sorted = matches!(&stage.plan, Plan::Window { window: last, .. } if last.keys == window.keys)
+            || stage.plan.order().satisfies(&window.keys);
         let mut input = Box::new(stage.plan);
-        if !input.order().satisfies(&sorted) {
-            input = Box::new(Plan::Sort { input, keys: sorted });
+        if !is_sorted {
+            input = Box::new(Plan::Sort { input, keys: window.keys.clone() });
         }
-        stage = Stage {
-            plan: Plan::Rank { input, window: Window { function, keys, partitioning } },
-            width: stage.width + 1,
-        };
+        let plan = Plan::Window { input, window: Box::new(window) };
+        stage = Stage { plan, width: stage.width + 1 };
     }
     Ok(stage)
 }

@@ -8,7 +8,6 @@ use super::join::JoinOp;
 use super::lateral::LateralOp;
 use super::merge::MergeOp;
 use super::op::Op;
-use super::rank::RankOp;
 use super::recursive::RecursiveOp;
 use super::scan::ScanOp;
 use super::setop::SetOperation;
@@ -17,6 +16,7 @@ use super::streaming::{
     DistinctOp, EnclosingOp, FilterOp, LimitOp, OrdinalityOp, ProjectOp, ValuesOp,
 };
 use super::virtual_table::{VirtualFilterOp, VirtualOp};
+use super::window;
 use crate::plan::Plan;
 
 /// Builds the operator tree for a plan.
@@ -77,7 +77,7 @@ fn build_node(plan: &Plan) -> Op<'_> {
         }
         Plan::Recursive(plan) => Op::new(RecursiveOp::new(plan, build)),
         Plan::WorkTable(number) => Op::new(BlockingOp::WorkTable(*number)),
-        Plan::Rank { input, window } => Op::new(RankOp::new(build(input), window)),
+        Plan::Window { input, window } => window::operator(build(input), window),
         Plan::Shared { number, plan } => {
             Op::new(BlockingOp::Shared { number: *number, plan, build })
         }

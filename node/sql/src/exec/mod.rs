@@ -19,7 +19,6 @@ mod merge;
 mod op;
 mod pending_keys;
 mod query;
-mod rank;
 mod recursive;
 mod scan;
 mod sequence;
@@ -31,6 +30,7 @@ mod txn;
 mod txn_slot;
 mod virtual_table;
 mod waiting;
+mod window;
 mod write;
 
 pub(crate) use context::ExecCtx;

@@ -20,7 +20,7 @@ const TOP_ROWS: u64 = 1024;
 type Keyed = (Vec<Datum>, Row);
 
 /// Compares two values by one sort key.
-fn compare_key(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
+pub(super) fn compare_key(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
     match (a.is_null(), b.is_null()) {
         (true, true) => Ordering::Equal,
         (true, false) if key.nulls_first => Ordering::Less,

@@ -115,7 +115,7 @@ pub(crate) fn resolve(name: &str, args: &[S]) -> Option<(AggKind, Vec<S>, S)> {
 }
 
 /// The running state of one aggregate in one group.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Accumulator {
     kind: AggKind,
     arg: S,
@@ -227,6 +227,23 @@ impl Accumulator {
             AggKind::Count | AggKind::CountRows | AggKind::ArrayAgg | AggKind::JsonAgg => {}
         }
         Ok(grown)
+    }
+
+    /// Undoes an earlier [`Self::add`] without DISTINCT. Returns false, and changes nothing, if the
+    /// result would differ from that of the remaining rows, as for a sum of floats.
+    pub(crate) fn remove(&mut self, args: &[Datum]) -> bool {
+        match (self.kind, args.first()) {
+            (AggKind::ArrayAgg | AggKind::JsonAgg, _) => return false,
+            (_, Some(Datum::Null)) => {}
+            (AggKind::CountRows | AggKind::Count, _) => self.count -= 1,
+            (AggKind::Sum | AggKind::Avg, Some(Datum::Int(value))) => {
+                self.count -= 1;
+                self.int_sum -= i128::from(*value);
+            }
+            (AggKind::Min | AggKind::Max, Some(value)) if *value != self.value => self.count -= 1,
+            _ => return false,
+        }
+        true
     }
 
     fn add_sum(&mut self, value: &Datum) -> Result<()> {

@@ -187,7 +187,7 @@ impl Plan {
             Self::Enclosing { input, .. } => input.explain(depth, out),
             Self::Recursive(it) => over("recursive cte", &[&it.first, &it.step]),
             Self::WorkTable(_) => over("work table", &[]),
-            Self::Rank { input, .. } => over("window", &[input]),
+            Self::Window { input, .. } => over("window", &[input]),
             Self::Join(join) => join.explain(depth, out),
             Self::LateralJoin(join) => join.explain(depth, out),
             Self::Aggregate { input, groups, aggs } => {

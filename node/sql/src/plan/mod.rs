@@ -16,6 +16,7 @@ mod pushdown;
 mod row_lock;
 mod scan;
 mod virtual_keys;
+mod window;
 mod write;
 
 use std::sync::Arc;
@@ -36,6 +37,7 @@ pub(crate) use pushdown::{is_volatile, push_filter, use_columns, with_condition}
 pub(crate) use row_lock::{LockWait, RowLock};
 pub(crate) use scan::{Access, IndexHint, Scan};
 pub(crate) use virtual_keys::KeyCondition;
+pub(crate) use window::{Frame, RangeArithmetic, Ranking, Window, WindowFunction};
 pub(crate) use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
     Reference, TableRules, UpdatePlan, WriteRules,
@@ -133,23 +135,6 @@ pub(crate) struct Recursive {
     pub(crate) step: Plan,
     /// Whether duplicates are kept (UNION ALL).
     pub(crate) all: bool,
-}
-
-/// The window functions that need no frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Ranking {
-    RowNumber,
-    Rank,
-    DenseRank,
-}
-
-#[derive(Clone, Debug)]
-pub(crate) struct Window {
-    pub(crate) function: Ranking,
-    /// The expressions of PARTITION BY, then those of ORDER BY.
-    pub(crate) keys: Vec<Expr>,
-    /// The number of leading `keys` that come from PARTITION BY.
-    pub(crate) partitioning: usize,
 }
 
 /// The way in which an expression uses a subquery's rows.
@@ -313,10 +298,10 @@ pub(crate) enum Plan {
     Recursive(Box<Recursive>),
     /// The previous iteration's rows of the recursive CTE with this number.
     WorkTable(usize),
-    /// Appends the rank of each row; the input is sorted by the window.
-    Rank {
+    /// Appends the value of a window function; the input is sorted by the window.
+    Window {
         input: Box<Plan>,
-        window: Window,
+        window: Box<Window>,
     },
     /// Runs its input with the outer rows of the query `levels` further out, for a correlated CTE.
     Enclosing {

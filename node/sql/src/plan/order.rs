@@ -144,6 +144,7 @@ impl Plan {
             Self::Filter { input, .. }
             | Self::Limit { input, .. }
             | Self::Apply { input, .. }
+            | Self::Window { input, .. }
             | Self::Ordinality(input) => input.order(),
             Self::Project { input, exprs } => input.order().after_projection(exprs),
             Self::Sort { keys, .. } => {

@@ -82,8 +82,8 @@ scripts! {
     conflicts correlation ddl dialect errors evaluation foreign_keys functions grouping
     index_placement index_plans indexes joined_changes joins jsonb lateral multi_region numerics
     operators ordering partition_keys partition_zones partitions patterns primary_key privileges psql
-    ranking records recursion reflection rewrites roles row_changes row_sources sequences sets
+    records recursion reflection rewrites roles row_changes row_sources sequences sets
     settings
     show_elements splits sqlstates subqueries system_functions texts time_zones times types upsert
-    zone_errors zones
+    windows zone_errors zones
 }

@@ -29,6 +29,7 @@ mod sequence;
 mod show;
 mod statement;
 mod target;
+mod window;
 mod zone;
 
 pub use access::{AccessStatement, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec};
@@ -43,7 +44,7 @@ pub use constraint::{
 pub use drop::DropBehavior;
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
-    Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
+    Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp,
 };
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
@@ -62,6 +63,7 @@ pub use statement::{
     SetValue, Statement, TransactionModes, Truncate, Unsupported,
 };
 pub use target::{TableOrIndex, ZoneTarget};
+pub use window::{FrameBound, FrameExclusion, FrameUnits, WindowClause, WindowFrame, WindowSpec};
 pub use zone::{ConfigureZone, ZoneAction, ZoneField};
 
 /// The name of the field in `(x).*` and `f(t.*)`.

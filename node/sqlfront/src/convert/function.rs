@@ -5,7 +5,7 @@ use sqlparser::ast as sp;
 use super::{Converter, Result};
 use crate::ast::{
     ALL_FIELDS, ColumnRef, Expr, FunctionArgs, FunctionCall, Ident, Literal, ObjectName, OrderBy,
-    Pos, WindowClause, WindowSpec,
+    Pos,
 };
 
 impl Converter<'_> {
@@ -181,27 +181,6 @@ impl Converter<'_> {
             }
         }
         Ok(FunctionArgs::List(items))
-    }
-
-    fn window(&mut self, over: sp::WindowType) -> Result<WindowClause> {
-        match over {
-            sp::WindowType::NamedWindow(name) => Ok(WindowClause::Named(self.ident(name)?)),
-            sp::WindowType::WindowSpec(spec) => Ok(WindowClause::Spec(self.window_spec(spec)?)),
-        }
-    }
-
-    /// Converts a window definition.
-    pub(crate) fn window_spec(&mut self, spec: sp::WindowSpec) -> Result<WindowSpec> {
-        let sp::WindowSpec { window_name, partition_by, order_by, window_frame } = spec;
-        Ok(WindowSpec {
-            base: window_name.map(|name| self.ident(name)).transpose()?,
-            partition_by: self.exprs(partition_by)?,
-            order_by: self.order_by_exprs(order_by)?,
-            frame: window_frame.map(|frame| match frame.end_bound {
-                None => format!("{} {}", frame.units, frame.start_bound),
-                Some(end) => format!("{} BETWEEN {} AND {end}", frame.units, frame.start_bound),
-            }),
-        })
     }
 }
 

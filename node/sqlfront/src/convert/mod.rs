@@ -15,6 +15,7 @@ mod query;
 mod reserved;
 mod table;
 mod types;
+mod window;
 
 use std::collections::HashMap;
 
@@ -22,6 +23,7 @@ pub use reserved::{RESERVED, is_reserved};
 use sqlparser::ast as sp;
 use sqlparser::tokenizer::Location;
 pub(crate) use table::unsupported_feature;
+pub(crate) use window::RemovedExclusion;
 
 use crate::MAX_DEPTH;
 use crate::ast::{ColumnRef, ConflictTarget, Ident, Locking, ObjectName, Overriding, Pos, Show};
@@ -45,6 +47,8 @@ pub(crate) struct Converter<'a> {
     pub(crate) overriding: HashMap<Location, Overriding>,
     /// The conflict targets that the pre-pass removed, by the location of their stand-in column.
     pub(crate) conflict_targets: HashMap<Location, ConflictTarget>,
+    /// The EXCLUDE clauses that the pre-pass removed, by the location of their base window's name.
+    pub(crate) exclusions: HashMap<Location, RemovedExclusion>,
     /// The highest placeholder number so far.
     pub(crate) placeholders: u16,
     /// The depth of the current node.
@@ -62,6 +66,7 @@ impl<'a> Converter<'a> {
             shows: HashMap::new(),
             overriding: HashMap::new(),
             conflict_targets: HashMap::new(),
+            exclusions: HashMap::new(),
             placeholders: 0,
             depth: 0,
             last_pos: Pos::UNKNOWN,

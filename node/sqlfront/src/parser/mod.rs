@@ -7,6 +7,7 @@ mod constraint;
 mod copy;
 mod create;
 mod cursor;
+mod frame;
 mod grant;
 mod index;
 mod insert;

@@ -11,6 +11,7 @@
 //! | `FOR NO KEY UPDATE OF t NOWAIT` and similar | `FOR UPDATE OF "n"` | `Query::locking[n]` |
 //! | `OVERRIDING SYSTEM VALUE`, `OVERRIDING USER VALUE` | nothing | `Insert::overriding` |
 //! | `ON CONFLICT (e, ...) WHERE p` | `ON CONFLICT ("target")` | `OnConflict::target` |
+//! | `OVER (... EXCLUDE TIES)` and similar | `OVER ("window" ...)` | `WindowFrame::exclusion` |
 
 use std::collections::HashMap;
 
@@ -18,11 +19,11 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use super::insert;
+use super::{frame, insert};
 use crate::ast::{
     ConflictTarget, Expr, Ident, LockStrength, LockWait, Locking, Overriding, Show, Statement,
 };
-use crate::convert::{Result, too_deep};
+use crate::convert::{RemovedExclusion, Result, too_deep};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{Source, is_word};
 
@@ -172,6 +173,7 @@ struct Rewrite {
     shows: HashMap<Location, Show>,
     overriding: HashMap<Location, Overriding>,
     conflict_targets: HashMap<Location, ConflictTarget>,
+    exclusions: HashMap<Location, RemovedExclusion>,
     /// The highest placeholder in `shows` and `conflict_targets`.
     placeholders: u16,
     as_of: Option<Vec<TokenWithSpan>>,
@@ -187,6 +189,7 @@ impl Rewrite {
             shows: HashMap::new(),
             overriding: HashMap::new(),
             conflict_targets: HashMap::new(),
+            exclusions: HashMap::new(),
             placeholders: 0,
             as_of: None,
         };
@@ -207,6 +210,7 @@ impl Rewrite {
         cursor.converter.shows = self.shows;
         cursor.converter.overriding = self.overriding;
         cursor.converter.conflict_targets = self.conflict_targets;
+        cursor.converter.exclusions = self.exclusions;
     }
 
     /// Rewrites the start of `rest`, and returns the number of tokens consumed.
@@ -250,6 +254,13 @@ impl Rewrite {
         if words(&["ON", "CONFLICT"])
             && let Some(used) = self.conflict_target(source, rest)?
         {
+            return Ok(used);
+        }
+        if let Some((used, at, exclusion)) = frame::take_exclusion(&mut self.tokens, rest) {
+            self.exclusions.insert(at, exclusion);
+            return Ok(used);
+        }
+        if let Some(used) = frame::wrap_string_offset(&mut self.tokens, rest) {
             return Ok(used);
         }
         if words(&["BETWEEN", "SYMMETRIC"]) {

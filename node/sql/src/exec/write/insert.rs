@@ -41,7 +41,7 @@ fn can_stream(plan: &InsertPlan) -> bool {
             | Plan::Distinct { input, .. }
             | Plan::Sort { input, .. }
             | Plan::Enclosing { input, .. }
-            | Plan::Rank { input, .. }
+            | Plan::Window { input, .. }
             | Plan::Limit { input, .. } => avoids_table(input, table),
             Plan::Join(join) => {
                 join.subquery_filter.is_none()

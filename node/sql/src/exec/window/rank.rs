@@ -3,13 +3,14 @@
 use async_trait::async_trait;
 use crdb_value::{Datum, Result, Row};
 
-use super::ExecCtx;
-use super::op::{Op, Operator};
+use crate::exec::ExecCtx;
+use crate::exec::op::{Op, Operator};
 use crate::plan::{Ranking, Window};
 
 pub(super) struct RankOp<'p> {
     input: Op<'p>,
     window: &'p Window,
+    function: Ranking,
     /// The window keys of the previous row.
     last: Option<Row>,
     /// The number of rows in the current partition so far.
@@ -18,8 +19,8 @@ pub(super) struct RankOp<'p> {
 }
 
 impl<'p> RankOp<'p> {
-    pub(super) fn new(input: Op<'p>, window: &'p Window) -> Self {
-        Self { input, window, last: None, rows: 0, rank: 0 }
+    pub(super) fn new(input: Op<'p>, window: &'p Window, function: Ranking) -> Self {
+        Self { input, window, function, last: None, rows: 0, rank: 0 }
     }
 }
 
@@ -29,14 +30,18 @@ impl Operator for RankOp<'_> {
         let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
         for row in &mut rows {
             ctx.yield_budget.spend().await?;
-            let keys: Row =
-                self.window.keys.iter().map(|e| e.eval(&ctx.eval(), row)).collect::<Result<_>>()?;
+            let keys: Row = self
+                .window
+                .keys
+                .iter()
+                .map(|it| it.expr.eval(&ctx.eval(), row))
+                .collect::<Result<_>>()?;
             let partition = ..self.window.partitioning;
             if self.last.as_ref().is_some_and(|last| last.get(partition) != keys.get(partition)) {
                 (self.rows, self.rank) = (0, 0);
             }
             self.rows += 1;
-            self.rank = match self.window.function {
+            self.rank = match self.function {
                 Ranking::Rank | Ranking::DenseRank if self.last.as_ref() == Some(&keys) => {
                     self.rank
                 }

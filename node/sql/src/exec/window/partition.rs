@@ -1,0 +1,97 @@
+//! The buffered rows of one partition. Peers, the rows with equal ORDER BY keys, form a group.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+
+use crdb_value::{Datum, Result, Row};
+
+use crate::exec::ExecCtx;
+use crate::exec::context::row_memory;
+use crate::plan::Window;
+
+/// The rows of a partition, which are addressed by their position in window order.
+#[derive(Default)]
+pub(super) struct Partition {
+    /// The rows that have not been returned yet.
+    pub(super) rows: VecDeque<Row>,
+    /// The function's arguments for each row, or `None` if the FILTER rejects it.
+    args: Vec<Option<Row>>,
+    groups: Vec<Group>,
+    /// The window keys of the last row.
+    last_keys: Row,
+    /// The memory that is reserved for all this.
+    pub(super) bytes: usize,
+}
+
+/// A peer group.
+pub(super) struct Group {
+    /// The position of its first row.
+    pub(super) start: usize,
+    /// Its widened ORDER BY key if the frame has RANGE offsets, or else NULL.
+    pub(super) key: Datum,
+}
+
+impl Partition {
+    pub(super) fn len(&self) -> usize {
+        self.args.len()
+    }
+
+    /// Whether a row with these window keys starts the next partition.
+    pub(super) fn ends_before(&self, window: &Window, keys: &[Datum]) -> bool {
+        let partitioning = ..window.partitioning;
+        self.len() > 0 && self.last_keys.get(partitioning) != keys.get(partitioning)
+    }
+
+    /// Appends a row, and reserves its memory.
+    pub(super) fn push(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        window: &Window,
+        keys: Row,
+        row: Row,
+    ) -> Result<()> {
+        let (eval, mut bytes) = (ctx.eval(), row_memory(&row));
+        if self.len() == 0 || keys != self.last_keys {
+            let order = keys.get(window.partitioning..).unwrap_or_default();
+            let key = window.frame.arithmetic.as_ref().map(|it| it.widen.eval(&eval, order));
+            let key = key.transpose()?.unwrap_or(Datum::Null);
+            bytes += size_of::<Group>() + key.memory();
+            self.groups.push(Group { start: self.len(), key });
+            self.last_keys = keys;
+        }
+        let args = match &window.filter {
+            Some(filter) if !filter.eval_bool(&eval, &row)? => None,
+            _ => Some(window.args.iter().map(|e| e.eval(&eval, &row)).collect::<Result<Row>>()?),
+        };
+        bytes += row_memory(args.as_deref().unwrap_or_default());
+        self.args.push(args);
+        self.rows.push_back(row);
+        self.bytes += bytes;
+        ctx.reserve_memory(bytes)
+    }
+
+    /// Returns the arguments of a row, unless it does not exist or the FILTER rejects it.
+    pub(super) fn args(&self, row: usize) -> Option<&[Datum]> {
+        self.args.get(row)?.as_deref()
+    }
+
+    pub(super) fn groups(&self) -> &[Group] {
+        &self.groups
+    }
+
+    /// Returns the number of the group that contains a row.
+    pub(super) fn group_of(&self, row: usize) -> usize {
+        self.groups.partition_point(|group| group.start <= row).saturating_sub(1)
+    }
+
+    /// Returns the position of a group's first row, or the partition's end if there is no such group.
+    pub(super) fn group_start(&self, group: usize) -> usize {
+        self.groups.get(group).map_or(self.len(), |group| group.start)
+    }
+
+    /// Returns the positions of a row and its peers.
+    pub(super) fn peers(&self, row: usize) -> Range<usize> {
+        let group = self.group_of(row);
+        self.group_start(group)..self.group_start(group + 1)
+    }
+}

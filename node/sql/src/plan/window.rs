@@ -1,0 +1,78 @@
+//! The plan of a window function.
+
+use crdb_sqlfront::ast::{FrameBound, FrameExclusion, FrameUnits};
+use crdb_value::SqlType;
+
+use crate::expr::{Expr, SortKey};
+use crate::func::agg::AggKind;
+
+/// A call of a window function.
+#[derive(Clone, Debug)]
+pub(crate) struct Window {
+    pub(crate) function: WindowFunction,
+    pub(crate) args: Vec<Expr>,
+    /// The FILTER of an aggregate.
+    pub(crate) filter: Option<Expr>,
+    /// The keys of PARTITION BY, then those of ORDER BY.
+    pub(crate) keys: Vec<SortKey>,
+    /// The number of leading `keys` that come from PARTITION BY.
+    pub(crate) partitioning: usize,
+    pub(crate) frame: Frame,
+}
+
+/// A window function.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WindowFunction {
+    Ranking(Ranking),
+    PercentRank,
+    CumeDist,
+    Ntile,
+    Lag,
+    Lead,
+    FirstValue,
+    LastValue,
+    NthValue,
+    Aggregate { kind: AggKind, arg_type: SqlType, result: SqlType },
+}
+
+/// A window function that depends only on the rows before the current one, so it needs no buffer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ranking {
+    RowNumber,
+    Rank,
+    DenseRank,
+}
+
+/// The rows of its partition that a function sees from the current row.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Frame {
+    pub(crate) units: FrameUnits,
+    pub(crate) start: FrameBound<Expr>,
+    pub(crate) end: FrameBound<Expr>,
+    pub(crate) exclusion: FrameExclusion,
+    /// Present if the unit is RANGE and a bound has an offset.
+    pub(crate) arithmetic: Option<RangeArithmetic>,
+}
+
+impl Default for Frame {
+    /// Returns the frame of a window without a frame clause.
+    fn default() -> Self {
+        Self {
+            units: FrameUnits::Range,
+            start: FrameBound::UnboundedPreceding,
+            end: FrameBound::CurrentRow,
+            exclusion: FrameExclusion::NoOthers,
+            arithmetic: None,
+        }
+    }
+}
+
+/// The expressions that turn an ORDER BY key and an offset into a bound of a RANGE frame.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct RangeArithmetic {
+    /// Converts the key in column 0 to a type in which adding an offset does not wrap or overflow.
+    pub(crate) widen: Expr,
+    /// Adds the offset in column 1 to the widened key in column 0.
+    pub(crate) add: Expr,
+    pub(crate) subtract: Expr,
+}

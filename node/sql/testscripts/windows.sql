@@ -1,0 +1,79 @@
+-- Ranking functions.
+
+CREATE TABLE t (id INT8 PRIMARY KEY, g TEXT, v INT8)
+
+INSERT INTO t VALUES (1, 'a', 5), (2, 'b', 5), (3, 'a', 5), (4, 'a', 1), (5, NULL, 2), (6, NULL, 3)
+
+SELECT id, row_number() OVER (ORDER BY id DESC), rank() OVER (PARTITION BY g ORDER BY v DESC), dense_rank() OVER (ORDER BY v DESC), rank() OVER () FROM t ORDER BY id
+
+SELECT g, rank() OVER (ORDER BY sum(v)) FROM t GROUP BY g ORDER BY g NULLS LAST
+
+SELECT id FROM (SELECT id, row_number() OVER (PARTITION BY g ORDER BY id) AS n FROM t) q WHERE n = 2 AND id > 2 ORDER BY id
+
+SELECT row_number() OVER (ORDER BY id) FROM t ORDER BY id DESC LIMIT 1
+
+SELECT id FROM t WHERE rank() OVER () = 1
+
+SELECT rank() FROM t
+
+SELECT sum(v) OVER () FROM t
+
+-- Positions in a partition.
+
+SELECT id, percent_rank() OVER w, cume_dist() OVER w, ntile(4) OVER (ORDER BY id), ntile(9) OVER (ORDER BY id), ntile(NULL) OVER () FROM t WINDOW w AS (PARTITION BY g ORDER BY v) ORDER BY id
+
+SELECT id, lag(v) OVER w, lead(v, 2) OVER w, lag(v, -1, 0.5) OVER w, lead(g, NULL) OVER w, lag(g, 1, 'none') OVER w FROM t WINDOW w AS (ORDER BY id) ORDER BY id
+
+SELECT id, first_value(id) OVER w, last_value(id) OVER w, nth_value(id, 3) OVER w FROM t WINDOW w AS (ORDER BY id ROWS BETWEEN 1 PRECEDING AND 2 FOLLOWING EXCLUDE CURRENT ROW) ORDER BY id
+
+-- Aggregates and frames.
+
+SELECT id, sum(v) OVER (ORDER BY v), count(*) FILTER (WHERE v > 2) OVER (PARTITION BY g), min(v) OVER (ORDER BY id ROWS 1 PRECEDING), max(v) OVER (ORDER BY id ROWS BETWEEN 1 FOLLOWING AND UNBOUNDED FOLLOWING) FROM t ORDER BY id
+
+SELECT id, count(*) OVER (w GROUPS BETWEEN 1 PRECEDING AND CURRENT ROW EXCLUDE TIES), count(*) OVER (w RANGE BETWEEN 2 PRECEDING AND 1 FOLLOWING EXCLUDE GROUP), count(*) OVER (ORDER BY v DESC RANGE BETWEEN 2 PRECEDING AND 1 PRECEDING) FROM t WINDOW w AS (ORDER BY v) ORDER BY id
+
+SELECT x, array_agg(x) OVER (ORDER BY x NULLS LAST RANGE BETWEEN 1 PRECEDING AND 9223372036854775807 FOLLOWING) FROM (VALUES (1::int8), (9223372036854775807), (NULL)) AS v (x) ORDER BY x NULLS LAST
+
+SELECT d, count(*) OVER (ORDER BY d RANGE '1 day' PRECEDING), count(*) OVER (ORDER BY d RANGE BETWEEN CURRENT ROW AND '1 month'::interval FOLLOWING) FROM (VALUES (date '2024-01-31'), ('2024-02-01'), ('2024-03-01')) AS v (d) ORDER BY d
+
+SELECT c, count(*) OVER (ORDER BY c RANGE interval '2 hours' PRECEDING) FROM (VALUES (time '00:30'), ('01:00'), ('23:30')) AS v (c) ORDER BY c
+
+SELECT g, sum(sum(v)) OVER (ORDER BY g NULLS LAST) FROM t GROUP BY g ORDER BY g NULLS LAST
+
+SELECT id, (SELECT max(s) FROM (SELECT sum(u.v) OVER (ORDER BY u.id ROWS t.id PRECEDING) AS s FROM t u) q) FROM t ORDER BY id
+
+SELECT sum(v) OVER () FROM t WHERE false
+
+-- Mistakes.
+
+SELECT sum(v) OVER w FROM t
+
+SELECT 1 FROM t WINDOW w AS (), w AS ()
+
+SELECT sum(v) OVER w FROM t WINDOW w AS (ORDER BY rank() OVER w)
+
+SELECT sum(v) OVER (w ORDER BY id) FROM t WINDOW w AS (ORDER BY v)
+
+SELECT sum(v) OVER (w) FROM t WINDOW w AS (ROWS 1 PRECEDING)
+
+SELECT sum(v) OVER (ROWS 1 FOLLOWING) FROM t
+
+SELECT sum(v) OVER (GROUPS 1 PRECEDING) FROM t
+
+SELECT sum(v) OVER (ORDER BY id, v RANGE 1 PRECEDING) FROM t
+
+SELECT sum(v) OVER (ORDER BY g RANGE 1 PRECEDING) FROM t
+
+SELECT sum(v) OVER (ROWS -1 PRECEDING) FROM t
+
+SELECT sum(v) OVER (ROWS NULL PRECEDING) FROM t
+
+SELECT ntile(0) OVER () FROM t
+
+SELECT nth_value(v, 0) OVER () FROM t
+
+SELECT abs(v) OVER () FROM t
+
+SELECT sum(rank() OVER ()) FROM t
+
+SELECT sum(rank() OVER ()) OVER () FROM t
