@@ -22,3 +22,19 @@ SELECT * FROM regexp_matches('aBb', 'b', 'i')
 SELECT regexp_matches('a', 'b')
 
 SELECT count(*) FROM regexp_matches(repeat('a', 1000000), '((a))', 'g')
+
+-- The padding of char(n) counts in patterns and in octet_length, and nowhere else.
+
+CREATE TABLE padded (c CHAR(8) PRIMARY KEY)
+
+INSERT INTO padded VALUES ('hello')
+
+SELECT octet_length(c), length(c), bit_length(c), c = 'hello', c || '|' FROM padded
+
+SELECT c LIKE 'hello', c LIKE 'hello___', c ILIKE 'HELLO', c SIMILAR TO 'hello', c ~ 'o$', c !~* 'O $', c ~~ 'hello', c LIKE ANY (ARRAY['hello']), c::text LIKE 'hello', 'hello' LIKE c FROM padded
+
+SELECT count(*) FROM padded WHERE c LIKE 'hello %'
+
+SELECT count(*) FROM padded WHERE c LIKE 'hello'
+
+SELECT count(*) FROM padded WHERE c LIKE 'hello   '

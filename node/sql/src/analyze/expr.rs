@@ -384,6 +384,7 @@ impl Analyzer<'_> {
             return self.call_function(function, vec![l, r]);
         }
         let found = op::binary(name, lt, rt).ok_or_else(missing)?;
+        let l = if op::pattern_op(name).is_some() { l.keeping_padding() } else { l };
         self.apply_binary(found, l, r)
     }
 
@@ -569,7 +570,8 @@ impl Analyzer<'_> {
         negated: bool,
         clause: Clause,
     ) -> Result<Typed> {
-        let mut args = vec![self.expr(scope, e, clause)?, self.expr(scope, pattern, clause)?];
+        let text = self.expr(scope, e, clause)?.keeping_padding();
+        let mut args = vec![text, self.expr(scope, pattern, clause)?];
         args.push(match escape {
             Some(escape) => self.expr(scope, escape, clause)?,
             None => Typed::new(Raw::Const(Datum::text("\\")), SqlType::Text),

@@ -113,6 +113,11 @@ impl Typed {
     pub(crate) fn ty(&self) -> SqlType {
         self.spec.ty
     }
+
+    /// Retypes a `char(n)` as text. A cast would strip the padding, which patterns must match.
+    pub(super) fn keeping_padding(self) -> Self {
+        if self.ty() == SqlType::Bpchar { Self::new(self.expr, SqlType::Text) } else { self }
+    }
 }
 
 impl Raw {

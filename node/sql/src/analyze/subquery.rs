@@ -151,7 +151,7 @@ impl Analyzer<'_> {
             return Err(SqlError::unsupported(format!("operator {name} with ANY or ALL"))
                 .with_position(q.pos.0));
         }
-        let text = self.expr(scope, &q.left, clause)?;
+        let text = self.expr(scope, &q.left, clause)?.keeping_padding();
         let patterns = match &q.over {
             ast::Quantifier::Array(array) => self.expr(scope, array, clause)?,
             ast::Quantifier::Query(query) => {

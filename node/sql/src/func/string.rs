@@ -354,6 +354,9 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(length(str_at(a, 0).chars().count()))
     }),
     Builtin::new("octet_length", &[TEXT], S::Int8, |_, a| Ok(length(str_at(a, 0).len()))),
+    Builtin::new("octet_length", &[Arg::T(S::Bpchar)], S::Int8, |_, a| {
+        Ok(length(str_at(a, 0).len()))
+    }),
     Builtin::new("octet_length", &[BYTES], S::Int8, |_, a| Ok(length(bytes_at(a, 0).len()))),
     Builtin::new("bit_length", &[TEXT], S::Int8, |_, a| Ok(length(str_at(a, 0).len() * 8))),
     Builtin::new("upper", &[TEXT], S::Text, |_, a| text(str_at(a, 0).to_uppercase())),
