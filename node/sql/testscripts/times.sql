@@ -33,3 +33,15 @@ SELECT date 'January 8, 99 BC', date '08-Jan-99 BC', date '8 January 99', date '
 SELECT interval '1h30m', interval 'P0001-02-03T04:05:06', interval '34h2s', interval '1d2h', interval 'P1Y2M', interval 'P0001-02-03', interval 'PT1H30M', interval '1 day ago'
 
 SELECT extract(epoch FROM interval '1000000000 days')
+
+SELECT interval '1 millennium', interval '2 millennia 1 c 1 dec', interval '3 mseconds 4 useconds'
+
+-- The basic format of ISO 8601.
+
+SELECT '20240102T030405'::timestamp, '20240102 030405.25'::timestamp, '2024-01-02T0304'::timestamp, '20240102T030405Z'::timestamptz, '20240102T030405+0130'::timestamptz, '20240102T030405'::date
+
+SELECT '040506'::time, 'T040506.5'::time, '0405'::time
+
+SELECT '20240102T036005'::timestamp
+
+SELECT '20240102T03040'::timestamp

@@ -242,6 +242,16 @@ fn split_clock_zone(text: &str) -> (&str, &str) {
     text.split_at_checked(at).unwrap_or((text, ""))
 }
 
+/// Inserts the colons into a time in the basic format of ISO 8601, such as `040506.5Z` or `0405`.
+fn extend_basic_clock(word: &str) -> Option<String> {
+    let (hour, minute, rest) = (word.get(..2)?, word.get(2..4)?, word.get(4..)?);
+    match word.bytes().take_while(u8::is_ascii_digit).count() {
+        4 => Some(format!("{hour}:{minute}{rest}")),
+        6 => Some(format!("{hour}:{minute}:{rest}")),
+        _ => None,
+    }
+}
+
 fn parse_words(text: &str, order: DateOrder) -> Option<DateTimeFields> {
     let mut parsed = DateTimeFields::default();
     let mut words: Vec<String> = Vec::new();
@@ -261,6 +271,9 @@ fn parse_words(text: &str, order: DateOrder) -> Option<DateTimeFields> {
     let bc = words.iter().any(|word| word.eq_ignore_ascii_case("bc"));
     let mut loose: Vec<String> = Vec::new();
     for word in &words {
+        let expects_clock = parsed.date.is_some() && parsed.micros.is_none();
+        let extended = extend_basic_clock(word).filter(|_| expects_clock);
+        let word = extended.as_ref().unwrap_or(word);
         let lower = word.to_ascii_lowercase();
         if matches!(lower.as_str(), "bc" | "ad") {
         } else if word.contains(':') && word.starts_with(|c: char| c.is_ascii_digit()) {
@@ -341,8 +354,9 @@ pub(crate) fn parse_time(text: &str, context: &DateTimeContext) -> Result<i64> {
         "allballs" => return Ok(0),
         _ => {}
     }
-    let parsed = parse_words(text.trim(), context.order);
-    parsed.and_then(|p| p.micros).ok_or_else(|| invalid("time", text))
+    let extended = extend_basic_clock(text.trim().trim_start_matches(['T', 't']));
+    let clock = |text: &str| parse_words(text, context.order)?.micros;
+    clock(text.trim()).or_else(|| clock(&extended?)).ok_or_else(|| invalid("time", text))
 }
 
 /// Reads a TIMESTAMP (zone ignored) or TIMESTAMPTZ (zone applied, the session's if none is given)

@@ -165,8 +165,12 @@ fn int_to_f64(value: i64) -> f64 {
 /// Adds `value` of a unit; None for an unknown unit.
 fn add_unit(total: &mut (f64, f64, f64), value: f64, unit: &str) -> Option<()> {
     let (months, days, micros) = match unit {
-        "us" | "usec" | "usecs" | "microsecond" | "microseconds" => (0.0, 0.0, 1.0),
-        "ms" | "msec" | "msecs" | "millisecond" | "milliseconds" => (0.0, 0.0, 1e3),
+        "us" | "usec" | "usecs" | "usecond" | "useconds" | "microsecond" | "microseconds" => {
+            (0.0, 0.0, 1.0)
+        }
+        "ms" | "msec" | "msecs" | "msecond" | "mseconds" | "millisecond" | "milliseconds" => {
+            (0.0, 0.0, 1e3)
+        }
         "s" | "sec" | "secs" | "second" | "seconds" => (0.0, 0.0, 1e6),
         "m" | "min" | "mins" | "minute" | "minutes" => (0.0, 0.0, 6e7),
         "h" | "hr" | "hrs" | "hour" | "hours" => (0.0, 0.0, 3.6e9),
@@ -174,8 +178,9 @@ fn add_unit(total: &mut (f64, f64, f64), value: f64, unit: &str) -> Option<()> {
         "w" | "week" | "weeks" => (0.0, 7.0, 0.0),
         "mon" | "mons" | "month" | "months" => (1.0, 0.0, 0.0),
         "y" | "yr" | "yrs" | "year" | "years" => (12.0, 0.0, 0.0),
-        "decade" | "decades" => (120.0, 0.0, 0.0),
-        "century" | "centuries" => (1200.0, 0.0, 0.0),
+        "dec" | "decs" | "decade" | "decades" => (120.0, 0.0, 0.0),
+        "c" | "cent" | "century" | "centuries" => (1200.0, 0.0, 0.0),
+        "mil" | "mils" | "millennium" | "millenniums" | "millennia" => (12_000.0, 0.0, 0.0),
         _ => return None,
     };
     total.0 += value * months;
