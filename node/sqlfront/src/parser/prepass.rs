@@ -202,7 +202,8 @@ impl Rewrite {
     }
 
     /// Gives the tokens to the cursor, and the removed clauses to its converter.
-    fn install(self, cursor: &mut Cursor<'_>) {
+    fn install(mut self, cursor: &mut Cursor<'_>) {
+        super::select_list::allow_bare_aliases(&mut self.tokens);
         cursor.replace(super::select_list::insert_end_markers(self.tokens));
         cursor.converter.placeholders = cursor.converter.placeholders.max(self.placeholders);
         cursor.converter.index_hints = self.index_hints;

@@ -1,4 +1,4 @@
-//! A workaround for select lists without FROM.
+//! Workarounds for the library's guesses about which word is a column's alias.
 //!
 //! The library takes ON, FOR and WINDOW for an alias of the last column, as in `INSERT INTO t
 //! SELECT 1 ON CONFLICT DO NOTHING`. This module ends the list with a `WHERE TRUE` that has no
@@ -8,6 +8,26 @@ use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use crate::source::is_word;
+
+/// Turns into plain words the keywords that are aliases in PostgreSQL even without AS.
+pub(super) fn allow_bare_aliases(tokens: &mut [TokenWithSpan]) {
+    use Keyword::{ANALYZE, EXCLUDE, LATERAL, TOP, VALUES};
+    for at in 1..tokens.len() {
+        let Some([before, current, rest @ ..]) = tokens.get_mut(at - 1..) else { break };
+        let Token::Word(word) = &mut current.token else { continue };
+        let is_plain = match (word.keyword, rest.first().map(|it| &it.token)) {
+            // These have no meaning in a query.
+            (ANALYZE | EXCLUDE | TOP, _) => true,
+            (LATERAL | VALUES, _) if is_word(&before.token, "DEFAULT") => false,
+            (LATERAL | VALUES, None | Some(Token::Comma | Token::RParen | Token::EOF)) => true,
+            (LATERAL | VALUES, Some(next)) => is_word(next, "FROM"),
+            _ => false,
+        };
+        if is_plain {
+            word.keyword = Keyword::NoKeyword;
+        }
+    }
+}
 
 /// Inserts the marker before each clause that the library would take for an alias.
 pub(super) fn insert_end_markers(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
