@@ -156,7 +156,7 @@ impl<'a> ExecCtx<'a> {
 #[derive(Debug, Default)]
 pub(super) struct LookupSizer {
     asked: bool,
-    /// The size in bytes of the largest row found so far.
+    /// The size in bytes of the largest recent row, or 0 until one is found.
     pub(super) largest: usize,
 }
 
@@ -165,6 +165,8 @@ impl LookupSizer {
     pub(super) fn next(&mut self, limits: &Limits) -> usize {
         let known = std::mem::replace(&mut self.asked, true);
         let fits = limits.lookup_bytes / self.largest.max(1);
+        // The estimate decays, or one large row would shrink every later request.
+        self.largest = self.largest.div_ceil(2);
         let most = if known { limits.lookup_keys } else { limits.lookup_first_keys };
         most.min(limits.lookup_keys).min(fits).max(1)
     }
@@ -184,4 +186,20 @@ impl LookupSizer {
 
 pub(super) fn row_memory(row: &[Datum]) -> usize {
     24 + row.iter().map(Datum::memory).sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lookups_grow_again_after_a_large_row_but_not_while_rows_stay_large() {
+        let (limits, mut sizer) = (Limits::default(), LookupSizer::default());
+        for _ in 0..3 {
+            sizer.record_row_size(limits.lookup_bytes);
+            assert_eq!(sizer.next(&limits), 1);
+        }
+        let sizes: Vec<usize> = (0..10).map(|_| sizer.next(&limits)).collect();
+        assert_eq!(sizes, [2, 4, 8, 16, 32, 64, 128, 256, 512, 512]);
+    }
 }
