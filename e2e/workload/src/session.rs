@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use futures::SinkExt as _;
 use tokio::task::JoinSet;
+use tokio_postgres::error::{DbError, Severity};
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage, Statement};
 
@@ -151,7 +152,7 @@ pub struct Session {
     client: Client,
     /// The task that drives the connection, aborted on drop.
     _connection: JoinSet<()>,
-    /// The error that ended the connection between two requests.
+    /// The error that ended the connection.
     ended_with: Arc<OnceLock<String>>,
     style: Style,
     isolation: Isolation,
@@ -217,7 +218,7 @@ impl Session {
     /// Whether the connection is open and outside a transaction.
     #[must_use]
     pub fn is_clean(&self) -> bool {
-        self.stage == Stage::Single && !self.client.is_closed()
+        self.stage == Stage::Single && !self.client.is_closed() && self.ended_with.get().is_none()
     }
 
     /// Begins a transaction at the session's isolation level.
@@ -387,6 +388,11 @@ impl Session {
 
     fn classify(&self, error: &tokio_postgres::Error) -> Failure {
         let text = describe(error);
+        // The driver notices only later that the server has closed the connection.
+        let severity = error.as_db_error().and_then(DbError::parsed_severity);
+        if severity == Some(Severity::Fatal) {
+            self.ended_with.get_or_init(|| text.clone());
+        }
         if self.stage == Stage::Open || means_no_effect(error) {
             Failure::Fail(text)
         } else {
