@@ -27,6 +27,9 @@ crdb_settings::limits! {
         pub key_bytes: usize = 4 << 10, min 4 << 10;
         /// The maximum number of columns in a table; more fails with 54011.
         pub columns: usize = 1600, min 1600;
+        /// The subexpressions that the windows of a statement may have in total, counting a named
+        /// window once per use; more fails with 54001.
+        pub window_terms: usize = 100_000, min 100_000;
         /// The maximum number of result columns, set by the wire protocol; more fails with 54011.
         pub result_columns: usize = 32_767, min 32_767;
         /// The maximum nesting depth of records and arrays; more fails with 54000.

@@ -93,6 +93,7 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         clause: Clause,
     ) -> Result<Typed> {
+        self.terms += 1;
         let typed = crdb_value::stack::maybe_grow(|| self.expr_inner(scope, e, clause))?;
         Ok(self.fold(typed))
     }

@@ -81,6 +81,9 @@ pub(crate) struct Analyzer<'a> {
     records: Vec<Fields>,
     /// Whether the arguments of an aggregate are being analyzed.
     in_aggregate: bool,
+    /// The number of subexpressions that were analyzed, and of those in windows.
+    terms: usize,
+    window_terms: usize,
     /// Whether a query has a locking clause, such as FOR UPDATE.
     locks: bool,
     /// The tables and sequences that the statement uses.
@@ -106,6 +109,8 @@ impl<'a> Analyzer<'a> {
             slots: Vec::new(),
             records: Vec::new(),
             in_aggregate: false,
+            terms: 0,
+            window_terms: 0,
             locks: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),

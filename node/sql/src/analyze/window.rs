@@ -105,6 +105,7 @@ impl Analyzer<'_> {
             return Err(SqlError::new(SqlState::GROUPING_ERROR, message));
         }
         let (function, mut operands, result) = self.window_arguments(scope, call, name, clause)?;
+        let before = (self.terms, self.window_terms);
         let exprs = spec.partition_by.iter().chain(spec.order_by.iter().map(|key| &key.expr));
         // A named window is out of scope in its own keys, or the analysis would never end.
         let windows = std::mem::take(&mut scope.windows);
@@ -113,6 +114,7 @@ impl Analyzer<'_> {
         let (keys, partitioning) = (keys?, spec.partition_by.len());
         let order_types: Vec<SqlType> = keys.iter().skip(partitioning).map(Typed::ty).collect();
         let frame = spec.frame.as_ref().map(|it| self.frame(it, &order_types)).transpose()?;
+        self.count_window_terms(before)?;
         let mut order = vec![(false, true); partitioning];
         order.extend(spec.order_by.iter().map(|key| (key.descending, self.nulls_first(key))));
         operands.extend(keys.into_iter().map(|key| key.expr));
@@ -122,6 +124,19 @@ impl Analyzer<'_> {
         let (filtered, frame) = (call.filter.is_some(), frame.unwrap_or_default());
         let call = Box::new(WindowCall { function, partitioning, order, filtered, frame });
         Ok(Typed { expr: Raw::Unplanned(Unplanned::Window(call), operands), spec: result })
+    }
+
+    /// Counts the terms that were analyzed since the counters had these values. Each use of a named
+    /// window repeats its analysis, so nested ones would take exponential time without a limit.
+    fn count_window_terms(&mut self, (terms, window_terms): (usize, usize)) -> Result<()> {
+        self.window_terms = window_terms + (self.terms - terms);
+        let limit = self.info.node.limits.window_terms;
+        if self.window_terms <= limit {
+            return Ok(());
+        }
+        let message = format!("the windows of the statement have more than {limit} terms");
+        Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message)
+            .with_hint("Compute the keys of the windows in a subquery."))
     }
 
     fn window_arguments(

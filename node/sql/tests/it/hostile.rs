@@ -106,6 +106,16 @@ fn long_lists_are_served() {
 }
 
 #[test]
+fn named_windows_do_not_multiply_without_bound() {
+    let open = "(SELECT rank() OVER w + rank() OVER w + rank() OVER w WINDOW w AS (ORDER BY ";
+    let nested = |depth| format!("SELECT {}1{}", open.repeat(depth), "))".repeat(depth));
+    assert_eq!(code(&nested(2)), None);
+    let too_complex = Some(SqlState::STATEMENT_TOO_COMPLEX);
+    assert!(crdb_sqlfront::parse(&nested(16)).is_ok());
+    assert_eq!(code(&nested(16)), too_complex);
+}
+
+#[test]
 fn depth_is_refused() {
     for (open, inner, close) in [
         ("(", "1", ")"),
