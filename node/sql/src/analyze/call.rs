@@ -8,11 +8,10 @@ use super::Analyzer;
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
 use super::scope::{Clause, Scope};
 use super::types::common_type;
-use super::window::window_function;
 use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
-use crate::plan::{AdvisoryMode, BlockingFn, LockWait, SizedPart};
+use crate::plan::{AdvisoryMode, BlockingFn, LockWait, SizedPart, WindowFunction};
 
 /// Returns a function's lower-case name, without a `pg_catalog.` prefix.
 pub(super) fn function_name(name: &ast::ObjectName) -> String {
@@ -32,7 +31,7 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         let name = function_name(&call.name);
         let pos = call.name.pos();
-        if call.over.is_some() || window_function(&name).is_some() {
+        if call.over.is_some() || WindowFunction::named(&name).is_some() {
             return self.window_call(scope, call, &name, clause).map_err(|e| at(e, pos));
         }
         if !call.within_group.is_empty() {

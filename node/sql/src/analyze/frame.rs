@@ -15,7 +15,7 @@ pub(super) fn windowing_error(message: impl Into<String>) -> SqlError {
 }
 
 /// Fails if the kinds of the bounds put the end of the frame before its start.
-fn check_bounds(frame: &ast::WindowFrame) -> Result<()> {
+fn check_bounds(frame: &ast::WindowFrame<ast::Expr>) -> Result<()> {
     use FrameBound::{CurrentRow, Following, Preceding, UnboundedFollowing, UnboundedPreceding};
     Err(windowing_error(match (&frame.start, &frame.end) {
         (UnboundedFollowing, _) => "frame start cannot be UNBOUNDED FOLLOWING",
@@ -50,7 +50,11 @@ fn range_types(order: &[SqlType]) -> Result<(SqlType, SqlType)> {
 
 impl Analyzer<'_> {
     /// Analyzes the frame of a window whose ORDER BY keys have the types `order`.
-    pub(super) fn frame(&mut self, frame: &ast::WindowFrame, order: &[SqlType]) -> Result<Frame> {
+    pub(super) fn frame(
+        &mut self,
+        frame: &ast::WindowFrame<ast::Expr>,
+        order: &[SqlType],
+    ) -> Result<Frame> {
         check_bounds(frame)?;
         let ast::WindowFrame { units, exclusion, .. } = *frame;
         if units == FrameUnits::Groups && order.is_empty() {

@@ -12,25 +12,7 @@ use super::scope::{Clause, Scope};
 use super::select::Stage;
 use super::types::common_type;
 use crate::func::agg;
-use crate::plan::{Plan, Ranking, WindowFunction};
-
-/// Looks up a function that requires an OVER clause.
-pub(super) fn window_function(name: &str) -> Option<WindowFunction> {
-    Some(match name {
-        "row_number" => WindowFunction::Ranking(Ranking::RowNumber),
-        "rank" => WindowFunction::Ranking(Ranking::Rank),
-        "dense_rank" => WindowFunction::Ranking(Ranking::DenseRank),
-        "percent_rank" => WindowFunction::PercentRank,
-        "cume_dist" => WindowFunction::CumeDist,
-        "ntile" => WindowFunction::Ntile,
-        "lag" => WindowFunction::Lag,
-        "lead" => WindowFunction::Lead,
-        "first_value" => WindowFunction::FirstValue,
-        "last_value" => WindowFunction::LastValue,
-        "nth_value" => WindowFunction::NthValue,
-        _ => return None,
-    })
-}
+use crate::plan::{Plan, WindowFunction};
 
 /// A resolved call: the function, its argument types and its result type.
 type Signature = (WindowFunction, Vec<SqlType>, SqlType);
@@ -38,7 +20,7 @@ type Signature = (WindowFunction, Vec<SqlType>, SqlType);
 fn resolve(name: &str, types: &[SqlType]) -> Result<Signature> {
     use SqlType::{Float8, Int4, Int8, Unknown};
     use WindowFunction as F;
-    let Some(function) = window_function(name) else {
+    let Some(function) = F::named(name) else {
         if !agg::is_aggregate(name) {
             crate::func::resolve(name, types)?;
             let message = format!(

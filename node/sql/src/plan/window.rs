@@ -35,6 +35,26 @@ pub(crate) enum WindowFunction {
     Aggregate { kind: AggKind, arg_type: SqlType, result: SqlType },
 }
 
+impl WindowFunction {
+    /// Looks up a function that requires an OVER clause.
+    pub(crate) fn named(name: &str) -> Option<Self> {
+        Some(match name {
+            "row_number" => Self::Ranking(Ranking::RowNumber),
+            "rank" => Self::Ranking(Ranking::Rank),
+            "dense_rank" => Self::Ranking(Ranking::DenseRank),
+            "percent_rank" => Self::PercentRank,
+            "cume_dist" => Self::CumeDist,
+            "ntile" => Self::Ntile,
+            "lag" => Self::Lag,
+            "lead" => Self::Lead,
+            "first_value" => Self::FirstValue,
+            "last_value" => Self::LastValue,
+            "nth_value" => Self::NthValue,
+            _ => return None,
+        })
+    }
+}
+
 /// A window function that depends only on the rows before the current one, so it needs no buffer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ranking {

@@ -9,7 +9,7 @@ use super::{
     BinaryOp, ColumnRef, Distinct, Expr, FunctionArgs, FunctionCall, Ident, IsTest, Join,
     JoinConstraint, JoinKind, LikeKind, Literal, LockStrength, LockWait, Locking, ObjectName,
     OrderBy, Quantifier, Query, QueryBody, Select, SelectItem, SetOp, Subscript, TableAlias,
-    TableExpr, TypeModifiers, TypeName, UnaryOp, WindowClause,
+    TableExpr, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
 };
 use crate::convert::is_reserved;
 
@@ -325,6 +325,30 @@ impl Display for FunctionCall {
             None => Ok(()),
             Some(WindowClause::Named(name)) => write!(f, " OVER {name}"),
             Some(WindowClause::Spec(spec)) => write!(f, " OVER ({spec})"),
+        }
+    }
+}
+
+impl Display for WindowSpec {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let mut gap = "";
+        if let Some(base) = &self.base {
+            write!(f, "{base}")?;
+            gap = " ";
+        }
+        if !self.partition_by.is_empty() {
+            write!(f, "{gap}PARTITION BY ")?;
+            list(f, &self.partition_by)?;
+            gap = " ";
+        }
+        if !self.order_by.is_empty() {
+            write!(f, "{gap}ORDER BY ")?;
+            list(f, &self.order_by)?;
+            gap = " ";
+        }
+        match &self.frame {
+            None => Ok(()),
+            Some(frame) => write!(f, "{gap}{frame}"),
         }
     }
 }

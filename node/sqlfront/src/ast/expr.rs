@@ -424,7 +424,7 @@ pub struct FunctionCall {
     /// `FILTER (WHERE ...)`.
     pub filter: Option<Expr>,
     /// `OVER ...`: makes it a window function.
-    pub over: Option<super::WindowClause>,
+    pub over: Option<WindowClause>,
     /// Whether the call was written without parentheses, as `CURRENT_DATE` is.
     pub bare: bool,
 }
@@ -436,6 +436,28 @@ pub enum FunctionArgs {
     Star,
     /// `f(a, b)`.
     List(Vec<Expr>),
+}
+
+/// The window of a window function.
+#[derive(Clone, Debug)]
+pub enum WindowClause {
+    /// `OVER w`.
+    Named(super::Ident),
+    /// `OVER (...)`.
+    Spec(WindowSpec),
+}
+
+/// `(PARTITION BY ... ORDER BY ... frame)`.
+#[derive(Clone, Debug)]
+pub struct WindowSpec {
+    /// The named window that this one extends.
+    pub base: Option<super::Ident>,
+    /// The partitioning expressions.
+    pub partition_by: Vec<Expr>,
+    /// The order inside a partition.
+    pub order_by: Vec<OrderBy>,
+    /// The frame clause.
+    pub frame: Option<Box<super::WindowFrame<Expr>>>,
 }
 
 /// A type as written: `VARCHAR(20)`, `NUMERIC(10,2)`, `INT8[]`.

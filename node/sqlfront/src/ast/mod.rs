@@ -20,6 +20,7 @@ mod display_schema;
 mod display_statement;
 mod drop;
 mod expr;
+mod frame;
 mod list;
 mod name;
 mod partition;
@@ -29,7 +30,6 @@ mod sequence;
 mod show;
 mod statement;
 mod target;
-mod window;
 mod zone;
 
 pub use access::{AccessStatement, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec};
@@ -44,8 +44,9 @@ pub use constraint::{
 pub use drop::DropBehavior;
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
-    Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp,
+    Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
 };
+pub use frame::{FrameBound, FrameExclusion, FrameUnits, WindowFrame};
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
 pub use privilege::{GrantTarget, Privilege, ShowGrants, ShownGrants, SystemPrivilege};
@@ -63,7 +64,6 @@ pub use statement::{
     SetValue, Statement, TransactionModes, Truncate, Unsupported,
 };
 pub use target::{TableOrIndex, ZoneTarget};
-pub use window::{FrameBound, FrameExclusion, FrameUnits, WindowClause, WindowFrame, WindowSpec};
 pub use zone::{ConfigureZone, ZoneAction, ZoneField};
 
 /// The name of the field in `(x).*` and `f(t.*)`.

@@ -3,7 +3,9 @@
 use sqlparser::ast as sp;
 
 use super::{Converter, Result};
-use crate::ast::{FrameBound, FrameExclusion, FrameUnits, WindowClause, WindowFrame, WindowSpec};
+use crate::ast::{
+    Expr, FrameBound, FrameExclusion, FrameUnits, WindowClause, WindowFrame, WindowSpec,
+};
 
 /// An EXCLUDE clause that the pre-pass removed.
 #[derive(Clone, Copy, Debug)]
@@ -35,7 +37,11 @@ impl Converter<'_> {
         })
     }
 
-    fn frame(&mut self, frame: sp::WindowFrame, exclusion: FrameExclusion) -> Result<WindowFrame> {
+    fn frame(
+        &mut self,
+        frame: sp::WindowFrame,
+        exclusion: FrameExclusion,
+    ) -> Result<WindowFrame<Expr>> {
         let sp::WindowFrame { units, start_bound, end_bound } = frame;
         let units = match units {
             sp::WindowFrameUnits::Rows => FrameUnits::Rows,
@@ -47,7 +53,7 @@ impl Converter<'_> {
         Ok(WindowFrame { units, start, end, exclusion })
     }
 
-    fn frame_bound(&mut self, bound: sp::WindowFrameBound) -> Result<FrameBound> {
+    fn frame_bound(&mut self, bound: sp::WindowFrameBound) -> Result<FrameBound<Expr>> {
         Ok(match bound {
             sp::WindowFrameBound::Preceding(None) => FrameBound::UnboundedPreceding,
             sp::WindowFrameBound::Preceding(Some(e)) => FrameBound::Preceding(self.expr(*e)?),

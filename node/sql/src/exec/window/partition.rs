@@ -84,7 +84,7 @@ impl Partition {
         self.groups.partition_point(|group| group.start <= row).saturating_sub(1)
     }
 
-    /// Returns the position of a group's first row, or the partition's end if there is no such group.
+    /// Returns the position of a group's first row, or past the last group, the partition's end.
     pub(super) fn group_start(&self, group: usize) -> usize {
         self.groups.get(group).map_or(self.len(), |group| group.start)
     }

@@ -1,41 +1,16 @@
-//! The windows and frames of window functions.
+//! The frame clause of a window, with offsets of type `E`.
 
 use std::fmt::{self, Display, Formatter};
 
-use super::list::list;
-use super::{Expr, Ident, OrderBy};
-
-/// The window of a window function.
-#[derive(Clone, Debug)]
-pub enum WindowClause {
-    /// `OVER w`.
-    Named(Ident),
-    /// `OVER (...)`.
-    Spec(WindowSpec),
-}
-
-/// `(PARTITION BY ... ORDER BY ... frame)`.
-#[derive(Clone, Debug)]
-pub struct WindowSpec {
-    /// The named window that this one extends.
-    pub base: Option<Ident>,
-    /// The partitioning expressions.
-    pub partition_by: Vec<Expr>,
-    /// The order inside a partition.
-    pub order_by: Vec<OrderBy>,
-    /// The frame clause.
-    pub frame: Option<Box<WindowFrame>>,
-}
-
 /// `ROWS BETWEEN start AND end EXCLUDE ...`.
 #[derive(Clone, Debug)]
-pub struct WindowFrame {
+pub struct WindowFrame<E> {
     /// The unit of the offsets.
     pub units: FrameUnits,
     /// The first row of the frame.
-    pub start: FrameBound,
+    pub start: FrameBound<E>,
     /// The last row of the frame.
-    pub end: FrameBound,
+    pub end: FrameBound<E>,
     /// The rows that are left out.
     pub exclusion: FrameExclusion,
 }
@@ -51,9 +26,9 @@ pub enum FrameUnits {
     Groups,
 }
 
-/// One end of a frame, with an offset of type `E`.
+/// One end of a frame.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum FrameBound<E = Expr> {
+pub enum FrameBound<E> {
     /// `UNBOUNDED PRECEDING`.
     UnboundedPreceding,
     /// `offset PRECEDING`.
@@ -101,31 +76,7 @@ pub enum FrameExclusion {
     Ties,
 }
 
-impl Display for WindowSpec {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let mut gap = "";
-        if let Some(base) = &self.base {
-            write!(f, "{base}")?;
-            gap = " ";
-        }
-        if !self.partition_by.is_empty() {
-            write!(f, "{gap}PARTITION BY ")?;
-            list(f, &self.partition_by)?;
-            gap = " ";
-        }
-        if !self.order_by.is_empty() {
-            write!(f, "{gap}ORDER BY ")?;
-            list(f, &self.order_by)?;
-            gap = " ";
-        }
-        match &self.frame {
-            None => Ok(()),
-            Some(frame) => write!(f, "{gap}{frame}"),
-        }
-    }
-}
-
-impl Display for WindowFrame {
+impl<E: Display> Display for WindowFrame<E> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exclusion = match self.exclusion {
             FrameExclusion::NoOthers => "",
@@ -147,7 +98,7 @@ impl Display for FrameUnits {
     }
 }
 
-impl Display for FrameBound {
+impl<E: Display> Display for FrameBound<E> {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Self::UnboundedPreceding => f.write_str("UNBOUNDED PRECEDING"),
