@@ -12,6 +12,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::ports::reserve_port;
+use crate::process::launched;
 use crate::session::Isolation;
 
 /// Returns the connection string for the workloads. It sets the default isolation level, so that
@@ -31,6 +32,8 @@ pub struct Postgres {
     /// The primary first.
     servers: Vec<Server>,
     bin: PathBuf,
+    /// The command that the servers run under; may be empty.
+    launcher: Vec<String>,
     user: Option<(u32, u32)>,
     dir: TempDir,
 }
@@ -59,6 +62,11 @@ impl Postgres {
     ///
     /// PostgreSQL is not installed, or does not start.
     pub async fn start(standbys: usize) -> Result<Postgres> {
+        Self::start_under(standbys, &[]).await
+    }
+
+    /// Like [`Self::start`], with each server under the command `launcher`, which must not fork.
+    pub async fn start_under(standbys: usize, launcher: &[String]) -> Result<Postgres> {
         let bin = bin_dir()?;
         let user =
             if rustix::process::geteuid().is_root() { Some(ids_of("postgres")?) } else { None };
@@ -67,7 +75,8 @@ impl Postgres {
             chown(dir.path(), Some(uid), Some(gid))?;
         }
         fs::set_permissions(dir.path(), fs::Permissions::from_mode(0o755))?;
-        let mut postgres = Postgres { servers: Vec::new(), bin, user, dir };
+        let launcher = launcher.to_vec();
+        let mut postgres = Postgres { servers: Vec::new(), bin, launcher, user, dir };
         let data = postgres.dir.path().join("primary");
         let init = ["--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-locale"];
         postgres.run("initdb", &[&init[..], &["--pgdata", &text(&data)]].concat())?;
@@ -106,8 +115,8 @@ impl Postgres {
         self.servers.iter().map(|server| server.child.id()).collect()
     }
 
-    fn command(&self, program: &str) -> Command {
-        let mut command = Command::new(self.bin.join(program));
+    fn command(&self, launcher: &[String], program: &str) -> Command {
+        let mut command = launched(launcher, &self.bin.join(program));
         command.current_dir(self.dir.path()).stdin(Stdio::null());
         if let Some((uid, gid)) = self.user {
             command.uid(uid).gid(gid);
@@ -116,7 +125,7 @@ impl Postgres {
     }
 
     fn run(&self, program: &str, args: &[&str]) -> Result<()> {
-        let output = self.command(program).args(args).output()?;
+        let output = self.command(&[], program).args(args).output()?;
         let said = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "{program} {}: {said}", args.join(" "));
         Ok(())
@@ -124,7 +133,7 @@ impl Postgres {
 
     fn start_server(&mut self, data: &Path, port: u16, settings: &[String]) -> Result<()> {
         let log = fs::File::create(data.with_extension("log"))?;
-        let mut command = self.command("postgres");
+        let mut command = self.command(&self.launcher, "postgres");
         command.arg("-D").arg(data).args(["-p", &port.to_string(), "-h", "127.0.0.1"]);
         command.args(["-c", &format!("unix_socket_directories={}", text(self.dir.path()))]);
         for setting in settings {

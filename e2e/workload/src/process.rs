@@ -34,6 +34,14 @@ pub fn binary() -> Result<PathBuf> {
     })
 }
 
+/// Returns the command that runs `program` under `launcher`, or directly if that is empty.
+pub(crate) fn launched(launcher: &[String], program: &Path) -> Command {
+    let Some((first, arguments)) = launcher.split_first() else { return Command::new(program) };
+    let mut command = Command::new(first);
+    command.args(arguments).arg(program);
+    command
+}
+
 /// A `crdb` node: its command line and, while it runs, its process.
 #[derive(Debug)]
 pub struct Node {
@@ -49,8 +57,8 @@ pub struct Node {
     program: PathBuf,
     args: Vec<String>,
     envs: Vec<(String, String)>,
-    /// The soft and hard limits of open files, or `None` to inherit them.
-    open_files: Option<(u64, u64)>,
+    /// The command that execs the binary, such as `prlimit` with its arguments; may be empty.
+    launcher: Vec<String>,
     child: Option<Child>,
 }
 
@@ -78,7 +86,7 @@ impl Node {
             program,
             args: all,
             envs: Vec::new(),
-            open_files: None,
+            launcher: Vec::new(),
             child: None,
         })
     }
@@ -146,7 +154,12 @@ impl Node {
 
     /// Sets the limits of open files for the next start.
     pub fn limit_open_files(&mut self, soft: u64, hard: u64) {
-        self.open_files = Some((soft, hard));
+        self.set_launcher(vec!["prlimit".to_owned(), format!("--nofile={soft}:{hard}")]);
+    }
+
+    /// Sets the command that runs the binary from the next start. It must not fork.
+    pub fn set_launcher(&mut self, launcher: Vec<String>) {
+        self.launcher = launcher;
     }
 
     /// Starts the process.
@@ -156,13 +169,7 @@ impl Node {
     /// The binary cannot be run.
     pub fn start(&mut self) -> Result<()> {
         let out = File::options().create(true).append(true).open(&self.log)?;
-        let mut command = Command::new(&self.program);
-        if let Some((soft, hard)) = self.open_files {
-            // `prlimit` execs the binary, so the pid is the node's.
-            command = Command::new("prlimit");
-            command.arg(format!("--nofile={soft}:{hard}")).arg(&self.program);
-        }
-        let child = command
+        let child = launched(&self.launcher, &self.program)
             .args(&self.args)
             .envs(self.envs.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())

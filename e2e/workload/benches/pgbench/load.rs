@@ -13,21 +13,29 @@ use tokio::task::JoinSet;
 
 use crate::server::{Gateways, Servers};
 
-/// A `pgbench` script with the statements of the built-in script of that name.
+/// A `pgbench` script with the statements of the built-in script of that name, or only its INSERT.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Script {
     Tpcb,
     SimpleUpdate,
     SelectOnly,
+    Insert,
 }
 
 impl Script {
-    fn name(self) -> &'static str {
+    pub(crate) fn name(self) -> &'static str {
         match self {
             Script::Tpcb => "TPC-B",
             Script::SimpleUpdate => "simple-update",
             Script::SelectOnly => "select-only",
+            Script::Insert => "insert",
         }
+    }
+
+    fn file(self) -> Result<NamedTempFile> {
+        let mut file = NamedTempFile::new()?;
+        file.write_all(self.text().as_bytes())?;
+        Ok(file)
     }
 
     /// Returns the script for `--file`. Built-in scripts are avoided because `pgbench` inspects its
@@ -52,6 +60,7 @@ impl Script {
                 format!("{aid}{others}BEGIN;\n{account}{select}{history}END;\n")
             }
             Script::SelectOnly => format!("{aid}{select}"),
+            Script::Insert => format!("{aid}{others}{history}"),
         }
     }
 }
@@ -141,8 +150,7 @@ impl Measurement {
 
 /// Runs one measurement.
 pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Result<Measurement> {
-    let mut file = NamedTempFile::new()?;
-    file.write_all(run.script.text().as_bytes())?;
+    let file = run.script.file()?;
     let ports = servers.ports(place);
     let before = servers.cpu()?;
     let mut running = JoinSet::new();
@@ -151,7 +159,8 @@ pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Re
         // The first nodes get the remainder.
         let clients = run.clients / nodes + u32::from(n < run.clients % nodes);
         if clients > 0 {
-            let command = command(servers, port, clients, run, &file.path().display().to_string());
+            let mut command = command(servers, port, clients, run.mode, run.scale, &file);
+            command.arg(format!("--time={}", run.seconds));
             running.spawn(pgbench(command));
         }
     }
@@ -178,16 +187,34 @@ pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Re
     })
 }
 
-fn command(servers: &Servers, port: u16, clients: u32, run: &Run, file: &str) -> Command {
+/// Runs a number of prepared READ COMMITTED transactions on one connection to the first server, whose
+/// tables have scale 1.
+pub(crate) async fn run_transactions(servers: &Servers, script: Script, count: u32) -> Result<()> {
+    let port = servers.ports(Gateways::First).first().copied().context("no port")?;
+    let file = script.file()?;
+    let mut command = command(servers, port, 1, Mode::Prepared, 1, &file);
+    command.arg(format!("--transactions={count}"));
+    command.env("PGOPTIONS", "-c default_transaction_isolation=read\\ committed");
+    pgbench(command).await.map(drop)
+}
+
+fn command(
+    servers: &Servers,
+    port: u16,
+    clients: u32,
+    mode: Mode,
+    scale: u32,
+    file: &NamedTempFile,
+) -> Command {
     let (user, database) = servers.login();
     let mut command = Command::new("pgbench");
     command
         .args(["--no-vacuum", "--max-tries=1000", "--host=127.0.0.1"])
         .args([format!("--port={port}"), format!("--username={user}")])
         .args([format!("--client={clients}"), format!("--jobs={}", clients.min(2))])
-        .args([format!("--time={}", run.seconds), format!("--protocol={}", run.mode.name())])
-        .args([format!("--define=scale={}", run.scale), format!("--file={file}")])
-        .arg(database)
+        .arg(format!("--protocol={}", mode.name()))
+        .args([format!("--define=scale={scale}"), format!("--file={}", file.path().display())])
+        .env("PGDATABASE", database)
         .stdin(Stdio::null())
         .kill_on_drop(true);
     command

@@ -9,6 +9,7 @@
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 mod count;
+mod instructions;
 mod load;
 mod server;
 
@@ -47,6 +48,12 @@ struct Args {
     /// Only count consensus rounds and syncs
     #[arg(long)]
     count_only: bool,
+    /// Count instructions, allocations, system calls and wake-ups instead; needs valgrind
+    #[arg(long, conflicts_with = "count_only")]
+    instructions: bool,
+    /// With --instructions, leave out PostgreSQL
+    #[arg(long, requires = "instructions")]
+    no_postgres: bool,
     /// Also write the results to this file as JSON
     #[arg(long)]
     json: Option<std::path::PathBuf>,
@@ -58,7 +65,10 @@ struct Args {
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<()> {
     let args = Args::parse();
-    let ours = Servers::crdb().await?;
+    if args.instructions {
+        return instructions::report(!args.no_postgres).await;
+    }
+    let ours = Servers::crdb(&[]).await?;
     println!("crdb: fill tables of scale {} ...", args.scale);
     ours.fill(args.scale).await.context("fill the tables of crdb")?;
     ours.gather_leases().await.context("gather the leases")?;
@@ -66,7 +76,7 @@ async fn main() -> Result<()> {
     if args.count_only {
         return Ok(());
     }
-    let theirs = Servers::postgres().await?;
+    let theirs = Servers::postgres(&[]).await?;
     println!("PostgreSQL: fill tables of scale {} ...", args.scale);
     theirs.fill(args.scale).await.context("fill the tables of PostgreSQL")?;
     let mut measured = Vec::new();

@@ -31,14 +31,19 @@ pub(crate) enum Servers {
 }
 
 impl Servers {
-    pub(crate) async fn crdb() -> Result<Servers> {
-        let cluster = TestCluster::start(3).await?;
+    /// Starts three nodes, each under the command `launcher` unless that is empty.
+    pub(crate) async fn crdb(launcher: &[String]) -> Result<Servers> {
+        let cluster = TestCluster::start_configured(3, |node| {
+            node.set_launcher(launcher.to_vec());
+            Ok(())
+        })
+        .await?;
         cluster.wait_replicated(3).await?;
         Ok(Servers::Crdb(cluster))
     }
 
-    pub(crate) async fn postgres() -> Result<Servers> {
-        Ok(Servers::Postgres(Postgres::start(2).await?))
+    pub(crate) async fn postgres(launcher: &[String]) -> Result<Servers> {
+        Ok(Servers::Postgres(Postgres::start_under(2, launcher).await?))
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -159,31 +164,58 @@ impl Servers {
         Ok(())
     }
 
+    /// Returns the ids of the processes that were started.
+    fn roots(&self) -> Result<Vec<u32>> {
+        match self {
+            Servers::Crdb(cluster) => cluster.nodes.iter().map(|node| node.pid()).collect(),
+            Servers::Postgres(postgres) => Ok(postgres.pids()),
+        }
+    }
+
+    /// Returns the ids of the servers' processes, including their children.
+    pub(crate) fn processes(&self) -> Result<Vec<u32>> {
+        let roots = self.roots()?;
+        let own = |stat: &ProcessStat| roots.contains(&stat.pid) || roots.contains(&stat.parent);
+        Ok(ProcessStat::all()?.into_iter().filter(own).map(|stat| stat.pid).collect())
+    }
+
     /// Returns the servers' user and system CPU time so far, including exited children.
     pub(crate) fn cpu(&self) -> Result<Duration> {
-        let roots = match self {
-            Servers::Crdb(cluster) => {
-                cluster.nodes.iter().map(|node| node.pid()).collect::<Result<Vec<u32>>>()?
-            }
-            Servers::Postgres(postgres) => postgres.pids(),
-        };
-        let mut ticks = 0;
+        let roots = self.roots()?;
+        let ticks = ProcessStat::all()?.into_iter().map(|stat| match stat {
+            _ if roots.contains(&stat.pid) => stat.ticks + stat.ticks_of_exited_children,
+            _ if roots.contains(&stat.parent) => stat.ticks,
+            _ => 0,
+        });
+        Ok(Duration::from_millis(ticks.sum::<u64>() * 1000 / TICKS_PER_S))
+    }
+}
+
+/// The fields of `/proc/PID/stat` that the measurements need.
+struct ProcessStat {
+    pid: u32,
+    parent: u32,
+    ticks: u64,
+    ticks_of_exited_children: u64,
+}
+
+impl ProcessStat {
+    fn all() -> Result<Vec<Self>> {
+        let mut all = Vec::new();
         for entry in fs::read_dir("/proc")?.flatten() {
             let Ok(pid) = entry.file_name().to_string_lossy().parse::<u32>() else { continue };
             let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
             // The second field is a name in parentheses that may contain spaces.
             let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
             let fields: Vec<&str> = rest.split_whitespace().collect();
-            let field = |n: usize| fields.get(n).and_then(|field| field.parse::<u64>().ok());
-            let parent = field(1).unwrap_or(0);
-            let own = field(11).unwrap_or(0) + field(12).unwrap_or(0);
-            if roots.contains(&pid) {
-                // Exited children are included in the parent's totals.
-                ticks += own + field(13).unwrap_or(0) + field(14).unwrap_or(0);
-            } else if roots.iter().any(|root| u64::from(*root) == parent) {
-                ticks += own;
-            }
+            let field = |n: usize| fields.get(n).and_then(|it| it.parse::<u64>().ok()).unwrap_or(0);
+            all.push(Self {
+                pid,
+                parent: u32::try_from(field(1))?,
+                ticks: field(11) + field(12),
+                ticks_of_exited_children: field(13) + field(14),
+            });
         }
-        Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_S))
+        Ok(all)
     }
 }

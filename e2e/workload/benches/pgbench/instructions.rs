@@ -1,0 +1,253 @@
+//! Counts of instructions, allocations, system calls and wake-ups per transaction. Unlike CPU time,
+//! they hardly depend on the machine or on its other load.
+//!
+//! All servers of a system run under callgrind, which counts the first three. It also serializes
+//! threads, so the wake-ups come from a second run without it. Two things are subtracted: the cost
+//! of connecting, as the difference between a long and a short run, and the work that an idle
+//! system does in the same time.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+use tokio::process::Command;
+use tokio::time::Instant;
+
+use crate::load::{self, Script};
+use crate::server::Servers;
+
+const SCRIPTS: [(Script, u32); 3] =
+    [(Script::SelectOnly, 4_000), (Script::Insert, 1_000), (Script::Tpcb, 500)];
+/// The number of transactions in the short run.
+const SHORT_RUN: u32 = 20;
+const IDLE_TIME: Duration = Duration::from_secs(5);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(2);
+/// The time for PostgreSQL's backend to exit and write its profile.
+const EXIT_TIME: Duration = Duration::from_secs(1);
+/// The functions whose calls count as allocations. C++'s `new` calls `malloc`, and the last four are
+/// PostgreSQL's.
+const ALLOCATORS: [&str; 8] = [
+    "malloc",
+    "calloc",
+    "realloc",
+    "posix_memalign",
+    "palloc",
+    "palloc0",
+    "MemoryContextAlloc",
+    "MemoryContextAllocZeroAligned",
+];
+
+/// The counted events, in the order of the report's columns.
+#[derive(Clone, Copy, Debug, Default)]
+struct Counts {
+    instructions: f64,
+    allocations: f64,
+    system_calls: f64,
+    wake_ups: f64,
+}
+
+impl Counts {
+    /// Returns `self + factor * other`.
+    fn plus(self, factor: f64, other: Self) -> Self {
+        Self {
+            instructions: self.instructions + factor * other.instructions,
+            allocations: self.allocations + factor * other.allocations,
+            system_calls: self.system_calls + factor * other.system_calls,
+            wake_ups: self.wake_ups + factor * other.wake_ups,
+        }
+    }
+}
+
+/// The source of a system's counts.
+enum Counter {
+    /// Callgrind, with the directory of its profiles.
+    Callgrind(TempDir),
+    /// The kernel's count of voluntary context switches.
+    Kernel,
+}
+
+impl Counter {
+    fn callgrind() -> Result<Self> {
+        let directory = tempfile::tempdir()?;
+        // PostgreSQL may run as another user.
+        fs::set_permissions(directory.path(), fs::Permissions::from_mode(0o777))?;
+        Ok(Self::Callgrind(directory))
+    }
+
+    /// Returns the command that the servers run under.
+    fn launcher(&self) -> Vec<String> {
+        let Self::Callgrind(directory) = self else { return Vec::new() };
+        let fixed = "valgrind --quiet --tool=callgrind --instr-atstart=no --collect-systime=yes \
+                     --fair-sched=yes";
+        let profiles = format!("--callgrind-out-file={}/%p", directory.path().display());
+        fixed.split(' ').map(str::to_owned).chain([profiles]).collect()
+    }
+
+    /// Runs `work`, and returns its counts and duration.
+    async fn during(
+        &self,
+        servers: &Servers,
+        work: impl Future<Output = Result<f64>>,
+    ) -> Result<(Counts, f64)> {
+        let Self::Callgrind(directory) = self else {
+            let (before, began) = (wake_ups(servers)?, Instant::now());
+            let of_backend = work.await?;
+            let wake_ups = wake_ups(servers)? - before + of_backend;
+            return Ok((Counts { wake_ups, ..Counts::default() }, began.elapsed().as_secs_f64()));
+        };
+        control(servers, &["zero"]).await?;
+        take_profiles(directory.path())?;
+        let began = Instant::now();
+        work.await?;
+        tokio::time::sleep(EXIT_TIME).await;
+        control(servers, &["dump"]).await?;
+        let seconds = began.elapsed().as_secs_f64();
+        Ok((take_profiles(directory.path())?, seconds))
+    }
+}
+
+/// Sends a command to the callgrind of each server process.
+async fn control(servers: &Servers, command: &[&str]) -> Result<()> {
+    for pid in servers.processes()? {
+        let mut vgdb = Command::new("vgdb");
+        let output = vgdb.arg(format!("--pid={pid}")).args(command).output().await;
+        let output = output.context("run vgdb: apt-get install valgrind")?;
+        let has_exited = !Path::new(&format!("/proc/{pid}")).exists();
+        let said = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success() || has_exited, "vgdb {command:?} for {pid}: {said}");
+    }
+    Ok(())
+}
+
+/// Sums up the profiles in `directory`, and deletes them.
+fn take_profiles(directory: &Path) -> Result<Counts> {
+    let mut sum = Counts::default();
+    for entry in fs::read_dir(directory)? {
+        let path = entry?.path();
+        sum = sum.plus(1.0, parse_profile(&String::from_utf8_lossy(&fs::read(&path)?))?);
+        fs::remove_file(path)?;
+    }
+    Ok(sum)
+}
+
+/// Parses a profile in callgrind's format. A function has its name only at its first mention, as in
+/// `cfn=(7) malloc`, and `calls=` counts the calls of the last `cfn=`.
+fn parse_profile(profile: &str) -> Result<Counts> {
+    let (mut counts, mut allocators, mut allocates) = (Counts::default(), BTreeSet::new(), false);
+    let number = |text: &str, at: usize| -> Result<f64> {
+        text.split_whitespace().nth(at).unwrap_or("0").parse().context(text.to_owned())
+    };
+    for line in profile.lines() {
+        if let Some(function) = line.strip_prefix("fn=").or_else(|| line.strip_prefix("cfn=")) {
+            let (id, name) = function.split_once(' ').unwrap_or((function, ""));
+            if ALLOCATORS.contains(&name) {
+                allocators.insert(id);
+            }
+            allocates = allocators.contains(id);
+        } else if let Some(calls) = line.strip_prefix("calls=").filter(|_| allocates) {
+            counts.allocations += number(calls, 0)?;
+        } else if let Some(summary) = line.strip_prefix("summary:") {
+            (counts.instructions, counts.system_calls) = (number(summary, 0)?, number(summary, 1)?);
+        }
+    }
+    Ok(counts)
+}
+
+/// Returns the voluntary context switches of all threads of the servers' live processes.
+fn wake_ups(servers: &Servers) -> Result<f64> {
+    Ok(servers.processes()?.into_iter().map(wake_ups_of).sum())
+}
+
+fn wake_ups_of(pid: u32) -> f64 {
+    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
+    let switches = |status: String| {
+        let mut lines = status.lines();
+        let count = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
+        count.trim().parse::<f64>().ok()
+    };
+    threads.filter_map(|it| switches(fs::read_to_string(it.path().join("status")).ok()?)).sum()
+}
+
+/// Runs pgbench, and returns the wake-ups of server processes that have ended with it. The kernel
+/// forgets those, so they are sampled.
+async fn run(servers: &Servers, script: Script, transactions: u32) -> Result<f64> {
+    let before = servers.processes()?;
+    let mut latest = 0.0_f64;
+    let sample = async {
+        let mut new = Vec::new();
+        loop {
+            tokio::time::sleep(SAMPLE_INTERVAL).await;
+            if new.is_empty() && servers.cluster().is_none() {
+                new = servers.processes()?;
+                new.retain(|pid| !before.contains(pid));
+            }
+            latest = latest.max(new.iter().copied().map(wake_ups_of).sum());
+        }
+    };
+    tokio::select! {
+        ran = load::run_transactions(servers, script, transactions) => ran?,
+        failed = sample => return failed,
+    }
+    Ok(latest)
+}
+
+/// Returns the counts per transaction for each of [`SCRIPTS`].
+async fn count(servers: &Servers, counter: &Counter) -> Result<Vec<Counts>> {
+    servers.fill(1).await.context("fill the tables")?;
+    if let Counter::Callgrind(_) = counter {
+        control(servers, &["instrumentation", "on"]).await?;
+    }
+    let mut counted = Vec::new();
+    for (script, transactions) in SCRIPTS {
+        // Warm up, since callgrind stalls the nodes while it translates code for the first time.
+        run(servers, script, SHORT_RUN).await?;
+        let wait = async {
+            tokio::time::sleep(IDLE_TIME).await;
+            Ok(0.0)
+        };
+        let (idle, idle_seconds) = counter.during(servers, wait).await?;
+        servers.gather_leases().await?;
+        let (short, short_seconds) =
+            counter.during(servers, run(servers, script, SHORT_RUN)).await?;
+        servers.gather_leases().await?;
+        let (long, seconds) =
+            counter.during(servers, run(servers, script, SHORT_RUN + transactions)).await?;
+        let work = long.plus(-1.0, short).plus((short_seconds - seconds) / idle_seconds, idle);
+        counted.push(Counts::default().plus(1.0 / f64::from(transactions), work));
+    }
+    Ok(counted)
+}
+
+/// Prints the counts of all servers per transaction of one client, for both systems.
+pub(crate) async fn report(with_postgres: bool) -> Result<()> {
+    println!(
+        "{:<11} {:<12} {:>12} {:>11} {:>12} {:>8}",
+        "system", "script", "instructions", "allocations", "system calls", "wake-ups"
+    );
+    for is_postgres in [false, true].into_iter().filter(|it| with_postgres || !it) {
+        let (mut name, mut sums) = ("", [Counts::default(); SCRIPTS.len()]);
+        for counter in [Counter::callgrind()?, Counter::Kernel] {
+            let servers = match is_postgres {
+                true => Servers::postgres(&counter.launcher()).await?,
+                false => Servers::crdb(&counter.launcher()).await?,
+            };
+            name = servers.name();
+            for (sum, counts) in sums.iter_mut().zip(count(&servers, &counter).await?) {
+                *sum = sum.plus(1.0, counts);
+            }
+        }
+        for ((script, _), sum) in SCRIPTS.into_iter().zip(sums) {
+            let (script, Counts { instructions, allocations, system_calls, wake_ups }) =
+                (script.name(), sum);
+            println!(
+                "{name:<11} {script:<12} {instructions:>12.0} {allocations:>11.0} \
+                 {system_calls:>12.1} {wake_ups:>8.1}"
+            );
+        }
+    }
+    Ok(())
+}
