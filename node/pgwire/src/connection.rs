@@ -1,19 +1,17 @@
-//! One client connection: startup, then a reader and a worker that run concurrently in one task.
+//! One client connection: startup, then the task that reads the socket and polls the worker.
 
 use std::collections::HashMap;
-use std::pin::pin;
+use std::future::poll_fn;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use crdb_sql::{Session, SessionArgs, SqlError};
 use pgwire::messages::startup::Authentication;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::inbox::{ReadEnd, read};
+use crate::inbox::Inbox;
 use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
 use crate::login::PendingSession;
@@ -21,6 +19,7 @@ use crate::output::Output;
 use crate::report::{Fatal, error_fields, shutting_down};
 use crate::retirement::Retirement;
 use crate::server::PgServer;
+use crate::signals::{Signal, Signals};
 use crate::startup::{StartupError, StartupRequest, read_request};
 use crate::worker::Worker;
 use crate::writer::Writer;
@@ -133,7 +132,7 @@ async fn linger<R: AsyncRead + Unpin>(server: &PgServer, reader: &mut R) {
     }
 }
 
-/// Runs a session: completes the handshake, then runs the reader and the worker until they end.
+/// Runs a session: completes the handshake, then runs the worker until it ends.
 async fn session<S>(
     server: &PgServer,
     stream: S,
@@ -147,7 +146,7 @@ where
 {
     let PendingSession { startup, buffer, mut output, .. } = pending;
     let (mut reader, writer) = tokio::io::split(stream);
-    let closed = CancellationToken::new();
+    let signals = Signals::default();
     let args = SessionArgs {
         user: startup.user,
         database: startup.database,
@@ -166,12 +165,11 @@ where
         session = opened => session,
         () = server.stopping.cancelled() => Err(shutting_down().0),
     };
-    let mut writer = Writer::new(writer, closed.clone(), server);
+    let mut writer = Writer::new(writer, signals.clone(), &server.config);
     let session = match session {
         Ok(session) => session,
         Err(error) => {
             output.error(error_fields(&error, "FATAL"));
-            writer.closed.cancel();
             return writer.close(&mut output).await;
         }
     };
@@ -183,12 +181,8 @@ where
     }
     output.backend_key_data(registered.pid, registered.key.clone());
     output.ready_for_query(session.status());
-    let interrupts = Interrupts {
-        flag: session.cancel_flag(),
-        write: session.write_flag(),
-        closed: closed.clone(),
-        stopping: server.stopping.clone(),
-    };
+    let interrupts =
+        Interrupts { flag: session.cancel_flag(), write: session.write_flag(), signals };
     let mut worker = Worker {
         server,
         retirement,
@@ -197,29 +191,43 @@ where
         writer,
         interrupts,
         unnamed: None,
-        portals: HashMap::new(),
+        portals: HashMap::default(),
         latencies: Latencies::default(),
         skipping: false,
         in_batch: false,
         is_counted: false,
         result_offset: None,
     };
-    let (send, receive) = mpsc::channel(server.config.queue_messages);
-    let outcome = {
-        let mut reading = pin!(read(&mut reader, buffer, send, server.config));
-        let mut working = pin!(worker.run(receive));
-        tokio::select! {
-            outcome = &mut working => outcome,
-            ended = &mut reading => {
-                if ended == ReadEnd::HungUp {
-                    closed.cancel();
-                }
-                working.await
-            }
-        }
-    };
+    let outcome = drive(&mut worker, &mut reader, &Inbox::new(buffer, server.config)).await;
     if outcome.is_ok() {
         linger(server, &mut reader).await;
     }
     outcome
+}
+
+/// Polls the worker until it ends, each time after updating its signals and its inbox.
+async fn drive(
+    worker: &mut Worker<'_, impl AsyncWrite + Unpin>,
+    reader: &mut (impl AsyncRead + Unpin),
+    inbox: &Inbox,
+) -> WorkerResult {
+    let (server, signals) = (worker.server, worker.interrupts.signals.clone());
+    let mut watch = signals.watch([
+        (&server.stopping, Signal::Stopping),
+        (&server.draining, Signal::Draining),
+        (&worker.retirement.requested, Signal::Retiring),
+    ]);
+    let mut working = Box::pin(worker.run(inbox));
+    poll_fn(|cx| {
+        watch(cx);
+        if inbox.fill(reader, cx) {
+            signals.raise(Signal::Closed);
+        }
+        let outcome = working.as_mut().poll(cx);
+        if inbox.must_resume() {
+            cx.waker().wake_by_ref();
+        }
+        outcome
+    })
+    .await
 }

@@ -9,6 +9,7 @@ use crate::inbox::Inbox;
 use crate::interrupt::{WorkerError, WorkerResult};
 use crate::report::{Fatal, frame_error, protocol_violation, shutting_down};
 use crate::rows::{PendingRows, RowEncoding};
+use crate::signals::Signal;
 use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
@@ -17,7 +18,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         &mut self,
         copy: &ast::Copy,
         last: bool,
-        inbox: &mut Inbox,
+        inbox: &Inbox,
     ) -> WorkerResult {
         self.count_statement();
         self.interrupts.flag.reset();
@@ -32,7 +33,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     async fn copy_to(&mut self, copy: &ast::Copy, last: bool) -> WorkerResult<String> {
         let flag = self.interrupts.flag.clone();
-        let out = self.interrupts.run(self.session.copy_out(copy, &flag, last)).await?;
+        let out = self.interrupts.run(Box::pin(self.session.copy_out(copy, &flag, last))).await?;
         let CopyOut { header, lines, answer, listed } = out;
         let (_, mut rows) = PendingRows::of(answer);
         self.result_offset = Some(self.output.buffer.len());
@@ -51,19 +52,21 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(format!("COPY {sent}"))
     }
 
-    async fn copy_from(&mut self, copy: &ast::Copy, inbox: &mut Inbox) -> WorkerResult<String> {
+    async fn copy_from(&mut self, copy: &ast::Copy, inbox: &Inbox) -> WorkerResult<String> {
         let mut rows = self.interrupts.run(self.session.copy_in(copy)).await?;
         self.output.copy_in(rows.width(), rows.is_binary());
         self.flush().await?;
         let flag = self.interrupts.flag.clone();
         loop {
-            let queued = tokio::select! {
+            let received = tokio::select! {
                 biased;
-                () = self.server.stopping.cancelled() => return Err(WorkerError::Fatal(shutting_down())),
+                () = self.interrupts.signals.raised(Signal::Stopping) => {
+                    return Err(WorkerError::Fatal(shutting_down()));
+                }
                 () = flag.cancelled() => return Err(self.interrupts.cancelled()),
-                queued = inbox.next() => queued.ok_or(WorkerError::Disconnected)?,
+                received = inbox.next() => received.ok_or(WorkerError::Disconnected)?,
             };
-            match queued.message {
+            match received.message {
                 Ok(Message::CopyData(chunk)) => {
                     self.interrupts.run(self.session.copy_data(&mut rows, &chunk, &flag)).await?;
                 }
@@ -76,7 +79,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 Ok(Message::Flush | Message::Sync) => {}
                 Ok(Message::Terminate) => return Err(WorkerError::Disconnected),
                 Ok(_) => {
-                    let kind = char::from(queued.kind);
+                    let kind = char::from(received.kind);
                     let message =
                         format!("unexpected message type \"{kind}\" during COPY from stdin");
                     return Err(WorkerError::Fatal(Fatal(protocol_violation(message))));

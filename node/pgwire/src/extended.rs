@@ -68,7 +68,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let types = prepared.as_ref().map_or(&[][..], |prepared| &prepared.param_types);
         if types.iter().any(|ty| *ty == SqlType::Regclass || ty.enum_type().is_some()) {
             self.interrupts.flag.reset();
-            self.interrupts.run(self.session.refresh_names()).await?;
+            self.interrupts.run(Box::pin(self.session.refresh_names())).await?;
         }
         let params = parameters(&bind, types, self.session.format_settings())?;
         self.revalidate(prepared.as_ref()).await?;
@@ -149,7 +149,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         name: &str,
         max_rows: usize,
         last: bool,
-        inbox: &mut Inbox,
+        inbox: &Inbox,
     ) -> WorkerResult {
         let Some(mut portal) = self.portals.remove(name) else {
             return Box::pin(self.execute_cursor(name, max_rows)).await;
@@ -175,7 +175,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             }
             PortalState::Bound if matches!(prepared.parsed.statement, ast::Statement::Copy(_)) => {
                 if let ast::Statement::Copy(copy) = &prepared.parsed.statement {
-                    self.copy(copy, last, inbox).await?;
+                    Box::pin(self.copy(copy, last, inbox)).await?;
                 }
                 self.portals.insert(name.to_owned(), portal);
                 return Ok(());

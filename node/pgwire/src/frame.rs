@@ -95,6 +95,17 @@ pub(crate) fn next_frame(
     buffer: &mut BytesMut,
     message_bytes_max: usize,
 ) -> Result<Option<Frame>, FrameError> {
+    let Some(bytes) = frame_bytes(buffer, message_bytes_max)? else { return Ok(None) };
+    let kind = buffer.get_u8();
+    buffer.advance(4);
+    Ok(Some(Frame { kind, body: buffer.split_to(bytes - 5).freeze() }))
+}
+
+/// Returns the size of the first frame in `buffer`, or `None` if it is incomplete.
+pub(crate) fn frame_bytes(
+    buffer: &[u8],
+    message_bytes_max: usize,
+) -> Result<Option<usize>, FrameError> {
     let Some((&kind, rest)) = buffer.split_first() else { return Ok(None) };
     if !b"QPBDECSHXpdcfF".contains(&kind) {
         return Err(FrameError::UnknownType(kind));
@@ -108,11 +119,7 @@ pub(crate) fn next_frame(
     if total > message_bytes_max {
         return Err(FrameError::TooLong(total, message_bytes_max));
     }
-    if rest.len() < total {
-        return Ok(None);
-    }
-    buffer.advance(5);
-    Ok(Some(Frame { kind, body: buffer.split_to(total - 4).freeze() }))
+    Ok((rest.len() >= total).then_some(total + 1))
 }
 
 impl Frame {
@@ -166,11 +173,11 @@ impl Body {
     }
 
     fn u16(&mut self) -> Result<u16, FrameError> {
-        self.take(2).map(|mut bytes| bytes.get_u16())
+        self.0.try_get_u16().map_err(|_| SHORT)
     }
 
     fn u32(&mut self) -> Result<u32, FrameError> {
-        self.take(4).map(|mut bytes| bytes.get_u32())
+        self.0.try_get_u32().map_err(|_| SHORT)
     }
 
     /// Reads an item count, and checks that the body has at least two bytes for each item.
@@ -182,16 +189,15 @@ impl Body {
     fn text(&mut self) -> Result<String, FrameError> {
         let end = self.0.iter().position(|byte| *byte == 0);
         let end = end.ok_or(FrameError::Malformed("string is not terminated"))?;
-        let bytes = self.0.split_to(end);
-        self.0.advance(1);
-        let text = std::str::from_utf8(&bytes);
-        Ok(text.map_err(|_| FrameError::Malformed("text is not valid UTF-8"))?.to_owned())
+        let text = std::str::from_utf8(self.0.split_at(end).0).map(str::to_owned);
+        self.0.advance(end + 1);
+        text.map_err(|_| FrameError::Malformed("text is not valid UTF-8"))
     }
 
     fn target(&mut self) -> Result<Target, FrameError> {
-        match self.take(1)?.first() {
-            Some(b'S') => Ok(Target::Statement),
-            Some(b'P') => Ok(Target::Portal),
+        match self.0.try_get_u8().map_err(|_| SHORT)? {
+            b'S' => Ok(Target::Statement),
+            b'P' => Ok(Target::Portal),
             _ => Err(FrameError::Malformed("the target is neither a statement nor a portal")),
         }
     }

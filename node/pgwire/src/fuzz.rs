@@ -1,12 +1,14 @@
 //! Entry points to the private decoders, for the fuzz targets only. Each describes what it decoded.
 
+use std::future::poll_fn;
+use std::task::Poll;
+
 use bytes::BytesMut;
 use crdb_auth::Verifier;
 use tokio::io::AsyncRead;
-use tokio::sync::mpsc;
 
 use crate::config::Config;
-use crate::inbox;
+use crate::inbox::Inbox;
 use crate::login::PendingSession;
 use crate::startup::{StartupRequest, read_request};
 
@@ -29,14 +31,21 @@ pub async fn startup(input: impl AsyncRead + Unpin) -> Vec<String> {
 /// Reads the messages of a session.
 pub async fn messages(mut input: impl AsyncRead + Unpin) -> Vec<String> {
     let config = Config { message_bytes_max: BYTES_MAX, ..Config::default() };
-    let (sender, mut receiver) = mpsc::channel::<inbox::QueuedMessage>(config.queue_messages);
-    let mut decoded = Vec::new();
-    let receive = async {
-        while let Some(queued) = receiver.recv().await {
-            decoded.push(format!("{:?}", queued.message));
+    let (inbox, mut decoded) = (Inbox::new(BytesMut::new(), config), Vec::new());
+    let end = poll_fn(|cx| {
+        let has_hung_up = inbox.fill(&mut input, cx);
+        while let Some(received) = inbox.try_next() {
+            decoded.push(format!("{:?}", received.message));
+            if received.message.is_err_and(|error| !error.is_recoverable()) {
+                return Poll::Ready("Desynchronized");
+            }
         }
-    };
-    let (end, ()) = tokio::join!(inbox::read(&mut input, BytesMut::new(), sender, config), receive);
-    decoded.push(format!("{end:?}"));
+        if inbox.must_resume() {
+            cx.waker().wake_by_ref();
+        }
+        if has_hung_up { Poll::Ready("HungUp") } else { Poll::Pending }
+    })
+    .await;
+    decoded.push(end.to_owned());
     decoded
 }

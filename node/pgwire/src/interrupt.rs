@@ -5,9 +5,9 @@ use std::io;
 use std::pin::pin;
 
 use crdb_sql::{CancelFlag, SqlError, SqlState, WriteFlag};
-use tokio_util::sync::CancellationToken;
 
 use crate::report::{Fatal, shutting_down};
+use crate::signals::{Signal, Signals};
 
 /// An error that interrupts the worker.
 #[derive(Debug)]
@@ -42,13 +42,12 @@ pub(crate) struct Interrupts {
     /// Set when the statement or the session is cancelled.
     pub(crate) flag: CancelFlag,
     pub(crate) write: WriteFlag,
-    pub(crate) closed: CancellationToken,
-    pub(crate) stopping: CancellationToken,
+    pub(crate) signals: Signals,
 }
 
 impl Interrupts {
     /// Runs a statement until it ends or is interrupted. Waits for a write in flight, because its
-    /// result decides the statement's outcome.
+    /// result decides the statement's outcome. Pin a large `statement` first, or it is stored twice.
     pub(crate) async fn run<T>(
         &self,
         statement: impl Future<Output = Result<T, SqlError>>,
@@ -58,8 +57,8 @@ impl Interrupts {
             biased;
             result = &mut statement => return self.map_statement_result(result),
             () = self.flag.cancelled() => self.cancelled(),
-            () = self.closed.cancelled() => WorkerError::Disconnected,
-            () = self.stopping.cancelled() => WorkerError::Fatal(shutting_down()),
+            () = self.signals.raised(Signal::Closed) => WorkerError::Disconnected,
+            () = self.signals.raised(Signal::Stopping) => WorkerError::Fatal(shutting_down()),
         };
         self.flag.cancel();
         if !self.write.in_flight() {

@@ -44,6 +44,7 @@ mod report;
 mod retirement;
 mod rows;
 mod server;
+mod signals;
 mod simple;
 mod startup;
 mod stream;

@@ -2,13 +2,12 @@
 
 use bytes::{BufMut, BytesMut};
 use crdb_sql::{Column, Datum, FormatSettings};
-use pgwire::messages::data::{FieldDescription, NoData, ParameterDescription, RowDescription};
+use pgwire::messages::data::{NoData, ParameterDescription};
 use pgwire::messages::extendedquery::{
     BindComplete, CloseComplete, ParseComplete, PortalSuspended,
 };
 use pgwire::messages::response::{
-    CommandComplete, EmptyQueryResponse, ErrorResponse, NoticeResponse, ReadyForQuery,
-    TransactionStatus,
+    EmptyQueryResponse, ErrorResponse, NoticeResponse, ReadyForQuery, TransactionStatus,
 };
 use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
@@ -100,7 +99,9 @@ impl Output {
     }
 
     pub(crate) fn command_complete(&mut self, tag: &str) {
-        self.put(&CommandComplete::new(tag.to_owned()));
+        let start = self.begin(b'C');
+        self.put_text(tag);
+        self.end(start, true, "a command tag");
     }
 
     /// Appends CopyInResponse, for data with `columns` columns.
@@ -170,18 +171,18 @@ impl Output {
     }
 
     pub(crate) fn row_description(&mut self, columns: &[Column], formats: &Formats) {
-        let fields = columns.iter().enumerate().map(|(at, column)| {
-            FieldDescription::new(
-                column.name.clone(),
-                column.table_oid.cast_signed(),
-                column.attribute,
-                column.ty.oid(),
-                column.ty.typlen(),
-                column.typmod,
-                i16::from(formats.is_binary(at)),
-            )
-        });
-        self.put(&RowDescription::new(fields.collect()));
+        let start = self.begin(b'T');
+        self.buffer.put_u16(u16::try_from(columns.len()).unwrap_or(u16::MAX));
+        for (at, column) in columns.iter().enumerate() {
+            self.put_text(&column.name);
+            self.buffer.put_u32(column.table_oid);
+            self.buffer.put_i16(column.attribute);
+            self.buffer.put_u32(column.ty.oid());
+            self.buffer.put_i16(column.ty.typlen());
+            self.buffer.put_i32(column.typmod);
+            self.buffer.put_i16(formats.is_binary(at).into());
+        }
+        self.end(start, u16::try_from(columns.len()).is_ok(), "a row description");
     }
 
     /// Encodes a DataRow directly into the buffer.
@@ -192,9 +193,7 @@ impl Output {
         formats: &Formats,
         settings: &FormatSettings,
     ) {
-        let start = self.buffer.len();
-        self.buffer.put_u8(b'D');
-        self.buffer.put_u32(0);
+        let start = self.begin(b'D');
         self.buffer.put_u16(u16::try_from(row.len()).unwrap_or(u16::MAX));
         let mut fits = u16::try_from(row.len()).is_ok() && row.len() == columns.len();
         for (at, (datum, column)) in row.iter().zip(columns).enumerate() {
@@ -217,6 +216,24 @@ impl Output {
             }
             self.buffer.put_slice(bytes);
         }
+        self.end(start, fits, "a row");
+    }
+
+    /// Begins a message that most statements send. These are encoded in place, whereas the library
+    /// needs owned copies of their fields. Returns the offset for [`Self::end`].
+    fn begin(&mut self, kind: u8) -> usize {
+        let start = self.buffer.len();
+        self.buffer.put_slice(&[kind, 0, 0, 0, 0]);
+        start
+    }
+
+    fn put_text(&mut self, text: &str) {
+        self.buffer.put_slice(text.as_bytes());
+        self.buffer.put_u8(0);
+    }
+
+    /// Fills in the length of the message at `start`, or removes it unless it and its fields fit.
+    fn end(&mut self, start: usize, fits: bool, what: &str) {
         match i32::try_from(self.buffer.len() - start - 1) {
             Ok(length) if fits => {
                 if let Some(place) = self.buffer.get_mut(start + 1..start + 5) {
@@ -225,7 +242,7 @@ impl Output {
             }
             _ => {
                 self.buffer.truncate(start);
-                self.failed.get_or_insert(TooLarge("a row".to_owned()));
+                self.failed.get_or_insert(TooLarge(what.to_owned()));
             }
         }
     }

@@ -11,7 +11,7 @@ use crate::report::Fatal;
 #[derive(Debug, Default)]
 pub struct Retirement {
     reason: OnceLock<&'static str>,
-    requested: CancellationToken,
+    pub(crate) requested: CancellationToken,
 }
 
 impl Retirement {
@@ -21,9 +21,8 @@ impl Retirement {
         self.requested.cancel();
     }
 
-    /// Waits for the request, and returns the error for the client.
-    pub(crate) async fn wait_for_request(&self) -> Fatal {
-        self.requested.cancelled().await;
+    /// Returns the error for the client, once the close was requested.
+    pub(crate) fn error(&self) -> Fatal {
         let reason = self.reason.get().copied().unwrap_or_default();
         let error = SqlError::new(SqlState::ADMIN_SHUTDOWN, reason);
         Fatal(error.with_hint("Connect again; no transaction was interrupted."))

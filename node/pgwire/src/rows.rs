@@ -1,5 +1,7 @@
 //! The unsent rows of a result.
 
+use std::borrow::Cow;
+
 use crdb_sql::{Column, CopyLines, ExecResult, Execution, HeldMemory, RemainingRows, Row};
 
 use crate::output::Formats;
@@ -56,7 +58,10 @@ impl PendingRows {
 }
 
 /// Returns the command tag. That of a SELECT or FETCH counts the `sent` rows.
-pub(crate) fn tag(result: &ExecResult, sent: usize) -> String {
-    let command = ["SELECT", "FETCH"].into_iter().find(|it| result.tag.starts_with(it));
-    command.map_or_else(|| result.tag.clone(), |command| format!("{command} {sent}"))
+pub(crate) fn tag(result: &ExecResult, sent: usize) -> Cow<'_, str> {
+    let (command, count) = result.tag.split_once(' ').unwrap_or((&result.tag, ""));
+    match command {
+        "SELECT" | "FETCH" if count.parse() != Ok(sent) => format!("{command} {sent}").into(),
+        _ => result.tag.as_str().into(),
+    }
 }

@@ -1,5 +1,6 @@
 //! The simple query protocol: one string with any number of statements.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,12 +28,12 @@ enum SimpleStatement<'t> {
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     /// Runs a simple query until its first error. Its statements form one implicit transaction
     /// unless they contain transaction control.
-    pub(crate) async fn simple_query(&mut self, text: &str, inbox: &mut Inbox) -> WorkerResult {
+    pub(crate) async fn simple_query(&mut self, text: &str, inbox: &Inbox) -> WorkerResult {
         // A simple query replaces the unnamed statement and portal.
         self.unnamed = None;
         self.portals.remove("");
         let outcome = match latency::parse_request(text) {
-            Some(Ok(wanted)) => self.send_latencies(&wanted).await,
+            Some(Ok(wanted)) => Box::pin(self.send_latencies(&wanted)).await,
             Some(Err(error)) => Err(WorkerError::Sql(error)),
             None => self.simple_text(text, inbox).await,
         };
@@ -57,7 +58,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> WorkerResult {
+    async fn simple_text(&mut self, text: &str, inbox: &Inbox) -> WorkerResult {
         let cached = self.session.cached(text, &[]);
         let cached = cached.filter(|one| one.param_types.is_empty());
         let cached = cached.map(|prepared| (prepared, Vec::new()));
@@ -104,7 +105,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let began = Instant::now();
         let (answer, planned) = self
             .interrupts
-            .run(async move {
+            .run(pin!(async move {
                 let (prepared, params) = match statement {
                     SimpleStatement::Prepared(prepared, params) => (prepared, params),
                     SimpleStatement::Parsed(parsed, whole) => {
@@ -118,7 +119,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 };
                 let planned = Instant::now();
                 Ok((session.execute_simple(&prepared, &params, &flag, last).await?, planned))
-            })
+            }))
             .await?;
         self.latencies = Latencies { parse, plan: planned - began, exec: planned.elapsed() };
         let (result, mut rows) = PendingRows::of(answer);

@@ -9,6 +9,7 @@ use tokio::io::AsyncWrite;
 use crate::interrupt::{WorkerError, WorkerResult};
 use crate::report::shutting_down;
 use crate::rows::{PendingRows, RowEncoding};
+use crate::signals::Signal;
 use crate::worker::Worker;
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
@@ -49,7 +50,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             rows.memory = HeldMemory::default();
             let Some(rest) = &mut rows.rest else { return Ok(sent) };
             let flag = self.interrupts.flag.clone();
-            match self.interrupts.run(self.session.fetch(rest, &flag)).await? {
+            match self.interrupts.run(Box::pin(self.session.fetch(rest, &flag))).await? {
                 Some(more) => rows.buffered = more.into_iter(),
                 None => rows.rest = None,
             }
@@ -71,7 +72,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 None
             }
             () = self.interrupts.flag.cancelled() => Some(self.interrupts.cancelled()),
-            () = self.server.stopping.cancelled() => Some(WorkerError::Fatal(shutting_down())),
+            () = self.interrupts.signals.raised(Signal::Stopping) => {
+                Some(WorkerError::Fatal(shutting_down()))
+            }
             error = rest.wait_for_timeout() => Some(WorkerError::Sql(error)),
         };
         match end {

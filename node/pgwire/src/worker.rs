@@ -2,16 +2,20 @@
 //!
 //! This file has the message loop. `simple`, `extended`, `cursor`, `copy` and `stream` add the
 //! handlers.
+//!
+//! The worker's future is allocated once per session. The futures of common statements are part of
+//! it, so that they are neither allocated nor moved; rare branches are boxed to keep it small.
 
 use std::collections::HashMap;
+use std::pin::pin;
 use std::sync::Arc;
 
 use crdb_sql::{Effect, ExecResult, Prepared, Session, SqlError, TransactionStatus};
+use foldhash::fast::RandomState;
 use tokio::io::AsyncWrite;
-use tokio::sync::mpsc;
 
 use crate::frame::{FrameError, Message};
-use crate::inbox::{Inbox, QueuedMessage};
+use crate::inbox::{Inbox, Received};
 use crate::interrupt::{Interrupts, WorkerError, WorkerResult};
 use crate::latency::Latencies;
 use crate::output::Output;
@@ -20,6 +24,7 @@ use crate::report::{Fatal, error_fields, frame_error, notice_fields, shutting_do
 use crate::retirement::Retirement;
 use crate::rows::PendingRows;
 use crate::server::PgServer;
+use crate::signals::Signal;
 use crate::writer::Writer;
 
 /// The protocol state of one session, which handles the client's messages in order.
@@ -31,7 +36,7 @@ pub(crate) struct Worker<'a, W> {
     pub(crate) writer: Writer<W>,
     pub(crate) interrupts: Interrupts,
     pub(crate) unnamed: Option<Statement>,
-    pub(crate) portals: HashMap<String, Portal>,
+    pub(crate) portals: HashMap<String, Portal, RandomState>,
     /// The latencies of the last statement of the simple protocol.
     pub(crate) latencies: Latencies,
     /// Whether messages are skipped until the next Sync, after an error.
@@ -45,36 +50,28 @@ pub(crate) struct Worker<'a, W> {
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    pub(crate) async fn run(&mut self, queue: mpsc::Receiver<QueuedMessage>) -> WorkerResult {
-        let mut inbox = Inbox::new(queue);
-        let end = Box::pin(self.serve(&mut inbox)).await;
-        let end = match end {
+    pub(crate) async fn run(&mut self, inbox: &Inbox) -> WorkerResult {
+        let end = match self.serve(inbox).await {
             Err(WorkerError::Fatal(fatal)) => {
                 self.output.error(error_fields(&fatal.0, "FATAL"));
-                // Unblock a client that is still sending. Its input is no longer needed.
-                drop(inbox);
-                self.writer.closed.cancel();
                 self.writer.close(&mut self.output).await
             }
-            Err(WorkerError::Disconnected) => {
-                self.writer.closed.cancel();
-                self.writer.close(&mut self.output).await
-            }
+            Err(WorkerError::Disconnected) => self.writer.close(&mut self.output).await,
             end => end,
         };
         // Release the session's locks, so that other transactions do not wait for them.
-        self.session.close().await;
+        Box::pin(self.session.close()).await;
         end
     }
 
-    async fn serve(&mut self, inbox: &mut Inbox) -> WorkerResult {
+    async fn serve(&mut self, inbox: &Inbox) -> WorkerResult {
         self.flush().await?;
         loop {
-            let queued = self.next(inbox).await?;
+            let received = self.next(inbox).await?;
             // A pipeline of short statements never blocks, so yield to other tasks here.
             tokio::task::consume_budget().await;
-            let last = queued.kind == b'E' && (queued.before_sync || inbox.sync_is_next());
-            match self.message(queued.kind, queued.message, last, inbox).await {
+            let last = received.kind == b'E' && received.before_sync;
+            match self.message(received.kind, received.message, last, inbox).await {
                 Err(WorkerError::Sql(error)) => {
                     self.send_error(&error).await;
                     self.skipping = true;
@@ -99,7 +96,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             self.server.counters.record_statement();
         }
         self.server.counters.record_error(error.code);
-        self.session.fail().await;
+        Box::pin(self.session.fail()).await;
         let notices = self.session.take_notices();
         self.send_notices(&notices, &[]);
         self.output.error(error_fields(error, "ERROR"));
@@ -113,7 +110,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
-        let finished = self.interrupts.run(self.session.finish(&flag)).await;
+        let finished = self.interrupts.run(pin!(self.session.finish(&flag))).await;
         if let (Err(WorkerError::Sql(_)), Some(at)) = (&finished, self.result_offset.take()) {
             self.output.buffer.truncate(at);
         }
@@ -121,13 +118,12 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     /// Waits for the next message, or for a shutdown, cancellation or idle timeout.
-    async fn next(&mut self, inbox: &mut Inbox) -> WorkerResult<QueuedMessage> {
-        // Fast path. Nothing ends a session in the middle of a batch, and statements check for
-        // shutdown themselves, so skip the waits on tokens that all sessions share.
+    async fn next(&mut self, inbox: &Inbox) -> WorkerResult<Received> {
+        // Nothing ends a session in the middle of a batch, and statements check for a shutdown.
         if self.in_batch
-            && let Some(queued) = inbox.try_next()
+            && let Some(received) = inbox.try_next()
         {
-            return Ok(queued);
+            return Ok(received);
         }
         let in_transaction = self.session.status() != TransactionStatus::Idle;
         let idle = if in_transaction {
@@ -141,17 +137,18 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 None => std::future::pending().await,
             }
         };
+        let (signals, may_end) = (&self.interrupts.signals, !self.in_batch && !in_transaction);
         tokio::select! {
             biased;
-            () = self.server.stopping.cancelled() => Err(WorkerError::Fatal(shutting_down())),
+            () = signals.raised(Signal::Stopping) => Err(WorkerError::Fatal(shutting_down())),
             () = self.interrupts.flag.closed() => Err(self.interrupts.cancelled()),
-            () = self.server.draining.cancelled(), if !self.in_batch && !in_transaction => {
+            () = signals.raised(Signal::Draining), if may_end => {
                 Err(WorkerError::Fatal(shutting_down()))
             }
-            fatal = self.retirement.wait_for_request(), if !self.in_batch && !in_transaction => {
-                Err(WorkerError::Fatal(fatal))
+            () = signals.raised(Signal::Retiring), if may_end => {
+                Err(WorkerError::Fatal(self.retirement.error()))
             }
-            queued = inbox.next() => queued.ok_or(WorkerError::Disconnected),
+            received = inbox.next() => received.ok_or(WorkerError::Disconnected),
             () = idle_over => Err(WorkerError::Fatal(if in_transaction {
                 Fatal::new("25P03", "terminating connection due to idle-in-transaction timeout")
             } else {
@@ -183,7 +180,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         kind: u8,
         message: Result<Message, FrameError>,
         last: bool,
-        inbox: &mut Inbox,
+        inbox: &Inbox,
     ) -> WorkerResult {
         let message = match message {
             Err(error) if !error.is_recoverable() => {
@@ -210,7 +207,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 return self.ready_for_query().await;
             }
             _ if self.skipping => return Ok(()),
-            Message::Query(text) => return Box::pin(self.simple_query(&text, inbox)).await,
+            Message::Query(text) => return self.simple_query(&text, inbox).await,
             Message::Password => {
                 return Err(WorkerError::Fatal(Fatal::new(
                     "08P01",
@@ -235,7 +232,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             Message::Bind(bind) => self.bind(bind).await,
             Message::Describe { target, name } => self.describe(target, &name).await,
             Message::Execute { portal, max_rows } => {
-                Box::pin(self.execute(&portal, max_rows, last, inbox)).await
+                self.execute(&portal, max_rows, last, inbox).await
             }
             Message::Close { target, name } => {
                 self.close(target, &name);
@@ -267,10 +264,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     ) -> WorkerResult<(ExecResult, PendingRows)> {
         self.count_statement();
         self.interrupts.flag.reset();
-        let flag = self.interrupts.flag.clone();
-        let answer = self
-            .interrupts
-            .run(self.session.execute_streaming(prepared, params, &flag, last))
+        let Self { session, interrupts, .. } = self;
+        let answer = interrupts
+            .run(pin!(session.execute_streaming(prepared, params, &interrupts.flag, last)))
             .await?;
         let (result, rows) = PendingRows::of(answer);
         self.result_offset = Some(self.output.buffer.len());

@@ -8,18 +8,17 @@ use bytes::BytesMut;
 use crdb_sql::{CancelFlag, SqlError};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
-use tokio_util::sync::CancellationToken;
 
+use crate::config::Config;
 use crate::interrupt::{WorkerError, WorkerResult};
 use crate::output::Output;
 use crate::report::Fatal;
-use crate::server::PgServer;
+use crate::signals::{Signal, Signals};
 
 /// The write half of a connection.
 pub(crate) struct Writer<W> {
     half: W,
-    pub(crate) closed: CancellationToken,
-    stopping: CancellationToken,
+    signals: Signals,
     /// The session's cancel flag, or a placeholder during startup.
     pub(crate) flag: CancelFlag,
     close_timeout: Duration,
@@ -30,12 +29,10 @@ pub(crate) struct Writer<W> {
 }
 
 impl<W: AsyncWrite + Unpin> Writer<W> {
-    pub(crate) fn new(half: W, closed: CancellationToken, server: &PgServer) -> Self {
-        let config = server.config;
+    pub(crate) fn new(half: W, signals: Signals, config: &Config) -> Self {
         Self {
             half,
-            closed,
-            stopping: server.stopping.clone(),
+            signals,
             flag: CancelFlag::new(),
             close_timeout: config.close_timeout,
             keep_bytes: config.output_keep_bytes,
@@ -70,9 +67,9 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
                 written?;
                 false
             }
-            () = self.closed.cancelled() => true,
+            () = self.signals.raised(Signal::Closed) => true,
             () = self.flag.closed() => true,
-            () = self.stopping.cancelled() => true,
+            () = self.signals.raised(Signal::Stopping) => true,
         };
         if ends {
             match timeout(self.close_timeout, write).await {
@@ -90,6 +87,7 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
 
     /// Flushes the last responses and shuts the stream down.
     pub(crate) async fn close(&mut self, output: &mut Output) -> WorkerResult {
+        self.signals.raise(Signal::Closed);
         self.flush(output).await?;
         if let Ok(closed) = timeout(self.close_timeout, self.half.shutdown()).await {
             closed?;
