@@ -108,12 +108,14 @@ impl Session {
                 ExecResult { tag: tag.to_owned(), ..result }
             }
             Statement::Commit { chain } => self.commit_statement(*chain, cancel).await?,
-            Statement::Rollback { chain } => self.rollback(*chain).await?,
+            Statement::Rollback { chain } => Box::pin(self.rollback(*chain)).await?,
             Statement::Savepoint(name) => self.savepoint(&name.value)?,
             Statement::ReleaseSavepoint(name) => {
-                self.release_savepoint(&name.value, cancel).await?
+                Box::pin(self.release_savepoint(&name.value, cancel)).await?
             }
-            Statement::RollbackToSavepoint(name) => self.rollback_to(&name.value, cancel).await?,
+            Statement::RollbackToSavepoint(name) => {
+                Box::pin(self.rollback_to(&name.value, cancel)).await?
+            }
             Statement::SetTransaction(modes) => self.set_transaction(modes).await?,
             Statement::SetSessionCharacteristics(modes) => {
                 self.set_characteristics(modes)?;
@@ -169,13 +171,13 @@ impl Session {
         }
         open.ends = true;
         let mut result = if failed {
-            let parameters = self.rollback_open().await;
+            let parameters = Box::pin(self.rollback_open()).await;
             ExecResult { parameters, ..tagged("ROLLBACK") }
         } else {
             match self.commit(cancel).await {
                 Ok(parameters) => ExecResult { parameters, ..tagged("COMMIT") },
                 Err(error) => {
-                    self.pending_parameters = self.rollback_open().await;
+                    self.pending_parameters = Box::pin(self.rollback_open()).await;
                     return Err(error);
                 }
             }
@@ -227,7 +229,7 @@ impl Session {
             match self.try_commit(cancel).await {
                 Err(error) if is_retryable(&error) => {
                     // A conflict at commit affects the whole transaction, at any isolation level.
-                    self.prepare_retry(&mut retries, &error, true, cancel).await?;
+                    Box::pin(self.prepare_retry(&mut retries, &error, true, cancel)).await?;
                 }
                 result => return result.map(|()| self.cursors.commit()),
             }
@@ -303,7 +305,7 @@ impl Session {
             if let Err(error) = self.commit_open(cancel).await {
                 if error.code == SqlState::COMPLETION_UNKNOWN {
                     // The commit may have succeeded, so it can be neither retried nor rolled back.
-                    self.pending_parameters = self.rollback_open().await;
+                    self.pending_parameters = Box::pin(self.rollback_open()).await;
                 }
                 return Err(error);
             }

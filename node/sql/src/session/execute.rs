@@ -35,30 +35,28 @@ impl Session {
 
     /// Like [`Self::execute`], but returns the first rows of a large result before the rest is
     /// read. In that case [`Self::finish`] commits after the last row, whatever `last` is.
-    pub async fn execute_streaming(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        cancel: &CancelFlag,
+    pub fn execute_streaming<'a>(
+        &'a mut self,
+        prepared: &'a Arc<Prepared>,
+        params: &'a [Datum],
+        cancel: &'a CancelFlag,
         last: bool,
-    ) -> Result<Execution> {
+    ) -> impl Future<Output = Result<Execution>> {
         let buffer = self.streaming_threshold();
         self.execute_request(Request { prepared, params, cancel, last, buffer, is_simple: false })
-            .await
     }
 
     /// Like [`Self::execute_streaming`], for a statement that the client has not prepared. A schema
     /// change may therefore have changed its columns.
-    pub async fn execute_simple(
-        &mut self,
-        prepared: &Arc<Prepared>,
-        params: &[Datum],
-        cancel: &CancelFlag,
+    pub fn execute_simple<'a>(
+        &'a mut self,
+        prepared: &'a Arc<Prepared>,
+        params: &'a [Datum],
+        cancel: &'a CancelFlag,
         last: bool,
-    ) -> Result<Execution> {
+    ) -> impl Future<Output = Result<Execution>> {
         let buffer = self.streaming_threshold();
         self.execute_request(Request { prepared, params, cancel, last, buffer, is_simple: true })
-            .await
     }
 
     /// Runs a statement under its timeout, and adds the pending notices and variable changes.
@@ -170,7 +168,7 @@ impl Session {
         let done = match &prepared.parsed.statement {
             Statement::Fetch(fetch) => return Box::pin(self.fetch_statement(request, fetch)).await,
             Statement::Declare(declare) => Box::pin(self.declare(request, declare)).await,
-            _ => Box::pin(self.utility(&prepared.parsed, params, cancel)).await,
+            _ => self.utility(&prepared.parsed, params, cancel).await,
         };
         done.map(Execution::Complete)
     }
@@ -188,8 +186,7 @@ impl Session {
             // An autocommit statement would skip the ON COMMIT actions of temporary tables.
             let writes = || prepared.plan().tables.uses.iter().any(|it| it.writes);
             if last && !(self.has_commit_actions && writes()) {
-                return Box::pin(self.run_autocommit(prepared, params, cancel, as_of, buffer))
-                    .await;
+                return self.run_autocommit(prepared, params, cancel, as_of, buffer).await;
             }
             self.open(self.defaults, false);
         }
@@ -198,7 +195,7 @@ impl Session {
         // its last statement.
         let commits = last && self.is_unfinished();
         let buffer = if commits && self.has_written() { usize::MAX } else { buffer };
-        let ran = Box::pin(self.run_in_transaction(prepared, params, cancel, buffer)).await?;
+        let ran = self.run_in_transaction(prepared, params, cancel, buffer).await?;
         match ran {
             Execution::Complete(mut result) if commits => {
                 result.committed = self.has_written();

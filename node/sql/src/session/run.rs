@@ -105,7 +105,7 @@ impl Session {
                 Err(error) if is_retryable(&error) => error,
                 Err(error) => return Err(error),
             };
-            self.prepare_retry(&mut retries, &error, false, cancel).await?;
+            Box::pin(self.prepare_retry(&mut retries, &error, false, cancel)).await?;
         }
     }
 

@@ -39,9 +39,20 @@ impl Session {
         let statement = &parsed.statement;
         cancel.check()?;
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
-        if let Some(result) = Box::pin(self.control(statement, cancel)).await? {
+        if let Some(result) = self.control(statement, cancel).await? {
             return Ok(result);
         }
+        // Unlike BEGIN and COMMIT, these statements are rare and their futures large.
+        Box::pin(self.authorize_and_run(parsed, params, cancel)).await
+    }
+
+    async fn authorize_and_run(
+        &mut self,
+        parsed: &Parsed,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let statement = &parsed.statement;
         Box::pin(self.authorize(statement)).await?;
         if let Some(what) = schema_change(statement) {
             self.before_schema_change(what, statement, cancel).await?;
