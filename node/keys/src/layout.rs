@@ -433,7 +433,8 @@ pub fn tables_span() -> Span {
 /// The prefix of all indexes of a table.
 #[must_use]
 pub fn table_prefix(table: u64) -> Vec<u8> {
-    let mut key = Vec::with_capacity(16);
+    // Leave room for the index and the columns of a typical key.
+    let mut key = Vec::with_capacity(48);
     key.push(TABLE_PREFIX);
     encoding::encode_uvarint(&mut key, table);
     key

@@ -50,7 +50,7 @@ pub enum LockKey {
 /// The engine key of the intent at `key`.
 #[must_use]
 pub fn intent_key(key: &[u8]) -> Bytes {
-    let mut out = Vec::with_capacity(key.len() + 4);
+    let mut out = Vec::with_capacity(key.len() + mvcc::ESCAPE_BYTES + 1);
     encoding::escape(&mut out, key);
     out.push(INTENT);
     out.into()

@@ -26,6 +26,9 @@ use crate::{Error, Family, Reader, ScanStep, WriteBatch};
 /// The length of the timestamp suffix after the escaped user key.
 pub const VERSION_LEN: usize = 12;
 
+/// The bytes that escaping adds to most keys: the terminator, and one for each of a few zeros.
+pub(crate) const ESCAPE_BYTES: usize = 8;
+
 /// Versions of one key that a scan steps over before it seeks past them instead.
 pub(crate) const STEPS_BEFORE_SEEK: usize = 16;
 
@@ -53,7 +56,7 @@ pub struct Version {
 /// The engine key of the version of `key` at `timestamp`.
 #[must_use]
 pub fn version_key(key: &[u8], timestamp: Timestamp) -> Bytes {
-    let mut out = Vec::with_capacity(key.len() + 4 + VERSION_LEN);
+    let mut out = Vec::with_capacity(key.len() + ESCAPE_BYTES + VERSION_LEN);
     encoding::escape(&mut out, key);
     push_version(&mut out, timestamp);
     out.into()
@@ -107,13 +110,15 @@ pub fn get_version(
     key: &[u8],
     timestamp: Timestamp,
 ) -> Result<Option<Version>, Error> {
-    let mut start = Vec::with_capacity(key.len() + 4 + VERSION_LEN);
-    encoding::escape(&mut start, key);
-    let mut end = start.clone();
-    push_version(&mut start, timestamp);
+    let mut bounds = Vec::with_capacity(2 * (key.len() + ESCAPE_BYTES + VERSION_LEN));
+    encoding::escape(&mut bounds, key);
+    let escaped = bounds.len();
+    push_version(&mut bounds, timestamp);
+    bounds.extend_from_within(..escaped);
     // No version has timestamp zero, so this key sorts after all versions of the user key.
-    push_version(&mut end, Timestamp::ZERO);
-    let Some((engine_key, value)) = reader.first_version(&start, &end)? else { return Ok(None) };
+    push_version(&mut bounds, Timestamp::ZERO);
+    let (start, end) = bounds.split_at(escaped + VERSION_LEN);
+    let Some((engine_key, value)) = reader.first_version(start, end)? else { return Ok(None) };
     let (_, timestamp) = split_version(&engine_key)?;
     let value = if is_value(key, &value)? { Some(value.slice(1..)) } else { None };
     Ok(Some(Version { timestamp, value }))

@@ -44,6 +44,9 @@ pub(super) struct Evaluation<'a, R> {
     pub(super) writing: bool,
     /// The writes of this batch so far, by key.
     pub(super) written: BTreeMap<Key, PendingWrite>,
+    /// The newest versions of the keys that a one-phase commit has validated and found without an
+    /// intent. It usually writes them next, and need not look them up again.
+    pub(super) validated: BTreeMap<Key, (Timestamp, NewestVersion)>,
     /// The approximate encoded size of `written`.
     pub(super) bytes: usize,
     /// Bytes of keys and values in the responses.

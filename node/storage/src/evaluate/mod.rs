@@ -133,6 +133,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             read,
             writing: batch.has_writes(),
             written: BTreeMap::new(),
+            validated: BTreeMap::new(),
             bytes: 0,
             response_bytes: 0,
             records: BTreeMap::new(),

@@ -14,6 +14,7 @@ use crdb_proto::kv::{self, error};
 use super::error::{EvalError, check_span_or_point, failed, invalid};
 use super::evaluation::{Evaluation, WriteMode};
 use crate::mvcc::{self, Direction};
+use crate::stats::NewestVersion;
 use crate::{Reader, lock};
 
 /// The keys and bytes that a validation may still visit.
@@ -75,6 +76,10 @@ impl<R: Reader> Evaluation<'_, R> {
                 rest.push(wire.clone());
                 continue;
             }
+            if waits && span.is_point() && self.validate_for_write(&span.start, since)? {
+                self.record_read(span, until);
+                continue;
+            }
             // Each pass gets the whole budget, so that both advance by at least one key.
             let (mut for_versions, mut for_intents) = (budget, budget);
             let page = self.validate_versions(&span, (since, until), &mut for_versions)?;
@@ -90,6 +95,18 @@ impl<R: Reader> Evaluation<'_, R> {
             self.response_bytes += room - budget.bytes;
         }
         Ok(kv::ValidateResponse { rest })
+    }
+
+    /// Whether `key` has neither an intent nor any version above `since`. If so, remembers its
+    /// newest version for a later write.
+    fn validate_for_write(&mut self, key: &Key, since: Timestamp) -> Result<bool, EvalError> {
+        let version = mvcc::newest(self.reader, key)?;
+        let newest = version.as_ref().map_or(Timestamp::ZERO, |version| version.timestamp);
+        if newest > since || lock::get_intent(self.reader, key)?.is_some() {
+            return Ok(false);
+        }
+        self.validated.insert(key.clone(), (newest, NewestVersion::of(version.as_ref())));
+        Ok(true)
     }
 
     /// Fails if there is a version in `(since, until]`. Returns the part of the span that was

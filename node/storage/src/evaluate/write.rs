@@ -42,7 +42,12 @@ impl WriteBase {
 
 impl<R: Reader> Evaluation<'_, R> {
     pub(super) fn put(&mut self, put: &kv::PutRequest) -> Result<kv::PutResponse, EvalError> {
-        if let Some(base) = self.read_current_state(&put.key)? {
+        let base = match self.validated.remove(&put.key) {
+            // An unconditional write does not need the old value.
+            Some((newest, below)) => Some(WriteBase { value: None, newest, below, own: None }),
+            None => self.read_current_state(&put.key)?,
+        };
+        if let Some(base) = base {
             self.write(&put.key, Some(put.value.clone()), base)?;
         }
         Ok(kv::PutResponse {})
