@@ -619,6 +619,10 @@ impl Sender for DistSender {
         Box::pin(self.route(batch))
     }
 
+    fn try_send(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
+        self.read_locally(batch)
+    }
+
     fn is_remote(&self, key: &[u8]) -> bool {
         let leaseholder = self.cache.lookup(key).and_then(|range| range.leaseholder);
         leaseholder.is_some_and(|node| node != self.transport.local_node())
@@ -639,7 +643,11 @@ fn is_nearest(header: &BatchHeader) -> bool {
     header.routing() == kv::Routing::Nearest
 }
 
-fn set_routing_header(batch: &mut BatchRequest, range: &RangeDescriptor, gateway: NodeId) {
+pub(crate) fn set_routing_header(
+    batch: &mut BatchRequest,
+    range: &RangeDescriptor,
+    gateway: NodeId,
+) {
     let header = batch.header.get_or_insert_with(BatchHeader::default);
     header.range_id = range.range_id;
     header.range_generation = range.generation;

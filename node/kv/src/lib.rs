@@ -29,6 +29,7 @@ mod resolution;
 mod resume_span;
 #[cfg(test)]
 mod scripts;
+mod short_path;
 mod span;
 #[cfg(test)]
 mod tests;
@@ -45,6 +46,7 @@ pub use planted::PlantedTxnBug;
 pub use range_cache::{CachedRange, RangeCache};
 pub use recovery::{clean_up_abandoned, resolve_abandoned};
 pub use resume_span::ResumeSpan;
+pub use short_path::try_serve;
 pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
     AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, Sleep, Txn,
@@ -62,6 +64,12 @@ pub trait Sender: Send + Sync + 'static {
     /// `resume`. All other requests are executed completely. Dropping the future leaves the outcome
     /// of a batch with writes unknown.
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>>;
+
+    /// Serves a batch of gets without waiting, if that is possible on this node. After `None`, the
+    /// caller passes the batch to [`Self::send`].
+    fn try_send(&self, _batch: &mut BatchRequest) -> Option<BatchResponse> {
+        None
+    }
 
     /// Whether another node is believed to serve `key`. A hint: it may be wrong either way.
     fn is_remote(&self, _key: &[u8]) -> bool {

@@ -6,6 +6,9 @@ crdb_settings::limits! {
     /// `buffer_bytes` is only the initial value of the cluster setting
     /// `kv.transaction.max_buffered_writes`.
     pub struct Limits {
+        /// The maximum number of gets in a batch that tries the short path. A larger batch gains
+        /// little, and would repeat more work if it had to wait.
+        pub short_path_gets: usize = 16, min 0;
         /// The size at which a write buffer must be flushed.
         pub buffer_bytes: usize = 4 << 20, min 1;
         /// The number of keys at which a write buffer must be flushed.

@@ -148,6 +148,10 @@ impl Sender for LocalSender {
             outcome
         })
     }
+
+    fn try_send(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
+        self.dist.try_send(batch)
+    }
 }
 
 impl Local {
@@ -258,6 +262,10 @@ impl Transport for Local {
             self.renew(RangeId(batch.header.as_ref().map_or(0, |header| header.range_id)));
             Ok(contention::serve(&self.handle, batch, self).await)
         })
+    }
+
+    fn try_serve_locally(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
+        crate::try_serve(&self.handle, batch, self)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -30,7 +30,7 @@ impl DistSender {
     pub(crate) async fn range_of(&self, key: &[u8]) -> Result<Arc<CachedRange>, SendError> {
         match self.cache.lookup(key) {
             Some(range) => Ok(range),
-            None => self.look_up(key).await,
+            None => Box::pin(self.look_up(key)).await,
         }
     }
 

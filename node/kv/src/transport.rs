@@ -98,6 +98,11 @@ pub trait Transport: Send + Sync + 'static {
         }
     }
 
+    /// Evaluates a read on the local store with [`crate::try_serve`], or declines with `None`.
+    fn try_serve_locally(&self, _batch: &mut BatchRequest) -> Option<BatchResponse> {
+        None
+    }
+
     /// Whether `node` is known to be draining.
     fn is_draining(&self, _node: NodeId) -> bool {
         false

@@ -169,7 +169,7 @@ impl<'a> LockWaitState<'a> {
         {
             return false;
         }
-        let ended = push::has_ended(self.host, self.waiter, conflict, self.ended).await;
+        let ended = Box::pin(push::has_ended(self.host, self.waiter, conflict, self.ended)).await;
         self.ended += usize::from(ended);
         ended
     }

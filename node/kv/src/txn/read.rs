@@ -64,7 +64,7 @@ impl Txn {
             responses.push(Response { kind: Some(response) });
         }
         if condensed {
-            self.check_not_aborted().await?;
+            Box::pin(self.check_not_aborted()).await?;
         }
         self.stray_locks = stray_locks;
         Ok(responses)
@@ -232,7 +232,10 @@ impl Txn {
             batch.header = Some(self.read_header(&batch.requests, options));
             let outcome = match self.take_prefetched(&batch.requests, options).await {
                 Some(outcome) => outcome,
-                None => self.client.sender().send(batch.clone()).await,
+                None => match self.client.sender().try_send(&mut batch) {
+                    Some(response) => Ok(response),
+                    None => self.client.sender().send(batch.clone()).await,
+                },
             };
             let error = match outcome {
                 Ok(response) => {
@@ -253,7 +256,7 @@ impl Txn {
                 _ => return Err(error.into()),
             };
             let cause = TxnError::from(error);
-            if self.options.as_of.is_some() || !self.refresh(needed).await? {
+            if self.options.as_of.is_some() || !Box::pin(self.refresh(needed)).await? {
                 return Err(cause);
             }
         }

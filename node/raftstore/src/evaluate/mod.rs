@@ -215,6 +215,12 @@ impl<E: Engine> Evaluation<E> {
         self.stage = EvalStage::Start;
     }
 
+    /// Drops the evaluation, and returns its request.
+    #[must_use]
+    pub fn into_request(self) -> BatchRequest {
+        self.request
+    }
+
     /// Cancels the request and returns its error: ambiguous if it was proposed, otherwise
     /// unavailable.
     #[must_use]

@@ -12,6 +12,7 @@ mod limits;
 mod planted;
 mod prefetch;
 mod rewrites;
+mod short_path;
 
 use std::sync::Arc;
 use std::time::Duration;

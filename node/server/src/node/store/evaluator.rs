@@ -44,6 +44,22 @@ impl Evaluator {
         contention::serve(&self.store, batch, self)
     }
 
+    /// Evaluates a read without waiting. Declines one read after each yield interval spent here,
+    /// because only the general path can yield.
+    pub(crate) fn try_evaluate(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
+        thread_local! {
+            static SPENT: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+        }
+        let spent = SPENT.take();
+        if spent >= self.yield_interval {
+            return None;
+        }
+        let began = elapsed();
+        let response = crdb_kv::try_serve(&self.store, batch, self);
+        SPENT.set(spent + elapsed().saturating_sub(began));
+        response
+    }
+
     /// Returns the counters of lock waits on this node.
     pub(crate) fn contention(&self) -> ContentionCounts {
         self.contention.snapshot()

@@ -13,6 +13,7 @@ use crdb_kv::{LastKeepalive, SendTicket, Transport, TransportError};
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use futures::future::BoxFuture;
+use tokio::time::{Instant, interval_at};
 use tracing::warn;
 
 use super::engine::DiskStore;
@@ -37,19 +38,26 @@ pub(crate) struct NodeTransport {
 
 impl NodeTransport {
     /// Evaluates a batch here or sends it to `node`, unless its sender has taken the `ticket`.
-    async fn deliver(
+    fn deliver(
+        &self,
+        node: NodeId,
+        batch: BatchRequest,
+        last_keepalive: LastKeepalive,
+        ticket: Option<SendTicket>,
+    ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
+        match node == self.node {
+            true => Box::pin(self.serve(batch, last_keepalive, ticket)),
+            false => Box::pin(self.send_to_peer(node, batch, last_keepalive, ticket)),
+        }
+    }
+
+    async fn send_to_peer(
         &self,
         node: NodeId,
         mut batch: BatchRequest,
         last_keepalive: LastKeepalive,
         ticket: Option<SendTicket>,
     ) -> Result<BatchResponse, TransportError> {
-        if node == self.node {
-            if ticket.is_some_and(|ticket| !ticket.take()) {
-                return Err(TransportError::withdrawn());
-            }
-            return Ok(self.serve(batch, &last_keepalive).await);
-        }
         if let Some(header) = &mut batch.header {
             header.now = Some(self.clock.now().into());
         }
@@ -66,15 +74,24 @@ impl NodeTransport {
     }
 
     /// Evaluates a batch locally, with the keepalives that a remote node would send.
-    async fn serve(&self, batch: BatchRequest, last_keepalive: &LastKeepalive) -> BatchResponse {
+    async fn serve(
+        &self,
+        batch: BatchRequest,
+        last_keepalive: LastKeepalive,
+        ticket: Option<SendTicket>,
+    ) -> Result<BatchResponse, TransportError> {
+        if ticket.is_some_and(|ticket| !ticket.take()) {
+            return Err(TransportError::withdrawn());
+        }
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
-        let served = self.evaluator.evaluate(batch);
-        with_keepalives(served, self.keepalive_interval, || {
-            if self.store.holds_lease(range, mono()) {
-                last_keepalive.record(elapsed());
+        let served = pin!(self.evaluator.evaluate(batch));
+        let keepalive = || {
+            let now = mono();
+            if self.store.holds_lease(range, now) {
+                last_keepalive.record(Duration::from_nanos(now.0));
             }
-        })
-        .await
+        };
+        Ok(with_keepalives(served, self.keepalive_interval, keepalive).await)
     }
 }
 
@@ -92,7 +109,8 @@ async fn with_keepalives<T>(
         if let Poll::Ready(response) = served.as_mut().poll(cx) {
             return Poll::Ready(response);
         }
-        let ticks = ticks.get_or_insert_with(|| tokio::time::interval(every));
+        // An immediate first tick would wake the runtime's timer thread for every write.
+        let ticks = ticks.get_or_insert_with(|| interval_at(Instant::now() + every, every));
         while ticks.poll_tick(cx).is_ready() {}
         // Call it on every poll, not only on ticks: busy threads fire their timers seconds late.
         keepalive();
@@ -131,7 +149,7 @@ impl Transport for NodeTransport {
         batch: BatchRequest,
         last_keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
-        Box::pin(self.deliver(node, batch, last_keepalive, None))
+        self.deliver(node, batch, last_keepalive, None)
     }
 
     fn send_write(
@@ -141,7 +159,11 @@ impl Transport for NodeTransport {
         last_keepalive: LastKeepalive,
         ticket: SendTicket,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
-        Box::pin(self.deliver(node, batch, last_keepalive, Some(ticket)))
+        self.deliver(node, batch, last_keepalive, Some(ticket))
+    }
+
+    fn try_serve_locally(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
+        self.evaluator.try_evaluate(batch)
     }
 
     fn is_draining(&self, node: NodeId) -> bool {
