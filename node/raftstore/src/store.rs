@@ -237,6 +237,11 @@ impl<E: Engine> Store<E> {
         result
     }
 
+    /// Makes the applied state durable, so that offline tools find it after a graceful stop.
+    pub fn sync(&self) -> Result<(), StoreError> {
+        self.write(&WriteBatch::new(), Durability::Synced)
+    }
+
     /// Stops serving permanently. In-flight proposals end as ambiguous.
     pub fn stop(&mut self) {
         self.failed = true;

@@ -65,6 +65,8 @@ pub(crate) fn db_options(options: &RocksOptions) -> Options {
     // Rarely written families would otherwise keep gigabytes of write-ahead log alive.
     db.set_max_total_wal_size(160 * MIB as u64);
     db.set_wal_bytes_per_sync(0);
+    // A write that is not synced makes no system call: the next synced one takes it along.
+    db.set_manual_wal_flush(true);
     db.set_bytes_per_sync(MIB as u64);
     db.set_db_write_buffer_size(256 * MIB);
     db.set_keep_log_file_num(4);

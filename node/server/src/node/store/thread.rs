@@ -97,7 +97,7 @@ impl StoreDriver {
             deadline = after_sync.next_deadline;
             self.dispatch(after_sync);
         }
-        Ok(())
+        store.sync()
     }
 
     /// Records the end of a log write, and informs the store if its disk degraded or recovered.
