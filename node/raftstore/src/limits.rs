@@ -54,6 +54,9 @@ crdb_settings::limits! {
         pub small_snapshot_bytes: u64 = 8 << 20, min 0;
         /// Maximum bytes of entries in one append message. A single entry may exceed it.
         pub append_bytes_max: u64 = 64 << 10, min 1;
+        /// The minimum time between two batches to a store that hold only appends which no commit
+        /// is expected to wait for. If another replica stalls, a commit is late by at most this.
+        pub append_batching_interval: Duration = Duration::from_millis(4), min Duration::ZERO;
         /// Maximum unacknowledged appends per replica.
         pub appends_in_flight_max: usize = 128, min 1;
         /// Maximum bytes in a batch of messages to another store. A single message may exceed it.

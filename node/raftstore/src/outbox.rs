@@ -23,6 +23,10 @@
 //! 4. Appends of one range to one replica keep their order; see `Leadership::lane`. Reordering
 //!    would be safe, but the replica would reject the early append, and the leader would resend
 //!    everything.
+//!
+//! A commit needs only a quorum. Appends for the remaining replicas are *deferrable*: a store that
+//! has nothing else to receive gets at most one batch per `append_batching_interval`. Under load it
+//! then wakes up and syncs once for several commands. To raft this is only a delay on the network.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -45,6 +49,8 @@ const FIXED_BYTES: usize = 40;
 pub(crate) enum Lane {
     /// For small messages, which may overtake bulk batches.
     Prompt,
+    /// The prompt lane, for a small append that the commit is not expected to wait for.
+    Deferrable,
     /// For large appends and the appends that must follow them.
     Bulk,
 }
@@ -57,6 +63,24 @@ struct PeerOutbox {
     round_trip: Option<Duration>,
     prompt: Batches,
     bulk: Batches,
+    /// The bytes of the deferrable messages in `prompt`.
+    deferrable_bytes: usize,
+    /// The time until which deferrable messages are held.
+    hold_until: Mono,
+}
+
+impl PeerOutbox {
+    fn is_empty(&self) -> bool {
+        self.prompt.is_empty() && self.bulk.is_empty()
+    }
+
+    /// Whether there are deferrable messages and nothing else.
+    fn is_deferrable(&self) -> bool {
+        self.deferrable_bytes > 0
+            && self.deferrable_bytes == self.prompt.bytes
+            && self.prompt.signals + self.prompt.full.len() == 0
+            && self.bulk.is_empty()
+    }
 }
 
 /// The batches collected for one lane.
@@ -71,6 +95,10 @@ struct Batches {
 }
 
 impl Batches {
+    fn is_empty(&self) -> bool {
+        self.bytes + self.signals + self.full.len() == 0
+    }
+
     /// Returns a batch with room for about `bytes` more bytes, starting a new one if needed.
     fn batch_with_capacity(&mut self, bytes: usize, bytes_max: usize) -> &mut RaftBatch {
         if self.bytes > 0 && self.bytes + bytes > bytes_max {
@@ -113,6 +141,7 @@ pub(crate) struct Outbox {
     signals_max: usize,
     /// The time for which a sent batch can be acknowledged, in nanoseconds.
     ring_nanos: u64,
+    batching_interval: Duration,
     peers: BTreeMap<StoreId, PeerOutbox>,
 }
 
@@ -120,7 +149,8 @@ impl Outbox {
     pub(crate) fn new(incarnation: u64, limits: &Limits) -> Self {
         let ring_nanos = nanos(limits.lease_ack_window);
         let (bytes_max, signals_max) = (limits.batch_bytes_max, limits.batch_signals_max);
-        Self { incarnation, bytes_max, signals_max, ring_nanos, peers: BTreeMap::new() }
+        let (batching_interval, peers) = (limits.append_batching_interval, BTreeMap::new());
+        Self { incarnation, bytes_max, signals_max, ring_nanos, batching_interval, peers }
     }
 
     /// Returns a prompt batch for `to` with room for one more signal.
@@ -134,6 +164,10 @@ impl Outbox {
         let peer = self.peers.entry(to).or_default();
         let batches = match lane {
             Lane::Prompt => &mut peer.prompt,
+            Lane::Deferrable => {
+                peer.deferrable_bytes += bytes;
+                &mut peer.prompt
+            }
             Lane::Bulk => &mut peer.bulk,
         };
         batches.batch_with_capacity(bytes, self.bytes_max).messages.push(message);
@@ -165,7 +199,13 @@ impl Outbox {
         prompt.batch_with_capacity(gone.encoded_len(), self.bytes_max).gone.push(gone);
     }
 
-    /// Takes all collected batches and stamps them as sent at `sent`. Each store's prompt batches
+    /// Returns the time at which held messages are due, if there are any.
+    pub(crate) fn deadline(&self) -> Option<Mono> {
+        let holding = self.peers.values().filter(|peer| peer.deferrable_bytes > 0);
+        holding.map(|peer| peer.hold_until).min()
+    }
+
+    /// Takes the batches that are due and stamps them as sent at `sent`. Each store's prompt batches
     /// precede its bulk ones.
     pub(crate) fn flush(&mut self, sent: SentAt) -> Vec<(StoreId, RaftBatch)> {
         let oldest = sent.mono.0.saturating_sub(self.ring_nanos);
@@ -174,6 +214,11 @@ impl Outbox {
             while peer.ring.front().is_some_and(|(_, sent)| sent.mono.0 < oldest) {
                 peer.ring.pop_front();
             }
+            if peer.is_empty() || peer.is_deferrable() && sent.mono < peer.hold_until {
+                continue;
+            }
+            peer.deferrable_bytes = 0;
+            peer.hold_until = sent.mono.after(self.batching_interval);
             let prompt = peer.prompt.take().map(|batch| RaftBatch { prompt: true, ..batch });
             for mut batch in prompt.chain(peer.bulk.take()) {
                 peer.sequence += 1;
@@ -269,6 +314,25 @@ mod tests {
         let sent =
             SentAt { mono: crate::config::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
         assert_eq!(outbox.flush(sent).len(), 1);
+    }
+
+    #[test]
+    fn deferrable_appends_wait_for_the_interval_or_for_any_other_message() {
+        let limits =
+            Limits { append_batching_interval: Duration::from_nanos(10), ..Limits::default() };
+        let (mut outbox, to) = (Outbox::new(7, &limits), StoreId(2));
+        let mut send = |now, lanes: &[Lane]| {
+            lanes.iter().for_each(|lane| outbox.message(to, *lane, message(10)));
+            let sent = SentAt { mono: Mono(now), timestamp: crdb_keys::Timestamp::new(9, 0) };
+            let batches = outbox.flush(sent).into_iter().map(|(_, batch)| batch.messages.len());
+            (batches.collect::<Vec<_>>(), outbox.deadline().map(|due| due.0))
+        };
+        assert_eq!(send(100, &[Lane::Deferrable]), (vec![1], None), "nothing was sent recently");
+        assert_eq!(send(101, &[Lane::Deferrable]), (vec![], Some(110)));
+        assert_eq!(send(109, &[Lane::Deferrable]), (vec![], Some(110)));
+        assert_eq!(send(110, &[]), (vec![2], None));
+        assert_eq!(send(111, &[Lane::Deferrable, Lane::Prompt]), (vec![2], None));
+        assert_eq!(send(112, &[Lane::Deferrable, Lane::Bulk]), (vec![1, 1], None));
     }
 
     #[test]

@@ -501,7 +501,7 @@ impl<E: Engine> Store<E> {
             .flat_map(|replica| [replica.votes_deferred_until(), replica.transfer_deadline(limits)])
             .flatten()
             .filter(|deadline| *deadline > now);
-        waits.min().unwrap_or(Mono::NEVER).min(self.next_tick)
+        waits.chain(self.outbox.deadline()).min().unwrap_or(Mono::NEVER).min(self.next_tick)
     }
 
     fn take_outputs(&mut self) -> Outputs<E> {

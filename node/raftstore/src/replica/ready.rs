@@ -5,12 +5,15 @@
 //! runs in the second half, once the batch is durable. It sends votes and acknowledgements, and
 //! returns the committed entries.
 
+use std::cmp::Reverse;
+
 use crdb_proto::peer::{RaftMessage, RangeHeartbeat};
 use crdb_storage::{Engine, WriteBatch};
 use protobuf::Message as _;
 use raft::ProgressState;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
+use super::leadership::Leadership;
 use super::{Ctx, Replica, is_vote_request};
 use crate::config::PlantedBug;
 use crate::error::{StoreError, fatal};
@@ -114,7 +117,29 @@ impl<E: Engine> Replica<E> {
         let matched = progress.map_or(0, |progress| progress.matched);
         let bytes = message.get_entries().iter().map(entry_bytes).sum::<usize>();
         let last = message.get_entries().last().map_or(message.index, |entry| entry.index);
-        led.lane(message.to, matched, last, bytes > prompt_bytes_max)
+        match led.lane(message.to, matched, last, bytes > prompt_bytes_max) {
+            Lane::Prompt if self.is_outside_quorum(message.to) => Lane::Deferrable,
+            lane => lane,
+        }
+    }
+
+    /// Whether enough other voters are ahead of `replica` to commit without it. Ties go to the lower
+    /// store, so that all ranges spare the same one. A voter that stalls falls behind with the next
+    /// command, and so loses its place.
+    fn is_outside_quorum(&self, replica: u64) -> bool {
+        let (conf, progress) = (&self.applied.conf, self.raw.raft.prs());
+        let rank = |replica: u64| {
+            let progress =
+                progress.get(replica).filter(|it| it.state == ProgressState::Replicate)?;
+            Some((progress.matched, Reverse(*self.addresses.get(&replica)?)))
+        };
+        // Holding back a full window would slow down a replica that is catching up.
+        let has_window = progress.get(replica).is_some_and(|it| !it.ins.full());
+        let Some(own) = rank(replica).filter(|_| has_window) else { return false };
+        let followers = conf.voters.iter().filter(|voter| **voter != self.replica_id.get());
+        let ahead = followers.filter(|voter| rank(**voter) > Some(own)).count();
+        let is_transferring = self.leadership.as_ref().is_some_and(Leadership::is_transferring);
+        ahead >= conf.voters.len() / 2 && !conf.is_joint() && !is_transferring
     }
 
     /// Whether `message` repeats a large probe that may still be in flight. If that probe was lost,

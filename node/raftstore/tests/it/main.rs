@@ -5,6 +5,7 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step fails the test")]
 
+mod append_batching;
 mod basics;
 mod closed;
 mod cluster;
