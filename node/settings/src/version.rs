@@ -76,10 +76,13 @@ impl Version {
     /// Replicas compute checksums.
     pub const BACKUPS: Self = Self::new(0, 1, 9);
 
+    /// Ranges merge, and split by load. Leaseholders evaluate parts of queries.
+    pub const SCALE: Self = Self::new(0, 1, 10);
+
     /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest version that this binary has code for. A node uses [`Self::newest`].
-    pub const NEWEST: Self = Self::BACKUPS;
+    pub const NEWEST: Self = Self::SCALE;
 
     /// The versions that a finalization passes through, in order.
     const STEPS: &[Self] = &[
@@ -90,6 +93,7 @@ impl Version {
         Self::ACCESS_CONTROL,
         Self::MIGRATIONS,
         Self::BACKUPS,
+        Self::SCALE,
     ];
 
     /// The newest version that this process supports. New clusters start at it.
