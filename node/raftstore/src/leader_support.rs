@@ -14,11 +14,12 @@
 //! 1. Neither a new term nor a change of role clears the deadline or the bound.
 //! 2. The bound and its term only grow. Labelling an old bound with a later term is conservative:
 //!    new leases respect it for longer.
-//! 3. The newest deferred vote request of each candidate is kept, so deferring only costs time.
+//! 3. The newest deferred vote request of each candidate is kept for as long as the candidate would
+//!    wait for a response, so deferring only costs time.
 
 use std::collections::BTreeMap;
 
-use crdb_keys::{StoreId, Timestamp, nanos};
+use crdb_keys::{Timestamp, nanos};
 use raft::eraftpb::Message;
 
 use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
@@ -29,7 +30,14 @@ pub(crate) struct LeaderSupport {
     deadline: Mono,
     bound: Timestamp,
     bound_term: u64,
-    deferred: BTreeMap<u64, (StoreId, Message)>,
+    deferred: BTreeMap<u64, DeferredVote>,
+}
+
+/// A vote request that waits for the end of the support.
+#[derive(Debug)]
+pub(crate) struct DeferredVote {
+    pub(crate) request: Message,
+    pub(crate) arrived: Mono,
 }
 
 impl LeaderSupport {
@@ -75,11 +83,17 @@ impl LeaderSupport {
     }
 
     /// Defers a vote request until the support ends.
-    pub(crate) fn defer_vote(&mut self, from: StoreId, request: Message) {
-        let newest = self.deferred.get(&request.from).map_or(0, |(_, deferred)| deferred.term);
-        if request.term >= newest {
-            self.deferred.insert(request.from, (from, request));
+    pub(crate) fn defer_vote(&mut self, vote: DeferredVote) {
+        let newest = self.deferred.get(&vote.request.from).map_or(0, |it| it.request.term);
+        if vote.request.term >= newest {
+            self.deferred.insert(vote.request.from, vote);
         }
+    }
+
+    /// Drops the requests whose candidates have campaigned again or given up by now. Under a live
+    /// leader they would stay for ever, and keep the replica from becoming idle.
+    pub(crate) fn expire_deferred_votes(&mut self, now: Mono, timing: &Timing) {
+        self.deferred.retain(|_, vote| now.since(vote.arrived) < timing.election_timeout() * 2);
     }
 
     /// Whether any vote request is deferred.
@@ -88,7 +102,7 @@ impl LeaderSupport {
     }
 
     /// Takes the deferred vote requests, ordered by candidate.
-    pub(crate) fn take_deferred_votes(&mut self) -> Vec<(StoreId, Message)> {
+    pub(crate) fn take_deferred_votes(&mut self) -> Vec<DeferredVote> {
         std::mem::take(&mut self.deferred).into_values().collect()
     }
 
@@ -156,12 +170,13 @@ mod tests {
     fn the_newest_request_of_each_candidate_is_held() {
         let mut leader_support = LeaderSupport::default();
         for (from, term) in [(2, 5), (3, 5), (2, 7), (3, 4)] {
-            leader_support.defer_vote(StoreId(1), request(from, term));
+            leader_support
+                .defer_vote(DeferredVote { request: request(from, term), arrived: Mono(0) });
         }
         let deferred: Vec<_> = leader_support
             .take_deferred_votes()
             .into_iter()
-            .map(|(_, deferred)| (deferred.from, deferred.term))
+            .map(|vote| (vote.request.from, vote.request.term))
             .collect();
         assert_eq!(deferred, [(2, 7), (3, 5)]);
         assert!(!leader_support.has_deferred_votes());
@@ -169,7 +184,7 @@ mod tests {
 
     #[test]
     fn the_bound_after_a_restart_covers_every_acknowledgement_under_the_stamp() {
-        let config = StoreConfig::new(crdb_keys::NodeId(1), StoreId(1), 7);
+        let config = StoreConfig::new(crdb_keys::NodeId(1), crdb_keys::StoreId(1), 7);
         let (stamp, offset) = (Timestamp::new(10_000_000_000, 0), 500_000_000);
         // The last acknowledgement the stamp allows, of a leader whose clock leads by the offset.
         let sent_at = stamp.add_nanos(nanos(STAMP_VALIDITY)).add_nanos(offset);

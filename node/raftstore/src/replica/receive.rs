@@ -11,6 +11,7 @@ use raft::{CAMPAIGN_TRANSFER, StateRole};
 use super::leadership::Leadership;
 use super::{Ctx, Replica};
 use crate::error::StoreError;
+use crate::leader_support::DeferredVote;
 use crate::lease::{Bound, SentAt};
 use crate::lease_ack::{BatchMeta, PendingAck};
 use crate::snapshot::IncomingSnapshot;
@@ -70,7 +71,7 @@ impl<E: Engine> Replica<E> {
             return Ok(());
         }
         if is_vote_request(kind) && !self.may_vote_now(ctx, &message) {
-            self.leader_support.defer_vote(meta.from, message);
+            self.leader_support.defer_vote(DeferredVote { request: message, arrived: ctx.now });
             return Ok(());
         }
         if kind == MessageType::MsgRequestVoteResponse && !message.reject {
@@ -147,14 +148,15 @@ impl<E: Engine> Replica<E> {
 
     /// Passes the deferred vote requests to raft once that is allowed.
     pub(crate) fn release_deferred_votes(&mut self, ctx: &mut Ctx<'_, E>) {
+        self.leader_support.expire_deferred_votes(ctx.now, &ctx.config.timing);
         if !self.leader_support.has_deferred_votes() || !self.may_elect(ctx.now) {
             return;
         }
-        for (from, request) in self.leader_support.take_deferred_votes() {
-            if self.may_vote_now(ctx, &request) {
-                self.step(ctx, None, request);
+        for vote in self.leader_support.take_deferred_votes() {
+            if self.may_vote_now(ctx, &vote.request) {
+                self.step(ctx, None, vote.request);
             } else {
-                self.leader_support.defer_vote(from, request);
+                self.leader_support.defer_vote(vote);
             }
         }
     }
