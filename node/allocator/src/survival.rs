@@ -75,9 +75,19 @@ pub fn critical_localities<'a>(
     ranges: impl IntoIterator<Item = &'a RangeDescriptor>,
     stores: &[StoreInfo],
 ) -> Vec<CriticalLocality> {
+    // Most ranges share their placement with many others.
+    let mut placements: BTreeMap<Vec<_>, (&RangeDescriptor, u64)> = BTreeMap::new();
+    for range in ranges {
+        let mut placement =
+            Vec::from_iter(range.replicas.iter().map(|it| (it.store_id, it.r#type)));
+        placement.sort_unstable();
+        placements.entry(placement).or_insert((range, 0)).1 += 1;
+    }
     let mut counts: BTreeMap<Domain<'_>, u64> = BTreeMap::new();
-    for domain in ranges.into_iter().flat_map(|range| critical_domains(range, stores)) {
-        *counts.entry(domain).or_default() += 1;
+    for (range, alike) in placements.into_values() {
+        for domain in critical_domains(range, stores) {
+            *counts.entry(domain).or_default() += alike;
+        }
     }
     let named = |(domain, ranges): (Domain<'_>, u64)| {
         let tiers: Vec<_> = domain.iter().map(|(key, value)| format!("{key}={value}")).collect();
