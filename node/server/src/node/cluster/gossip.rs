@@ -73,7 +73,21 @@ impl Gossip {
             stores: stats.into_iter().collect(),
             active_version: self.version.get().bits(),
             sample,
+            digest: None,
         }
+    }
+
+    /// Merges a peer's `request`, and builds the response.
+    pub(crate) fn respond(
+        &self,
+        request: GossipMessage,
+        own: NodeDescriptor,
+        stats: Option<StoreStats>,
+    ) -> GossipMessage {
+        let known = request.digest;
+        self.merge(request);
+        let response = self.message(own, stats);
+        if known == Some(digest(&response)) { abridge(response) } else { response }
     }
 
     /// Merges a peer's message.
@@ -143,5 +157,50 @@ impl Gossip {
             }
             Err(error) => warn!(%error, "ignoring the corrupt list of known nodes"),
         }
+    }
+}
+
+/// Replaces the nodes and ranges of a message by their digest. They rarely change, and would make
+/// the gossip of a cluster grow with the cube of its size.
+pub(super) fn abridge(message: GossipMessage) -> GossipMessage {
+    let digest = Some(digest(&message));
+    GossipMessage { nodes: Vec::new(), ranges: Vec::new(), digest, ..message }
+}
+
+/// Returns a digest of the versions of a message's nodes and ranges, whatever their order.
+fn digest(message: &GossipMessage) -> u32 {
+    let nodes = message.nodes.iter().map(|node| (u64::from(node.node_id), node.revision));
+    let ranges = message.ranges.iter().map(|range| (!range.range_id, range.generation));
+    let mut versions = Vec::from_iter(nodes.chain(ranges));
+    versions.sort_unstable();
+    let mut hasher = crc32fast::Hasher::new();
+    for (id, version) in versions {
+        hasher.update(&id.to_be_bytes());
+        hasher.update(&version.to_be_bytes());
+    }
+    hasher.finalize()
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_proto::kv::RangeDescriptor;
+
+    use super::*;
+
+    fn message(nodes: &[(u32, u64)], generation: u64) -> GossipMessage {
+        let node =
+            |&(node_id, revision)| NodeDescriptor { node_id, revision, ..Default::default() };
+        let meta = RangeDescriptor { range_id: 1, generation, ..RangeDescriptor::default() };
+        let nodes = nodes.iter().map(node).collect();
+        GossipMessage { nodes, ranges: vec![meta], ..GossipMessage::default() }
+    }
+
+    #[test]
+    fn the_digest_ignores_the_order_of_nodes_but_no_change() {
+        let known = abridge(message(&[(1, 5), (2, 7)], 3)).digest.unwrap();
+        assert_eq!(digest(&message(&[(2, 7), (1, 5)], 3)), known);
+        assert_ne!(digest(&message(&[(1, 5), (2, 8)], 3)), known);
+        assert_ne!(digest(&message(&[(1, 5), (2, 7), (3, 1)], 3)), known);
+        assert_ne!(digest(&message(&[(1, 5), (2, 7)], 4)), known);
     }
 }

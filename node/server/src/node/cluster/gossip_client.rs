@@ -17,7 +17,7 @@ use tonic::Status;
 use tonic::transport::Channel;
 use tracing::info;
 
-use super::gossip::Gossip;
+use super::gossip::{Gossip, abridge};
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
@@ -37,10 +37,18 @@ pub(crate) struct GossipClient {
     pub(crate) dialer: PeerDialer,
 }
 
+/// The connection of an earlier gossip call.
+pub(super) struct GossipConnection {
+    client: PeerClient<Channel>,
+    /// Whether the peer has shown that it knows this node. It then fetches all else with its own
+    /// calls.
+    knows_this_node: bool,
+}
+
 /// A gossip call to a peer that accepted the connection.
 pub(super) struct GossipCall {
     /// The connection, for reuse by the next call.
-    pub(super) client: PeerClient<Channel>,
+    pub(super) connection: GossipConnection,
     pub(super) response: Result<GossipMessage, Status>,
     /// The local wall clock before and after the call, in nanoseconds.
     pub(super) sent: u64,
@@ -55,26 +63,31 @@ impl GossipClient {
         GossipMessage { hello, ..message }
     }
 
-    /// Exchanges gossip with `peer`, over `client` or a new connection. Returns `None` if the
+    /// Exchanges gossip with `peer`, over `open` or a new connection. Returns `None` if the
     /// peer's address is unknown or unreachable.
     pub(super) async fn exchange(
         &self,
         peer: NodeId,
-        client: Option<PeerClient<Channel>>,
+        open: Option<GossipConnection>,
     ) -> Option<GossipCall> {
         let address = self.view.peer_address(peer)?;
-        let mut client = match client {
-            Some(client) => client,
-            None => dial_any(&address.address, &self.dialer).await.ok()?,
+        let (mut client, is_known) = match open {
+            Some(open) => (open.client, open.knows_this_node),
+            None => (dial_any(&address.address, &self.dialer).await.ok()?, false),
         };
         let message = self.message_for(peer, &address);
+        let message = if is_known { abridge(message) } else { message };
         let sent = self.clock.wall_nanos();
         let call = tokio::time::timeout(self.limits.gossip_timeout, client.gossip(message));
         let response = match call.await {
             Ok(response) => response.map(tonic::Response::into_inner),
             Err(_) => Err(Status::deadline_exceeded("the gossip call timed out")),
         };
-        Some(GossipCall { client, response, sent, received: self.clock.wall_nanos() })
+        let received = self.clock.wall_nanos();
+        let lists = |it: &GossipMessage| it.digest.is_some() || it.nodes.contains(&self.descriptor);
+        let connection =
+            GossipConnection { client, knows_this_node: response.as_ref().is_ok_and(lists) };
+        Some(GossipCall { connection, response, sent, received })
     }
 
     /// Asks `peer` for its current descriptor.

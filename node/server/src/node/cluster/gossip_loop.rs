@@ -50,7 +50,7 @@ impl GossipLoop {
             let finished = finished.inspect_err(|error| warn!(%error, "a gossip task failed"));
             let Ok((peer, call)) = finished else { continue };
             in_flight.remove(&peer);
-            let Some(GossipCall { client, response, sent, received }) = call else { continue };
+            let Some(GossipCall { connection, response, sent, received }) = call else { continue };
             let message = match response {
                 Ok(message) => message,
                 // A recovery has removed this node, which may be serving with others like it.
@@ -63,7 +63,7 @@ impl GossipLoop {
                     continue;
                 }
             };
-            connections.insert(peer, client);
+            connections.insert(peer, connection);
             view.record_contact(peer, elapsed());
             if let Some(remote) = wall_clock_of(peer, &message) {
                 self.clocks.lock().record(peer, elapsed(), sent, remote, received);

@@ -111,9 +111,9 @@ impl PeerHandler for NodePeerHandler {
         if let Some(hello) = &message.hello {
             self.process.view.record_contact(NodeId(hello.from_node), elapsed());
         }
-        self.process.gossip.merge(message);
         let stats = self.slot.member().map(|member| member.stats.read());
-        Ok(self.process.gossip.message(self.process.descriptor(self.slot.node_id()), stats))
+        let own = self.process.descriptor(self.slot.node_id());
+        Ok(self.process.gossip.respond(message, own, stats))
     }
 
     fn replicas(&self) -> Result<ListReplicasResponse, Status> {
