@@ -60,6 +60,12 @@ impl WriteTracker {
         state.closed = state.closed.max(closed);
     }
 
+    /// Whether any write is in flight.
+    #[must_use]
+    pub fn has_writes(&self) -> bool {
+        !self.state.lock().in_flight.is_empty()
+    }
+
     /// The current closed timestamp.
     #[must_use]
     pub fn closed(&self) -> Timestamp {

@@ -12,6 +12,8 @@
 //! follower      takes effect once that lease index is applied under that lease
 //! ```
 //!
+//! [Quiescent](crate::quiescence) replicas follow a [`SharedClosed`] instead.
+//!
 //! A leaseholder closes only timestamps that its lease covers. A new lease starts above the bounds
 //! of all earlier leases, and thus above everything they closed. After a handover the new
 //! leaseholder may write below its lease's start, so it inherits the closed timestamp.
@@ -22,7 +24,10 @@
 //!    the threshold after taking an engine snapshot notices if the snapshot may lack versions.
 //! 3. While a raft snapshot replaces the replica's data, no timestamp is closed.
 
-use crdb_keys::Timestamp;
+use std::sync::Arc;
+
+use crdb_concurrency::{WriteGuard, WriteTracker};
+use crdb_keys::{RangeId, Timestamp};
 use crdb_proto::{kv, peer};
 use parking_lot::Mutex;
 
@@ -32,11 +37,52 @@ pub(crate) struct ClosedTimestamps {
     bounds: Mutex<Bounds>,
 }
 
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Debug, Default)]
 struct Bounds {
     closed: Timestamp,
     threshold: Timestamp,
     suspensions: u64,
+    /// The closed timestamp that a quiescent replica follows.
+    shared: Option<Arc<SharedClosed>>,
+}
+
+impl Bounds {
+    fn closed(&self) -> Timestamp {
+        self.shared.as_ref().map_or(self.closed, |shared| shared.get().max(self.closed))
+    }
+
+    /// Stops following the shared closed timestamp, and keeps `writes` above its last value. A
+    /// `leaver` is reported to the store.
+    fn unshare(&mut self, writes: &WriteTracker, leaver: Option<RangeId>) {
+        let Some(shared) = self.shared.take() else { return };
+        let (closed, leavers) = &mut *shared.0.lock();
+        leavers.extend(leaver);
+        self.closed = self.closed.max(*closed);
+        writes.forward(self.closed);
+    }
+}
+
+/// The closed timestamp of many quiescent replicas, with those that have left it for a write. One
+/// lock covers both, so that the store sees a leaver before it announces a later timestamp.
+#[derive(Debug, Default)]
+pub(crate) struct SharedClosed(Mutex<(Timestamp, Vec<RangeId>)>);
+
+impl SharedClosed {
+    pub(crate) fn get(&self) -> Timestamp {
+        self.0.lock().0
+    }
+
+    /// Raises the timestamp, and takes the leavers, to which it does not apply.
+    #[must_use]
+    pub(crate) fn close(&self, to: Timestamp) -> Vec<RangeId> {
+        let (closed, leavers) = &mut *self.0.lock();
+        *closed = to.max(*closed);
+        std::mem::take(leavers)
+    }
+
+    pub(crate) fn take_leavers(&self) -> Vec<RangeId> {
+        self.close(Timestamp::ZERO)
+    }
 }
 
 /// Proof that a timestamp was closed, to be validated by [`ClosedTimestamps::is_token_valid`].
@@ -48,7 +94,32 @@ pub(crate) struct ClosedToken {
 impl ClosedTimestamps {
     /// Returns the closed timestamp, up to which reads need no lease.
     pub(crate) fn closed(&self) -> Timestamp {
-        self.bounds.lock().closed
+        self.bounds.lock().closed()
+    }
+
+    /// Follows `shared` from now on. Returns false if `writes` has a write in flight.
+    pub(crate) fn share(&self, shared: &Arc<SharedClosed>, writes: &WriteTracker) -> bool {
+        let bounds = &mut *self.bounds.lock();
+        bounds.shared = (!writes.has_writes()).then(|| Arc::clone(shared));
+        bounds.shared.is_some()
+    }
+
+    /// Stops following a shared closed timestamp.
+    pub(crate) fn unshare(&self, writes: &WriteTracker) {
+        self.bounds.lock().unshare(writes, None);
+    }
+
+    /// Registers a write of `range` at or above `lowest`, and above any shared closed timestamp.
+    pub(crate) fn begin_write(
+        &self,
+        range: RangeId,
+        writes: &Arc<WriteTracker>,
+        lowest: Timestamp,
+    ) -> WriteGuard {
+        // The lock keeps the store from sharing in between.
+        let bounds = &mut *self.bounds.lock();
+        bounds.unshare(writes, Some(range));
+        writes.begin(lowest)
     }
 
     /// Raises the closed timestamp. All writes up to `closed` must be applied here.
@@ -66,8 +137,8 @@ impl ClosedTimestamps {
 
     /// Returns a token if `timestamp` is closed.
     pub(crate) fn token_for(&self, timestamp: Timestamp) -> Option<ClosedToken> {
-        let Bounds { closed, suspensions, .. } = *self.bounds.lock();
-        (timestamp <= closed).then_some(ClosedToken { suspensions })
+        let bounds = self.bounds.lock();
+        (timestamp <= bounds.closed()).then_some(ClosedToken { suspensions: bounds.suspensions })
     }
 
     /// Whether the data has stayed in place since `token` was issued. Checking the closed timestamp

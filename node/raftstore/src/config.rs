@@ -185,11 +185,17 @@ pub enum PlantedBug {
     SkipQuorumCheck,
     /// A replica that cannot be caught up is never replaced.
     WaitsForStalledReplica,
+    /// A quiescent range counts the acknowledgements of a store that has refused it.
+    QuiescenceIgnoresRefusal,
+    /// A quiescent follower that wakes forgets that its store has supported the leader.
+    QuiescenceForgetsSupport,
+    /// A write to a quiescent range ignores the shared closed timestamp.
+    QuiescenceIgnoresClosed,
 }
 
 impl PlantedBug {
     /// Every bug that can be planted.
-    pub const ALL: [Self; 23] = [
+    pub const ALL: [Self; 26] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -213,6 +219,9 @@ impl PlantedBug {
         Self::FixedTransferTimeout,
         Self::SkipQuorumCheck,
         Self::WaitsForStalledReplica,
+        Self::QuiescenceIgnoresRefusal,
+        Self::QuiescenceForgetsSupport,
+        Self::QuiescenceIgnoresClosed,
     ];
 }
 
@@ -242,6 +251,9 @@ impl fmt::Display for PlantedBug {
             Self::FixedTransferTimeout => "fixed-transfer-timeout",
             Self::SkipQuorumCheck => "skip-quorum-check",
             Self::WaitsForStalledReplica => "waits-for-stalled-replica",
+            Self::QuiescenceIgnoresRefusal => "quiescence-ignores-refusal",
+            Self::QuiescenceForgetsSupport => "quiescence-forgets-support",
+            Self::QuiescenceIgnoresClosed => "quiescence-ignores-closed",
         })
     }
 }

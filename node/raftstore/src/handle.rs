@@ -151,6 +151,12 @@ impl ReplicaHandle {
         }
     }
 
+    /// Fixes the lease and the closed timestamp of a quiescent replica at their current values.
+    pub(crate) fn stop_sharing(&self) {
+        self.lease.set(self.lease.get());
+        self.closed_timestamps.unshare(&self.writes);
+    }
+
     /// Resets the lock table and the timestamp cache for the lease `sequence`, and imports the
     /// handover if there is one. Without one, all keys count as read at `start`. Must be called
     /// before the lease serves anything; a second call for the same lease does nothing.
@@ -263,6 +269,8 @@ pub(crate) struct EventCounters {
     pub(crate) queue_checks: AtomicU64,
     pub(crate) busy_ticks: AtomicU64,
     pub(crate) replicas_added: AtomicU64,
+    /// The current number of quiescent replicas.
+    pub(crate) quiescent: AtomicU64,
 }
 
 #[derive(Default)]
@@ -350,6 +358,12 @@ impl<E: Engine> StoreHandle<E> {
         ranges.by_id.values().map(|replica| replica.status.lock().clone()).collect()
     }
 
+    /// The length of [`Self::ranges`].
+    #[must_use]
+    pub fn range_count(&self) -> usize {
+        self.shared.ranges.read().by_id.len()
+    }
+
     /// The entry of one range in [`Self::ranges`].
     #[must_use]
     pub fn range(&self, range: RangeId) -> Option<RangeStatus> {
@@ -375,6 +389,7 @@ impl<E: Engine> StoreHandle<E> {
             queue_checks: load(&self.shared.counters.queue_checks),
             busy_ticks: load(&self.shared.counters.busy_ticks),
             replicas_added: load(&self.shared.counters.replicas_added),
+            quiescent: load(&self.shared.counters.quiescent),
             ..StoreCounts::default()
         };
         for replica in self.shared.ranges.read().by_id.values() {

@@ -44,8 +44,8 @@ impl<E: Engine> Store<E> {
                 });
             }
             Input::Unreachable(store) => {
-                let ranges: Vec<RangeId> = self.replicas.keys().copied().collect();
-                for range in ranges {
+                // Quiescent ranges have no append in flight that could be lost.
+                for range in self.active.clone() {
                     self.on_range(now, range, |replica, ctx| {
                         replica.report_unreachable(ctx, store);
                     });
@@ -61,12 +61,11 @@ impl<E: Engine> Store<E> {
                 self.stores = stores;
             }
             Input::SpanConfigs(configs) => {
-                for (range, replica) in &mut self.replicas {
-                    if replica.reconfigure(&self.span_configs, &configs)
-                        && let Some(idle) = self.idle.remove(range)
-                    {
-                        replica.wake(idle);
-                    }
+                let changes = |(range, replica): (&RangeId, &mut Box<Replica<E>>)| {
+                    replica.reconfigure(&self.span_configs, &configs).then_some(*range)
+                };
+                for range in Vec::from_iter(self.replicas.iter_mut().filter_map(changes)) {
+                    self.with(now, range, |_, _| ());
                 }
                 self.span_configs = configs;
             }
@@ -142,6 +141,7 @@ impl<E: Engine> Store<E> {
             sent_at,
             creditable,
         };
+        self.record_batch(now, from);
         for message in std::mem::take(&mut batch.messages) {
             self.handle_message(now, &meta, message)?;
         }
@@ -164,8 +164,9 @@ impl<E: Engine> Store<E> {
                 check_delivery(range, from, result)?;
             }
         }
-        if let Some(ack) = batch.lease_acks.last() {
-            self.outbox.sample_round_trip(from, ack, now);
+        let incarnation = self.config().incarnation;
+        if let Some(ack) = batch.lease_acks.last().filter(|ack| ack.incarnation == incarnation) {
+            self.outbox.sample_round_trip(from, self.outbox.send_time(from, ack.sequence), now);
         }
         for ack in &batch.lease_acks {
             self.handle_lease_ack(now, from, ack);
@@ -175,11 +176,17 @@ impl<E: Engine> Store<E> {
         }
         for closed in &batch.closed {
             let range = RangeId(closed.range_id);
-            if let Some(idle) = self.idle.get_mut(&range) {
+            if let Some(idle) = self.idle.get_mut(range) {
                 idle.receive_closed(closed);
             } else {
                 self.with(now, range, |replica, _| replica.receive_closed(closed));
             }
+        }
+        if let Some(heartbeat) = &batch.store_heartbeat {
+            self.handle_store_heartbeat(now, &meta, heartbeat);
+        }
+        if let Some(response) = &batch.store_heartbeat_response {
+            self.handle_store_heartbeat_response(now, from, response);
         }
         for gone in batch.gone {
             self.handle_gone(gone);
@@ -192,7 +199,7 @@ impl<E: Engine> Store<E> {
     fn handle_idle_signals(&mut self, now: Mono, meta: &BatchMeta, batch: &mut RaftBatch) {
         batch.heartbeats.retain(|heartbeat| {
             let range = RangeId(heartbeat.range_id);
-            let idle = self.idle.get_mut(&range).filter(|idle| idle.is(heartbeat.to_replica));
+            let idle = self.idle.get_mut(range).filter(|idle| idle.is(heartbeat.to_replica));
             let timing = &self.handle.shared.config.timing;
             let response = idle.and_then(|idle| idle.heartbeat(now, meta, heartbeat, timing));
             if let Some(response) = response {
@@ -203,7 +210,7 @@ impl<E: Engine> Store<E> {
         });
         batch.heartbeat_responses.retain(|response| {
             let range = RangeId(response.range_id);
-            let idle = self.idle.get_mut(&range).filter(|idle| idle.is(response.to_replica));
+            let idle = self.idle.get_mut(range).filter(|idle| idle.is(response.to_replica));
             let taken = idle.is_some_and(|idle| idle.heartbeat_response(now, response));
             self.renewing.extend(taken.then_some(range));
             !taken
@@ -326,6 +333,7 @@ impl<E: Engine> Store<E> {
             LeaderSupport::after_start(deadline, bound, term)
         })?;
         self.replicas.insert(range, Box::new(replica));
+        self.active.insert(range);
         self.dirty.insert(range);
         Ok(true)
     }
@@ -348,6 +356,7 @@ impl<E: Engine> Store<E> {
             self.remove(range).map(|old| old.into_leader_support()).unwrap_or_default();
         let replica = Replica::load(&self.handle, range, replica_id, |_, _| leader_support)?;
         self.replicas.insert(range, Box::new(replica));
+        self.active.insert(range);
         self.dirty.insert(range);
         let first = self.with(now, left, |left, _| left.is_leader_and_leaseholder()) == Some(true);
         self.with(now, range, |replica, ctx| {
@@ -436,7 +445,7 @@ impl<E: Engine> Store<E> {
         if config.has(PlantedBug::AckCreditsNewest) {
             sent = self.outbox.newest_sent(from).unwrap_or(sent);
         }
-        let idle = self.idle.get_mut(&range).filter(|idle| idle.is(ack.to_replica));
+        let idle = self.idle.get_mut(range).filter(|idle| idle.is(ack.to_replica));
         if idle.is_some_and(|idle| idle.record_ack(ack, sent, config)) {
             self.renewing.push(range);
         } else if self.is_addressed(range, ack.to_replica) {
@@ -506,7 +515,9 @@ impl<E: Engine> Store<E> {
     /// Removes a replica from the store's in-memory state and returns it, woken if it was idle.
     fn remove(&mut self, range: RangeId) -> Option<Box<Replica<E>>> {
         let mut replica = self.replicas.remove(&range)?;
-        if let Some(idle) = self.idle.remove(&range) {
+        self.unquiesce(range);
+        self.active.remove(&range);
+        if let Some(idle) = self.idle.ticking.remove(&range) {
             replica.wake(idle);
         }
         if let Some(files) = replica.abandon_snapshot() {

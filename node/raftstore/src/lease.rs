@@ -18,6 +18,9 @@
 //!    which the previous lease may have served.
 //! 3. The cell is cleared before any other replica can learn that the leader has stepped down.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use crdb_keys::{ReplicaId, Timestamp, nanos};
 use crdb_proto::kv;
 use parking_lot::Mutex;
@@ -124,6 +127,13 @@ pub(crate) struct SentAt {
     pub(crate) timestamp: Timestamp,
 }
 
+impl SentAt {
+    /// Returns the later reading of each clock.
+    pub(crate) fn latest(self, other: Self) -> Self {
+        Self { mono: self.mono.max(other.mono), timestamp: self.timestamp.max(other.timestamp) }
+    }
+}
+
 /// The acknowledgements a leader has collected in its term.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTracker {
@@ -153,10 +163,7 @@ impl LeaseTracker {
 
     fn record_ack(&mut self, replica: u64, sent: SentAt) {
         match self.acks.iter_mut().find(|(id, _)| *id == replica) {
-            Some((_, ack)) => {
-                ack.mono = ack.mono.max(sent.mono);
-                ack.timestamp = ack.timestamp.max(sent.timestamp);
-            }
+            Some((_, ack)) => *ack = ack.latest(sent),
             None => self.acks.push((replica, sent)),
         }
     }
@@ -246,16 +253,65 @@ impl ActiveLease {
 /// The cell through which the scheduler publishes the active lease to the threads that evaluate.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseCell {
-    serving: Mutex<Option<ActiveLease>>,
+    serving: Mutex<Option<(ActiveLease, Option<SharedQuorum>)>>,
 }
 
 impl LeaseCell {
     pub(crate) fn get(&self) -> Option<ActiveLease> {
-        *self.serving.lock()
+        let serving = self.serving.lock();
+        let (lease, shared) = serving.as_ref()?;
+        Some(shared.as_ref().map_or(*lease, |shared| shared.extend(*lease)))
     }
 
+    /// Replaces the lease, which stops following a shared quorum.
     pub(crate) fn set(&self, serving: Option<ActiveLease>) {
-        *self.serving.lock() = serving;
+        *self.serving.lock() = serving.map(|lease| (lease, None));
+    }
+
+    /// Makes the lease follow `quorum`. Returns false if there is none, or it would end earlier.
+    pub(crate) fn share(&self, quorum: SharedQuorum) -> bool {
+        let mut serving = self.serving.lock();
+        let Some((lease, shared)) = serving.as_mut() else { return false };
+        let extended = quorum.extend(*lease);
+        *shared =
+            (extended.expires >= lease.expires && extended.bound >= lease.bound).then_some(quorum);
+        shared.is_some()
+    }
+}
+
+/// The send time of the newest store heartbeat that another store has acknowledged.
+#[derive(Debug, Default)]
+pub(crate) struct StoreAck(Mutex<SentAt>);
+
+impl StoreAck {
+    pub(crate) fn get(&self) -> SentAt {
+        *self.0.lock()
+    }
+
+    pub(crate) fn record(&self, sent: SentAt) {
+        let known = &mut *self.0.lock();
+        *known = known.latest(sent);
+    }
+}
+
+/// The source of a quiescent range's lease, which is extended without visiting the range.
+#[derive(Debug)]
+pub(crate) struct SharedQuorum {
+    /// The acknowledgements of all voters but the leader.
+    pub(crate) acks: SmallVec<[Arc<StoreAck>; 2]>,
+    pub(crate) duration: Duration,
+}
+
+impl SharedQuorum {
+    /// Returns `lease` with the expiration and the bound that a majority supports.
+    fn extend(&self, lease: ActiveLease) -> ActiveLease {
+        let mut acks: SmallVec<[SentAt; 4]> = self.acks.iter().map(|ack| ack.get()).collect();
+        // Both clocks of a store only advance, so this orders the timestamps too.
+        acks.sort_unstable_by_key(|sent| (sent.mono, sent.timestamp));
+        // The leader is the newest of the n + 1 voters; see `quorum_ack_time`.
+        let quorum = acks.get(acks.len() / 2).copied().unwrap_or_default();
+        let bound = quorum.timestamp.add_nanos(nanos(self.duration));
+        ActiveLease { expires: quorum.mono.after(self.duration), bound, ..lease }
     }
 }
 

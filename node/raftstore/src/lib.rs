@@ -66,6 +66,7 @@ mod outbox;
 mod output;
 mod pending_messages;
 mod proposal;
+mod quiescence;
 mod range_stats;
 mod record;
 mod recount;
@@ -76,6 +77,7 @@ mod snapshot;
 mod snapshot_work;
 mod status;
 mod store;
+mod store_heartbeat;
 mod verdict;
 
 pub use checksum::RangeChecksum;

@@ -94,6 +94,13 @@ crdb_settings::limits! {
         /// Maximum number of replicas on the idle fast path. Heartbeats of the others cost about
         /// ten times as much.
         pub idle_replicas_max: usize = 1 << 20, min 0;
+        /// Time without a new log entry after which a range quiesces.
+        pub quiesce_after: Duration = Duration::from_secs(3), min Duration::ZERO;
+        /// Maximum number of ranges led by a store whose followers have yet to confirm that they
+        /// are quiescent. Zero disables quiescence.
+        pub quiescing_ranges_max: usize = 1_000, min 0;
+        /// Maximum number of quiescent leaders per tick whose status and placement are checked.
+        pub quiescent_checks_max: usize = 100, min 10;
         /// Maximum interval between two checks of a range by the replicate queue when nothing
         /// triggers one.
         pub queue_scan_interval: Duration = Duration::from_secs(10), min Duration::from_millis(100);

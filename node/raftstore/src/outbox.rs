@@ -34,6 +34,7 @@ use std::time::Duration;
 use crdb_keys::{RangeId, StoreId, nanos};
 use crdb_proto::peer::{
     ClosedTimestamp, LeaseAck, RaftBatch, RaftMessage, RangeHeartbeat, ReplicaGone, ReplicaProbe,
+    StoreHeartbeat, StoreHeartbeatResponse,
 };
 use prost::Message as _;
 
@@ -181,6 +182,18 @@ impl Outbox {
         self.batch_for_signal(to).heartbeat_responses.push(response);
     }
 
+    pub(crate) fn store_heartbeat(&mut self, to: StoreId, heartbeat: StoreHeartbeat) {
+        self.batch_for_signal(to).store_heartbeat = Some(heartbeat);
+    }
+
+    pub(crate) fn store_heartbeat_response(
+        &mut self,
+        to: StoreId,
+        response: StoreHeartbeatResponse,
+    ) {
+        self.batch_for_signal(to).store_heartbeat_response = Some(response);
+    }
+
     pub(crate) fn lease_ack(&mut self, to: StoreId, ack: LeaseAck) {
         self.batch_for_signal(to).lease_acks.push(ack);
     }
@@ -239,10 +252,9 @@ impl Outbox {
         ring.get(at).map(|(_, sent)| *sent)
     }
 
-    /// Updates the round-trip estimate for `from` with `ack`, which arrived at `now`.
-    pub(crate) fn sample_round_trip(&mut self, from: StoreId, ack: &LeaseAck, now: Mono) {
-        let sent =
-            self.send_time(from, ack.sequence).filter(|_| ack.incarnation == self.incarnation);
+    /// Updates the round-trip estimate for `from`, whose acknowledgement of a batch from `sent`
+    /// arrived at `now`.
+    pub(crate) fn sample_round_trip(&mut self, from: StoreId, sent: Option<SentAt>, now: Mono) {
         if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
             let sample = now.since(sent.mono);
             peer.round_trip = Some(peer.round_trip.map_or(sample, |old| (old * 3 + sample) / 4));

@@ -78,6 +78,8 @@ pub struct LeaseView {
 pub struct StoreCounts {
     /// Replicas here.
     pub replicas: u64,
+    /// Replicas here that are quiescent.
+    pub quiescent: u64,
     /// Ranges whose raft leader is here.
     pub leaders: u64,
     /// Ranges whose lease is here, including those that are being transferred away.

@@ -55,8 +55,9 @@ use crate::outbox::Outbox;
 use crate::output::Outputs;
 use crate::pending_messages::PendingMessages;
 use crate::record;
-use crate::replica::{Ctx, IdleReplica, Replica, Tick};
+use crate::replica::{Ctx, IdleReplicas, Replica, Tick};
 use crate::snapshot_work::SnapshotWork;
+use crate::store_heartbeat::Quiescence;
 
 /// All replicas of one data directory.
 pub struct Store<E: Engine> {
@@ -64,7 +65,10 @@ pub struct Store<E: Engine> {
     /// Boxed, so that the tree stays small enough for the processor's cache.
     pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
     /// The fast-path state of the replicas that only exchange heartbeats.
-    pub(crate) idle: BTreeMap<RangeId, IdleReplica>,
+    pub(crate) idle: IdleReplicas,
+    /// The replicas that are not quiescent, which are all that a tick visits.
+    pub(crate) active: BTreeSet<RangeId>,
+    pub(crate) quiescence: Quiescence,
     /// Idle leaders whose leases the second half of the step renews.
     pub(crate) renewing: Vec<RangeId>,
     /// Heartbeat responses of idle followers. Like raft's, they are sent in the second half of the
@@ -122,11 +126,8 @@ pub struct Store<E: Engine> {
 }
 
 /// The disjoint borrows that [`Store::parts`] returns.
-type StoreParts<'a, E> = (
-    Ctx<'a, E>,
-    &'a mut BTreeMap<RangeId, Box<Replica<E>>>,
-    &'a mut BTreeMap<RangeId, IdleReplica>,
-);
+type StoreParts<'a, E> =
+    (Ctx<'a, E>, &'a mut BTreeMap<RangeId, Box<Replica<E>>>, &'a mut IdleReplicas);
 
 impl<E: Engine> std::fmt::Debug for Store<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -151,7 +152,9 @@ impl<E: Engine> Store<E> {
             dirty: replicas.keys().copied().collect(),
             watched: BTreeSet::new(),
             pending_acks: Vec::new(),
-            idle: BTreeMap::new(),
+            idle: IdleReplicas::default(),
+            active: replicas.keys().copied().collect(),
+            quiescence: Quiescence::default(),
             renewing: Vec::new(),
             responses: Vec::new(),
             handle,
@@ -297,38 +300,50 @@ impl<E: Engine> Store<E> {
         if closes {
             self.side_transport_sent_at = now;
         }
-        Tick { is_due: self.ticks.is_multiple_of(self.config().limits.queue_ticks), closes }
+        let StoreConfig { limits, timing, .. } = self.config();
+        Tick {
+            is_due: self.ticks.is_multiple_of(limits.queue_ticks),
+            closes,
+            sends_store_heartbeats: self.ticks.is_multiple_of(timing.heartbeat_ticks as u64),
+        }
     }
 
-    /// Ticks every replica, and finds those that have become idle.
+    /// Ticks every replica that is not quiescent, and finds those that have become idle or unused.
     fn tick(&mut self, now: Mono, tick: Tick) {
         self.pending_messages.expire(now);
         self.handle.shared.frozen.expire(now);
         let memory = self.config().limits.stalled_store_memory;
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
-        let (mut ctx, replicas, idle) = self.parts(now);
-        let (mut busy, mut heartbeated) = (Vec::new(), Vec::new());
-        // Both maps are ordered by id, and `idle` is a subset of `replicas`.
-        let mut idle = idle.iter_mut().peekable();
-        for range in replicas.keys() {
-            let found = idle.next_if(|(id, _)| *id == range);
-            match found.and_then(|(_, it)| it.tick(&mut ctx, tick).then(|| it.sent_heartbeats())) {
-                Some(true) => heartbeated.push(*range),
-                Some(false) => {}
+        self.tick_quiescent(now);
+        let active = std::mem::take(&mut self.active);
+        let (mut ctx, _, idle) = self.parts(now);
+        let (mut busy, mut heartbeated, mut unused) = (Vec::new(), Vec::new(), Vec::new());
+        // Both are ordered by id, and `ticking` is a subset of `active`.
+        let mut idle = idle.ticking.iter_mut().peekable();
+        for range in &active {
+            let found = idle.next_if(|(id, _)| *id == range).map(|(_, idle)| idle);
+            match found.and_then(|it| it.tick(&mut ctx, tick).then_some(it)) {
+                Some(idle) => {
+                    heartbeated.extend(idle.sent_heartbeats().then_some(*range));
+                    unused.extend(idle.is_unused(&ctx).then_some(*range));
+                }
                 None => busy.push(*range),
             }
         }
+        self.active = active;
         self.renewing.append(&mut heartbeated);
         self.handle.shared.counters.busy_ticks.fetch_add(busy.len() as u64, Ordering::Relaxed);
         self.for_ranges(now, &busy, |replica, ctx| replica.tick(ctx, tick));
         busy.retain(|range| !self.dirty.contains(range));
         let (ctx, replicas, idle) = self.parts(now);
         for range in busy {
-            if idle.len() < ctx.config.limits.idle_replicas_max {
+            if idle.ticking.len() < ctx.config.limits.idle_replicas_max {
                 let found = replicas.get_mut(&range).and_then(|replica| replica.idle(&ctx));
-                idle.extend(found.map(|found| (range, found)));
+                unused.extend(found.as_ref().filter(|it| it.is_unused(&ctx)).map(|_| range));
+                idle.ticking.extend(found.map(|found| (range, found)));
             }
         }
+        self.send_store_heartbeats(now, tick, &unused);
     }
 
     /// Renews the leases of the idle leaders that sent heartbeats or received acknowledgements in
@@ -340,7 +355,10 @@ impl<E: Engine> Store<E> {
         let (ctx, _, idle) = self.parts(now);
         // The remaining replicas were woken meanwhile or lost their lease, and take the normal
         // path.
-        ranges.retain(|range| !idle.get_mut(range).is_some_and(|idle| idle.renew(&ctx)));
+        ranges.retain(|range| match idle.ticking.get_mut(range) {
+            Some(idle) => !idle.renew(&ctx),
+            None => !idle.quiescent.contains_key(range),
+        });
         self.dirty.extend(ranges);
     }
 
@@ -388,6 +406,9 @@ impl<E: Engine> Store<E> {
         // Read the clock again, since the messages of this half need their own send time.
         self.sent = SentAt { mono: now, timestamp: self.clock().now() };
         self.renew_idle(now);
+        if self.is_wall_stamp_fresh() {
+            self.renew_quiescent(now);
+        }
         for (to, response) in self.responses.drain(..) {
             self.outbox.heartbeat_response(to, response);
         }
@@ -479,7 +500,7 @@ impl<E: Engine> Store<E> {
             return;
         }
         for range in std::mem::take(&mut self.pending_acks) {
-            let ack = match self.idle.get_mut(&range) {
+            let ack = match self.idle.get_mut(range) {
                 Some(idle) => idle.take_ack(),
                 None => self.replicas.get_mut(&range).and_then(|replica| replica.take_ack()),
             };
@@ -551,9 +572,10 @@ impl<E: Engine> Store<E> {
         range: RangeId,
         work: impl FnOnce(&mut Replica<E>, &mut Ctx<'_, E>) -> T,
     ) -> Option<T> {
+        self.unquiesce(range);
         let (mut ctx, replicas, idle) = self.parts(now);
         let replica = replicas.get_mut(&range)?;
-        if let Some(idle) = idle.remove(&range) {
+        if let Some(idle) = idle.ticking.remove(&range) {
             replica.wake(idle);
         }
         let (waiting_priority, owed) = (replica.waiting_priority(), replica.has_pending_ack());

@@ -43,7 +43,7 @@ const RAFTSTORE: Layers = &[
     ],
     &["config"],
     &["frozen", "handover", "leader_support", "lease", "pending_messages", "status"],
-    &["command", "handle", "outbox", "record"],
+    &["command", "handle", "outbox", "record", "store_heartbeat"],
     &["error", "follower", "gc", "guards", "log", "snapshot"],
     &["proposal"],
     &["input"],
@@ -51,6 +51,7 @@ const RAFTSTORE: Layers = &[
     &["admin", "output"],
     &["evaluate", "replica"],
     &["store"],
+    &["quiescence"],
     &["intake", "open", "recovery"],
 ];
 

@@ -12,7 +12,7 @@ use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError, Evaluat
 
 use super::classify::{self, WriteMode};
 use super::{ChosenTimestamps, EvalStage, Evaluation, Progress, YieldPoint};
-use crate::config::Mono;
+use crate::config::{Mono, PlantedBug};
 use crate::guards::EvalGuards;
 use crate::handle::ReplicaHandle;
 
@@ -83,7 +83,12 @@ impl<E: Engine> Evaluation<E> {
             WriteMode::Present => Some(clock.now()),
             WriteMode::AtLeast(timestamp) => Some(timestamp),
         };
-        let write = lowest.map(|lowest| replica.writes.begin(lowest));
+        let write = lowest.map(|lowest| {
+            if self.store.shared.config.has(PlantedBug::QuiescenceIgnoresClosed) {
+                return replica.writes.begin(lowest);
+            }
+            replica.closed_timestamps.begin_write(replica.range_id, &replica.writes, lowest)
+        });
         let write_at = match &write {
             Some(write) => write.timestamp(),
             None if self.writes => clock.now(),

@@ -2,9 +2,9 @@
 //!
 //! An idle replica's ticks, heartbeats, lease acknowledgements and closed timestamps read and
 //! change only a few values. These are kept in one small record, so that a store with thousands of
-//! idle replicas neither steps raft for them nor loads them into the CPU cache. This is not
-//! quiescence: an idle range still sends every message, so other stores cannot tell that it is idle
-//! and never have to wake it.
+//! idle replicas neither steps raft for them nor loads them into the CPU cache. An idle range
+//! still sends every message, so other stores cannot tell that it is idle. One that stays unused
+//! goes on to [quiescence](crate::quiescence).
 //!
 //! ```text
 //!              a tick finds nothing to do
@@ -20,11 +20,14 @@
 //! 3. While a replica is idle, its leader support and its acknowledgements are stored only here.
 //!    `Store::with` wakes it before they can be read or changed.
 
+mod quiesce;
+
+use std::collections::BTreeMap;
 use std::mem::{replace, take};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crdb_keys::{ReplicaId, StoreId};
+use crdb_keys::{RangeId, ReplicaId, StoreId};
 use crdb_proto::peer::{ClosedTimestamp, LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
 use raft::{ProgressState, StateRole};
@@ -40,6 +43,21 @@ use crate::handle::ReplicaHandle;
 use crate::leader_support::LeaderSupport;
 use crate::lease::{ActiveLease, Lease, LeaseTracker, SentAt};
 use crate::lease_ack::{BatchMeta, PendingAck};
+
+/// The idle replicas of a store.
+#[derive(Default)]
+pub(crate) struct IdleReplicas {
+    pub(crate) ticking: BTreeMap<RangeId, IdleReplica>,
+    pub(crate) quiescent: BTreeMap<RangeId, IdleReplica>,
+}
+
+impl IdleReplicas {
+    /// Returns an idle replica of either kind. A quiescent one still gets the signals that were in
+    /// flight.
+    pub(crate) fn get_mut(&mut self, range: RangeId) -> Option<&mut IdleReplica> {
+        self.ticking.get_mut(&range).or_else(|| self.quiescent.get_mut(&range))
+    }
+}
 
 /// The state that an idle replica changes, and the state that decides whether it stays idle.
 pub(crate) struct IdleReplica {
@@ -95,6 +113,8 @@ struct IdleLeader {
     /// Batches served and the load, as they were when the replica became idle.
     served: u64,
     load: Option<u64>,
+    /// The time since which the range has had neither a new entry nor a reason to unquiesce.
+    unused_since: Mono,
 }
 
 type Peers = SmallVec<[IdlePeer; 2]>;
@@ -105,6 +125,8 @@ struct IdlePeer {
     store: StoreId,
     /// The commit index that heartbeats to this peer carry.
     commit: u64,
+    /// Whether the peer may lack the range, so that its heartbeats must carry the descriptor.
+    may_lack_range: bool,
     /// Whether the peer has the whole log, so that its responses cause no appends.
     has_whole_log: bool,
     heard: Option<Mono>,
@@ -180,7 +202,9 @@ impl<E: Engine> Replica<E> {
         }
         let serving = self.handle.lease.get()?;
         let peers = self.peers(ctx)?;
+        let unused = led.unused_since.filter(|(index, _)| *index == self.applied.index);
         Some(IdleLeader {
+            unused_since: unused.map_or(ctx.now, |(_, since)| since),
             peers,
             voters: SmallVec::from_slice(&conf.voters),
             lease: self.applied.lease.clone(),
@@ -195,14 +219,13 @@ impl<E: Engine> Replica<E> {
         })
     }
 
-    /// Returns the other replicas, or `None` if one of them may need the descriptor with its
-    /// heartbeats.
+    /// Returns the other replicas, or `None` if one of them is getting a snapshot.
     fn peers(&self, ctx: &Ctx<'_, E>) -> Option<Peers> {
         let log = &self.raw.raft.raft_log;
         let others = self.raw.raft.prs().iter().filter(|(id, _)| **id != self.replica_id.get());
         let peers = others.map(|(id, progress)| {
-            let known = progress.matched > 0 && progress.state != ProgressState::Snapshot;
-            known.then_some(IdlePeer {
+            (progress.state != ProgressState::Snapshot).then_some(IdlePeer {
+                may_lack_range: progress.matched == 0,
                 id: *id,
                 store: *self.addresses.get(id)?,
                 commit: progress.matched.min(log.committed),
@@ -231,6 +254,9 @@ impl<E: Engine> Replica<E> {
     }
 
     fn wake_leader(&mut self, leader: IdleLeader) {
+        if let Some(led) = &mut self.leadership {
+            led.unused_since = Some((self.applied.index, leader.unused_since));
+        }
         self.tracker = leader.tracker;
         self.queue_state.meter = leader.meter;
         let raft = &mut self.raw.raft;
@@ -407,9 +433,11 @@ impl IdleLeader {
         let timing = &ctx.config.timing;
         let checks_quorum = common.election_elapsed + 1 >= timing.election_ticks;
         let misses_peer = checks_quorum && self.peers.iter().any(|peer| !peer.is_active);
+        // A leader with such a peer is idle only on its way to quiescence, if that store is down.
         if misses_peer
+            || self.peers.iter().any(|peer| peer.may_lack_range)
             || common.handle.health.is_suspect()
-            || self.needs_full_tick(common, ctx, tick)
+            || self.needs_full_tick(common, ctx, tick.is_due)
         {
             return false;
         }
@@ -442,7 +470,7 @@ impl IdleLeader {
         &mut self,
         common: &IdleCommon,
         ctx: &Ctx<'_, E>,
-        tick: Tick,
+        is_due: bool,
     ) -> bool {
         // Reads bypass the scheduler, but they change the load and fill the timestamp cache, which
         // has to be expired.
@@ -454,7 +482,7 @@ impl IdleLeader {
             || ctx.now >= self.serving.expires.min(self.next_queue_check)
             || ctx.placement != self.placement
             || self.meter.load() != self.load
-            || (tick.is_due && served() != self.served)
+            || (is_due && served() != self.served)
             || self.peers.iter().any(responsiveness_changed)
     }
 }

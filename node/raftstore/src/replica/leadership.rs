@@ -31,6 +31,8 @@ pub(crate) struct Leadership {
     bulk: BTreeMap<u64, u64>,
     /// For each replica, the last large probe.
     probes: BTreeMap<u64, Probe>,
+    /// The applied index at which the range was last idle, and the time since when it was unused.
+    pub(super) unused_since: Option<(u64, Mono)>,
     /// Index of the last truncation proposed.
     pub(crate) truncation: u64,
     /// The most recently proposed recount.
@@ -49,6 +51,7 @@ impl Leadership {
             catch_up: CatchUp::default(),
             bulk: BTreeMap::new(),
             probes: BTreeMap::new(),
+            unused_since: None,
             truncation: 0,
             counting: None,
         }

@@ -71,7 +71,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 pub(crate) use self::ctx::Ctx;
 use self::ctx::is_recent;
-pub(crate) use self::idle::IdleReplica;
+pub(crate) use self::idle::{IdleReplica, IdleReplicas};
 use self::leadership::Leadership;
 use self::pending::{LogReserve, PendingProposal};
 use self::queue_state::ReplicateQueueState;

@@ -20,6 +20,8 @@ pub(crate) struct Tick {
     pub(crate) is_due: bool,
     /// Whether leaseholders send their closed timestamps over the side transport.
     pub(crate) closes: bool,
+    /// Whether the heartbeats of the quiescent ranges are due.
+    pub(crate) sends_store_heartbeats: bool,
 }
 
 impl<E: Engine> Replica<E> {

@@ -109,6 +109,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
 
 fn allow_idle(config: &mut StoreConfig, replicas: usize) {
     config.limits.idle_replicas_max = replicas;
+    config.limits.quiescing_ranges_max = 0;
     // Idle replicas respond first, so tiny batches would divide a step's signals differently in the
     // two runs.
     config.limits.batch_bytes_max = config.limits.batch_bytes_max.max(64 << 10);

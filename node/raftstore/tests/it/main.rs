@@ -17,6 +17,7 @@ mod members;
 mod observed_timestamps;
 mod orphans;
 mod pitfalls;
+mod quiescence;
 mod recovery;
 mod repair;
 mod scripts;

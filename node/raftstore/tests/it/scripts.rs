@@ -110,7 +110,7 @@ impl World {
                 self.began = self.cluster.now.0;
             }
             "three" => {
-                self.cluster = Cluster::of_three();
+                self.cluster = Cluster::scripted();
                 self.began = self.cluster.now.0;
             }
             // join n2: a new store, known to all

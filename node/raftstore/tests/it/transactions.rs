@@ -336,7 +336,7 @@ impl World {
         match name {
             "bootstrap" | "three" => {
                 self.cluster =
-                    if name == "three" { Cluster::of_three() } else { Cluster::bootstrap() };
+                    if name == "three" { Cluster::scripted() } else { Cluster::bootstrap() };
                 let node = self.holder();
                 self.epoch = self.cluster.handle(node).clock().now().wall_nanos;
             }

@@ -190,6 +190,9 @@ impl Metrics {
             |r| r.load,
         );
         self.add("replicas", "Number of replicas on this store", |r| r.replicas);
+        self.add("replicas_quiescent", "Number of quiescent replicas on this store", |r| {
+            r.quiescent
+        });
         self.add("replicas_leaders", "Number of raft leaders on this store", |r| r.leaders);
         self.add("replicas_leaseholders", "Number of leaseholders on this store", |r| r.leases);
         self.add("raft_commandsproposed", "Number of raft commands proposed", |r| r.proposals);

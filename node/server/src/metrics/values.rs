@@ -45,6 +45,8 @@ pub struct MetricValues {
     pub load: u64,
     /// Replicas of this store.
     pub replicas: u64,
+    /// Quiescent replicas of this store.
+    pub quiescent: u64,
     /// Raft leaderships of this store.
     pub leaders: u64,
     /// Leases of this store.

@@ -150,7 +150,11 @@ impl Cluster {
 
     /// A cluster of one store that holds all ranges.
     pub(crate) fn bootstrap() -> Self {
-        let mut cluster = Self::default();
+        Self::default().with_first_store()
+    }
+
+    fn with_first_store(self) -> Self {
+        let mut cluster = self;
         cluster.add(1);
         let node = &cluster.nodes[&1];
         Store::bootstrap(&node.engine, &node.clock, NodeId(1), StoreId(1), &[]).unwrap();
@@ -161,7 +165,21 @@ impl Cluster {
 
     /// A cluster of three stores, with three replicas of each range.
     pub(crate) fn of_three() -> Self {
-        let mut cluster = Self::bootstrap();
+        Self::default().with_three_stores()
+    }
+
+    /// Like [`Self::of_three`], for scripts that show each replica after each step: no message is
+    /// held back, and no range quiesces.
+    pub(crate) fn scripted() -> Self {
+        let configure = |config: &mut StoreConfig| {
+            config.limits.append_batching_interval = Duration::ZERO;
+            config.limits.quiescing_ranges_max = 0;
+        };
+        Self::configured(configure).with_three_stores()
+    }
+
+    fn with_three_stores(self) -> Self {
+        let mut cluster = self.with_first_store();
         cluster.add(2);
         cluster.add(3);
         cluster.start(2);

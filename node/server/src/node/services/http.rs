@@ -93,6 +93,7 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         replicas_added: counts.replicas_added,
         load: counts.load,
         replicas: stats.replicas,
+        quiescent: counts.quiescent,
         leaders: stats.leaders,
         leases: stats.leases,
         log_bytes: counts.log_bytes,
