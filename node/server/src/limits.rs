@@ -136,6 +136,9 @@ crdb_settings::limits! {
         /// Timeout of the probe that a decommission sends to each live node. A node that misses it
         /// counts as down.
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
+        /// The ranges per second that one loop over all local ranges visits at most. With more
+        /// ranges than that, the loop runs less often.
+        pub ranges_scanned_per_second: u32 = 5_000, min 1_000;
         /// Interval between counts of the ranges without a quorum. A count reads all meta entries,
         /// but only while a node is down.
         pub quorum_check_interval: Duration =
@@ -341,6 +344,14 @@ crdb_settings::limits! {
         pub event_expiry_interval: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
         /// Expired events that are deleted in one batch.
         pub event_expiry_rows: u64 = 1_000, min 1;
+    }
+}
+
+impl Limits {
+    /// Returns the shortest interval between two visits of all of `ranges` local ranges.
+    pub(crate) fn scan_interval(&self, ranges: usize) -> Duration {
+        let ranges = u32::try_from(ranges).unwrap_or(u32::MAX);
+        Duration::from_secs(1) * ranges / self.ranges_scanned_per_second
     }
 }
 

@@ -37,13 +37,18 @@ impl StoreFeed {
         let mut sent: Vec<StoreInfo> = Vec::new();
         // Timed separately from `sent`, which changes constantly with the gossip of other stores.
         let mut refreshed: Option<Duration> = None;
+        let mut next_survey = Duration::ZERO;
         loop {
             ticks.tick().await;
             let now = elapsed();
             let due = refreshed.is_none_or(|at| now.saturating_sub(at) >= REFRESH_INTERVAL);
             if due {
                 refreshed = Some(now);
-                self.refresh_own_stats(now);
+                if now >= next_survey {
+                    next_survey = now + self.stats.limits.scan_interval(self.store.range_count());
+                    self.find_critical_localities(now);
+                }
+                self.view.update_stats(self.stats.read());
                 if self.liveness.has_expired(&self.clock) {
                     warn!(
                         "the liveness record of this node lapsed: it is cut off from the cluster"
@@ -62,11 +67,10 @@ impl StoreFeed {
         }
     }
 
-    fn refresh_own_stats(&self, now: Duration) {
+    fn find_critical_localities(&self, now: Duration) {
         let (ranges, stores) = (self.store.ranges(), self.view.stores(self.clock.now(), now));
         let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
         let critical = crdb_allocator::critical_localities(led, &stores);
         *self.stats.critical_localities.lock() = critical;
-        self.view.update_stats(self.stats.read());
     }
 }

@@ -157,7 +157,12 @@ impl SplitQueue {
             }
             let done = self.split_all(wanted, &mut backoffs).await;
             // The ranges that were just split may need further splits.
-            pause = if done > 0 { limits.split_recheck_delay } else { limits.split_check_interval };
+            pause = match done {
+                0 => {
+                    limits.split_check_interval.max(limits.scan_interval(self.store.range_count()))
+                }
+                _ => limits.split_recheck_delay,
+            };
         }
     }
 

@@ -133,6 +133,7 @@ pub(super) fn member(
         version: Arc::clone(&process.version.active),
         ranges_without_quorum: AtomicU64::new(0),
         critical_localities: Mutex::default(),
+        counts: Mutex::default(),
     });
     let gossip_client = Arc::new(GossipClient {
         identity: identity.clone(),

@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_kv::TxnClient;
 use crdb_proto::kv::CriticalLocality;
 use crdb_proto::peer::StoreStats;
+use crdb_raftstore::StoreCounts;
 use crdb_settings::ActiveVersion;
 use parking_lot::Mutex;
 
@@ -31,14 +33,27 @@ pub(crate) struct StatsSource {
     /// The cluster-wide count of ranges without a quorum of live nodes, updated by a loop.
     pub(crate) ranges_without_quorum: AtomicU64,
     /// The critical localities of the ranges led by this node. Computing them visits every range,
-    /// so a loop does it once a second.
+    /// so a loop does it at most once a second.
     pub(crate) critical_localities: Mutex<Vec<CriticalLocality>>,
+    /// The last sums over all ranges, and the time until which they are reused.
+    pub(crate) counts: Mutex<(StoreCounts, Duration)>,
 }
 
 impl StatsSource {
+    /// Returns the store's counts. Every gossip message needs them, and they are cheap per range,
+    /// so they are summed up ten times as often as other loops visit the ranges.
+    fn counts(&self) -> StoreCounts {
+        let (now, mut cached) = (elapsed(), self.counts.lock());
+        if now >= cached.1 {
+            let interval = self.limits.scan_interval(self.store.range_count()) / 10;
+            *cached = (self.store.counts(), now + interval);
+        }
+        cached.0
+    }
+
     /// Returns the current statistics.
     pub(crate) fn read(&self) -> StoreStats {
-        let counts = self.store.counts();
+        let counts = self.counts();
         let DiskUsage { used, space, .. } = *self.usage.lock();
         let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
         StoreStats {
