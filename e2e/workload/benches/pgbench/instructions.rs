@@ -1,8 +1,8 @@
 //! Counts of instructions, allocations, system calls and wake-ups per transaction. Unlike CPU time,
 //! they hardly depend on the machine or on its other load.
 //!
-//! All servers of a system run under callgrind, which counts the first three. It also serializes
-//! threads, so the wake-ups come from a second run without it. Two things are subtracted: the cost
+//! All servers of a system run under callgrind, which counts the first two. It also serializes
+//! threads, so the others come from a second run without it, counted by the kernel and `perf`. Two things are subtracted: the cost
 //! of connecting, as the difference between a long and a short run, and the work that an idle
 //! system does in the same time.
 
@@ -10,14 +10,16 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use crate::load::{self, Script};
+use crate::load::{Script, run_transactions};
 use crate::server::Servers;
 
 const SCRIPTS: [(Script, u32); 3] =
@@ -25,7 +27,6 @@ const SCRIPTS: [(Script, u32); 3] =
 /// The number of transactions in the short run.
 const SHORT_RUN: u32 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(5);
-const SAMPLE_INTERVAL: Duration = Duration::from_millis(2);
 /// The time for PostgreSQL's backend to exit and write its profile.
 const EXIT_TIME: Duration = Duration::from_secs(1);
 /// The functions whose calls count as allocations. C++'s `new` calls `malloc`, and the last four are
@@ -66,7 +67,7 @@ impl Counts {
 enum Counter {
     /// Callgrind, with the directory of its profiles.
     Callgrind(TempDir),
-    /// The kernel's count of voluntary context switches.
+    /// The kernel's counts of system calls and of voluntary context switches.
     Kernel,
 }
 
@@ -81,8 +82,9 @@ impl Counter {
     /// Returns the command that the servers run under.
     fn launcher(&self) -> Vec<String> {
         let Self::Callgrind(directory) = self else { return Vec::new() };
-        let fixed = "valgrind --quiet --tool=callgrind --instr-atstart=no --collect-systime=yes \
-                     --fair-sched=yes";
+        // Callgrind counts `rep movsb`, which glibc uses for large copies, once per byte.
+        let fixed = "env GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=1000000000 \
+                     valgrind --quiet --tool=callgrind --instr-atstart=no";
         let profiles = format!("--callgrind-out-file={}/%p", directory.path().display());
         fixed.split(' ').map(str::to_owned).chain([profiles]).collect()
     }
@@ -91,14 +93,9 @@ impl Counter {
     async fn during(
         &self,
         servers: &Servers,
-        work: impl Future<Output = Result<f64>>,
+        work: impl Future<Output = Result<()>>,
     ) -> Result<(Counts, f64)> {
-        let Self::Callgrind(directory) = self else {
-            let (before, began) = (wake_ups(servers)?, Instant::now());
-            let of_backend = work.await?;
-            let wake_ups = wake_ups(servers)? - before + of_backend;
-            return Ok((Counts { wake_ups, ..Counts::default() }, began.elapsed().as_secs_f64()));
-        };
+        let Self::Callgrind(directory) = self else { return count_natively(servers, work).await };
         control(servers, &["zero"]).await?;
         take_profiles(directory.path())?;
         let began = Instant::now();
@@ -138,8 +135,8 @@ fn take_profiles(directory: &Path) -> Result<Counts> {
 /// `cfn=(7) malloc`, and `calls=` counts the calls of the last `cfn=`.
 fn parse_profile(profile: &str) -> Result<Counts> {
     let (mut counts, mut allocators, mut allocates) = (Counts::default(), BTreeSet::new(), false);
-    let number = |text: &str, at: usize| -> Result<f64> {
-        text.split_whitespace().nth(at).unwrap_or("0").parse().context(text.to_owned())
+    let number = |text: &str| -> Result<f64> {
+        text.split_whitespace().next().unwrap_or("0").parse().context(text.to_owned())
     };
     for line in profile.lines() {
         if let Some(function) = line.strip_prefix("fn=").or_else(|| line.strip_prefix("cfn=")) {
@@ -149,50 +146,44 @@ fn parse_profile(profile: &str) -> Result<Counts> {
             }
             allocates = allocators.contains(id);
         } else if let Some(calls) = line.strip_prefix("calls=").filter(|_| allocates) {
-            counts.allocations += number(calls, 0)?;
+            counts.allocations += number(calls)?;
         } else if let Some(summary) = line.strip_prefix("summary:") {
-            (counts.instructions, counts.system_calls) = (number(summary, 0)?, number(summary, 1)?);
+            counts.instructions = number(summary)?;
         }
     }
     Ok(counts)
 }
 
-/// Returns the voluntary context switches of all threads of the servers' live processes.
-fn wake_ups(servers: &Servers) -> Result<f64> {
-    Ok(servers.processes()?.into_iter().map(wake_ups_of).sum())
-}
-
-fn wake_ups_of(pid: u32) -> f64 {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten();
-    let switches = |status: String| {
-        let mut lines = status.lines();
-        let count = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"))?;
-        count.trim().parse::<f64>().ok()
-    };
-    threads.filter_map(|it| switches(fs::read_to_string(it.path().join("status")).ok()?)).sum()
-}
-
-/// Runs pgbench, and returns the wake-ups of server processes that have ended with it. The kernel
-/// forgets those, so they are sampled.
-async fn run(servers: &Servers, script: Script, transactions: u32) -> Result<f64> {
-    let before = servers.processes()?;
-    let mut latest = 0.0_f64;
-    let sample = async {
-        let mut new = Vec::new();
-        loop {
-            tokio::time::sleep(SAMPLE_INTERVAL).await;
-            if new.is_empty() && servers.cluster().is_none() {
-                new = servers.processes()?;
-                new.retain(|pid| !before.contains(pid));
-            }
-            latest = latest.max(new.iter().copied().map(wake_ups_of).sum());
-        }
-    };
-    tokio::select! {
-        ran = load::run_transactions(servers, script, transactions) => ran?,
-        failed = sample => return failed,
+/// Runs `work` while `perf` counts in the servers and in the processes that they start.
+async fn count_natively(
+    servers: &Servers,
+    work: impl Future<Output = Result<()>>,
+) -> Result<(Counts, f64)> {
+    let pids = Vec::from_iter(servers.processes()?.iter().map(u32::to_string));
+    let mut perf = Command::new("perf");
+    perf.args(["stat", "--field-separator=,", "--pid", &pids.join(",")]);
+    // A thread that is switched out in a state other than running has gone to sleep.
+    perf.args(["--event=raw_syscalls:sys_enter", "--event=sched:sched_switch"]);
+    perf.args(["--filter", "prev_state & 3"]);
+    // The counters run while `cat` does, whose first output shows that they have started.
+    perf.args(["--", "cat"]).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut perf = perf.kill_on_drop(true).spawn().context("run perf")?;
+    perf.stdin.as_mut().context("no stdin")?.write_u8(0).await?;
+    let started = perf.stdout.as_mut().context("no stdout")?.read_u8().await;
+    let began = Instant::now();
+    if started.is_ok() {
+        work.await?;
     }
-    Ok(latest)
+    let seconds = began.elapsed().as_secs_f64();
+    drop(perf.stdin.take());
+    let report = String::from_utf8(perf.wait_with_output().await?.stderr)?;
+    let count = |event: &str| {
+        let line = report.lines().find(|line| line.contains(event));
+        let count = line.and_then(|line| line.split(',').next()?.parse().ok());
+        count.with_context(|| format!("perf did not count {event}; it may need root: {report}"))
+    };
+    let (system_calls, wake_ups) = (count("sys_enter")?, count("sched_switch")?);
+    Ok((Counts { system_calls, wake_ups, ..Counts::default() }, seconds))
 }
 
 /// Returns the counts per transaction for each of [`SCRIPTS`].
@@ -204,18 +195,19 @@ async fn count(servers: &Servers, counter: &Counter) -> Result<Vec<Counts>> {
     let mut counted = Vec::new();
     for (script, transactions) in SCRIPTS {
         // Warm up, since callgrind stalls the nodes while it translates code for the first time.
-        run(servers, script, SHORT_RUN).await?;
+        run_transactions(servers, script, SHORT_RUN).await?;
         let wait = async {
             tokio::time::sleep(IDLE_TIME).await;
-            Ok(0.0)
+            Ok(())
         };
         let (idle, idle_seconds) = counter.during(servers, wait).await?;
         servers.gather_leases().await?;
         let (short, short_seconds) =
-            counter.during(servers, run(servers, script, SHORT_RUN)).await?;
+            counter.during(servers, run_transactions(servers, script, SHORT_RUN)).await?;
         servers.gather_leases().await?;
-        let (long, seconds) =
-            counter.during(servers, run(servers, script, SHORT_RUN + transactions)).await?;
+        let (long, seconds) = counter
+            .during(servers, run_transactions(servers, script, SHORT_RUN + transactions))
+            .await?;
         let work = long.plus(-1.0, short).plus((short_seconds - seconds) / idle_seconds, idle);
         counted.push(Counts::default().plus(1.0 / f64::from(transactions), work));
     }

@@ -48,7 +48,7 @@ struct Args {
     /// Only count consensus rounds and syncs
     #[arg(long)]
     count_only: bool,
-    /// Count instructions, allocations, system calls and wake-ups instead; needs valgrind
+    /// Count instructions, allocations, system calls and wake-ups instead; needs valgrind and perf
     #[arg(long, conflicts_with = "count_only")]
     instructions: bool,
     /// With --instructions, leave out PostgreSQL
