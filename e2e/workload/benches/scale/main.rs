@@ -27,6 +27,9 @@ use clap::{Parser, ValueEnum};
 #[derive(Debug, Parser)]
 struct Args {
     suite: Suite,
+    /// The largest number of ranges in the suite `idle`, up to 50,000
+    #[arg(long, default_value_t = 5_000)]
+    ranges: i64,
     /// Size of the table, in MiB
     #[arg(long, default_value_t = 2048)]
     mib: i64,
@@ -57,8 +60,10 @@ enum Suite {
     Membership,
     /// Ranges that depend on a slow snapshot, or on a distant node
     Availability,
-    /// Three nodes with up to 5,000 idle ranges
+    /// Three nodes with more and more idle ranges
     Idle,
+    /// The traffic between three regions of three idle nodes each
+    IdleRegions,
     /// Three nodes: a short statement concurrent with long ones, and a large result at a remote
     /// gateway
     Neighbours,
@@ -85,7 +90,8 @@ async fn main() -> Result<()> {
         Suite::Copies => large::concurrent_copies(rows).await,
         Suite::Membership => membership::run(rows, &args.only).await,
         Suite::Availability => availability::run().await,
-        Suite::Idle => idle::run().await,
+        Suite::Idle => idle::run(args.ranges).await,
+        Suite::IdleRegions => idle::regions().await,
         Suite::Neighbours => neighbours::run().await,
         Suite::Garbage => garbage::run(rows, &args.garbage).await,
         Suite::Index => index::run(args.rows).await,
