@@ -29,6 +29,7 @@ const LAYERS: &[&[&str]] = &[
 /// The crates outside the layers, each with the workspace crates that it may depend on.
 const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-shell", &["crdb-text", "crdb-tls"]),
+    ("crdb-loadgen", &["crdb-shell"]),
     ("crdb-balancer", &[]),
     ("crdb-testkit", &[]),
     (
@@ -83,7 +84,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     ),
 ];
 /// The crates outside the layers that the `crdb` binary may depend on.
-const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
+const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-loadgen", "crdb-shell"];
 /// Major dependencies, each with the only crates that may use it directly.
 const ONLY: &[(&str, &[&str])] = &[
     ("rocksdb", &["crdb-rocks"]),
