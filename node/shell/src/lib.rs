@@ -50,6 +50,7 @@ mod wire;
 
 pub use demo::{DemoReply, DemoRequest};
 pub use interrupt::Interrupt;
+pub use interval::parse_duration;
 pub use query::{Client, QueryError, QueryResult};
 pub use run::{ShellArgs, ShellExit, run, run_demo};
 pub use security::{ChannelBinding, Password, Pem, Security, SecurityError, SslMode};

@@ -1,7 +1,8 @@
 //! Parsers for flag values: sizes, durations, localities and store specifications.
 
 use std::path::PathBuf;
-use std::time::Duration;
+
+pub(crate) use crdb_shell::parse_duration;
 
 /// A size in bytes, or as a fraction of a total.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -69,38 +70,6 @@ pub(crate) fn parse_size(text: &str) -> Result<Size, String> {
     Ok(Size::Bytes((value * factor as f64) as u64))
 }
 
-/// Parses a duration such as `500ms` or `1m30s`.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    let bad = || format!("{text:?} is not a duration: write 500ms, 10s or 1m30s");
-    let mut rest = text.trim();
-    if rest == "0" {
-        return Ok(Duration::ZERO);
-    }
-    if rest.is_empty() {
-        return Err(bad());
-    }
-    let mut total = 0.0;
-    while !rest.is_empty() {
-        let end = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(bad)?;
-        let (number, after) = rest.split_at(end);
-        let value: f64 = number.parse().map_err(|_| bad())?;
-        let end = after.find(|c: char| c.is_ascii_digit() || c == '.').unwrap_or(after.len());
-        let (unit, after) = after.split_at(end);
-        total += value
-            * match unit {
-                "ns" => 1e-9,
-                "us" | "µs" => 1e-6,
-                "ms" => 1e-3,
-                "s" => 1.0,
-                "m" => 60.0,
-                "h" => 3600.0,
-                _ => return Err(bad()),
-            };
-        rest = after;
-    }
-    Duration::try_from_secs_f64(total).map_err(|_| bad())
-}
-
 /// Parses `region=us-east,zone=a`.
 pub(crate) fn parse_locality(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut tiers: Vec<(String, String)> = Vec::new();
@@ -166,16 +135,6 @@ mod tests {
         assert_eq!(parse_size("25%").map(|s| s.of(400)), Ok(100));
         for bad in ["", "x", "12q", "120%", "1.5", "-1"] {
             parse_size(bad).unwrap_err();
-        }
-    }
-
-    #[test]
-    fn durations() {
-        assert_eq!(parse_duration("500ms"), Ok(Duration::from_millis(500)));
-        assert_eq!(parse_duration("1m30s"), Ok(Duration::from_secs(90)));
-        assert_eq!(parse_duration("0"), Ok(Duration::ZERO));
-        for bad in ["", "5", "s", "1w", "-1s", "1e400s"] {
-            parse_duration(bad).unwrap_err();
         }
     }
 
