@@ -64,6 +64,11 @@ impl ConnectError {
         matches!(self, Self::Refused(message) if message.code == CANNOT_CONNECT_NOW)
     }
 
+    /// The SQLSTATE with which the server refused the login, if it did.
+    pub(crate) fn sqlstate(&self) -> Option<&str> {
+        if let Self::Refused(message) = self { Some(&message.code) } else { None }
+    }
+
     /// Whether the user pressed Ctrl-C at the password prompt.
     pub(crate) fn is_interrupted(&self) -> bool {
         matches!(self, Self::Prompt(error) if error.kind() == io::ErrorKind::Interrupted)

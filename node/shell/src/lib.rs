@@ -56,6 +56,7 @@ pub use run::{ShellArgs, ShellExit, run, run_demo};
 pub use security::{ChannelBinding, Password, Pem, Security, SecurityError, SslMode};
 pub use session::Streams;
 pub use target::{
-    ConnectionArgs, DEFAULT_CONNECT_TIMEOUT, DEFAULT_PORT, Environment, Target, TargetError,
-    certs_dir, parse_address, process_environment,
+    ConnectionArgs, DEFAULT_APPLICATION_NAME, DEFAULT_CONNECT_TIMEOUT, DEFAULT_PORT, Environment,
+    Target, TargetError, certs_dir, parse_address, process_environment,
 };
+pub use wire::Parameter;

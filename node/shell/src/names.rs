@@ -137,7 +137,9 @@ impl fmt::Display for Zone {
     }
 }
 
-fn quoted(name: &str) -> String {
+/// Quotes a name as a SQL identifier.
+#[must_use]
+pub fn quoted(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 

@@ -1,10 +1,9 @@
 //! A minimal client for the PostgreSQL wire protocol.
 //!
-//! It uses only the simple query protocol, so every value is text. It is built directly on the
-//! message types of `postgres-protocol`, because a shell shows what drivers hide: command tags,
-//! column types, notices and the transaction state.
+//! It is built directly on the message types of `postgres-protocol`, because a shell shows what
+//! drivers hide: command tags, column types, notices and the transaction state.
 //!
-//! It is not a driver: it runs one statement at a time, and has no prepared statements.
+//! It is not a driver: it runs one statement at a time, and every value and parameter is text.
 //!
 //! Invariants:
 //! 1. [`Connection::next`] is cancel-safe: dropping it loses no byte.
@@ -12,11 +11,13 @@
 //!    late response to an earlier statement.
 
 use std::collections::BTreeMap;
+use std::fmt::{Display, Write as _};
 use std::io;
 
 use bytes::BytesMut;
+use postgres_protocol::IsNull;
 use postgres_protocol::message::backend::{self, DataRowBody, ErrorFields, Message};
-use postgres_protocol::message::frontend;
+use postgres_protocol::message::frontend::{self, BindError};
 use tokio::io::AsyncWriteExt as _;
 
 use crate::render::{Cell, Column};
@@ -27,6 +28,9 @@ const MESSAGE_BYTES_MAX: i32 = 1 << 30;
 
 /// The reason for failing a COPY for which the caller has no rows.
 pub(crate) const NO_COPY_DATA: &str = "the shell has no data for this statement";
+
+/// A parameter of a prepared statement, which is sent as its text.
+pub type Parameter<'a> = &'a (dyn Display + Sync);
 
 /// An error or notice as the server sent it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -66,7 +70,7 @@ impl ServerMessage {
     }
 }
 
-impl std::fmt::Display for ServerMessage {
+impl Display for ServerMessage {
     /// Prints one line per field; errors carry their SQLSTATE, notices do not.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}: {}", self.severity, self.message)?;
@@ -167,9 +171,42 @@ impl Connection {
     ///
     /// The connection is lost, or the text contains a zero byte.
     pub(crate) async fn send(&mut self, statement: &str) -> io::Result<()> {
-        self.check()?;
         let mut message = BytesMut::new();
         frontend::query(statement, &mut message)?;
+        self.send_request(message).await
+    }
+
+    /// Like [`Self::send`], but only prepares the statement. The server infers parameter types.
+    pub(crate) async fn send_prepare(&mut self, name: &str, statement: &str) -> io::Result<()> {
+        let mut message = BytesMut::new();
+        frontend::parse(name, statement, [], &mut message)?;
+        frontend::sync(&mut message);
+        self.send_request(message).await
+    }
+
+    /// Like [`Self::send`], for the prepared statement `name`.
+    pub(crate) async fn send_execute(
+        &mut self,
+        name: &str,
+        parameters: &[Parameter<'_>],
+    ) -> io::Result<()> {
+        let as_text = |parameter: &Parameter<'_>, buffer: &mut BytesMut| {
+            write!(buffer, "{parameter}")?;
+            Ok(IsNull::No)
+        };
+        let mut message = BytesMut::new();
+        let bound = frontend::bind("", name, [], parameters, as_text, [], &mut message);
+        bound.map_err(|error| match error {
+            BindError::Conversion(error) => io::Error::other(error),
+            BindError::Serialization(error) => error,
+        })?;
+        frontend::execute("", 0, &mut message)?;
+        frontend::sync(&mut message);
+        self.send_request(message).await
+    }
+
+    async fn send_request(&mut self, message: BytesMut) -> io::Result<()> {
+        self.check()?;
         // A failed COPY may have left a message partly sent.
         let mut messages = self.outgoing.split();
         messages.unsplit(message);
@@ -257,7 +294,9 @@ impl Connection {
                     self.set_parameter(&body)?;
                     continue;
                 }
-                Message::CopyOutResponse(_)
+                Message::ParseComplete
+                | Message::BindComplete
+                | Message::CopyOutResponse(_)
                 | Message::CopyDone
                 | Message::NotificationResponse(_) => continue,
                 Message::ReadyForQuery(body) => {

@@ -20,6 +20,9 @@ pub const DEFAULT_PORT: u16 = 26257;
 /// kernel also accepts connections for a frozen process.
 pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The `application_name` of a session whose URL sets none.
+pub const DEFAULT_APPLICATION_NAME: &str = "$ crdb sql";
+
 /// The default directory of the certificates, in the home directory.
 const DEFAULT_CERTS_DIR: &str = ".cockroach-certs";
 
@@ -175,7 +178,7 @@ impl ConnectionArgs {
             port,
             user: value(&self.user, "USER").unwrap_or_else(|| "root".to_owned()),
             database: value(&self.database, "DATABASE").unwrap_or_else(|| "defaultdb".to_owned()),
-            application_name: "$ crdb sql".to_owned(),
+            application_name: DEFAULT_APPLICATION_NAME.to_owned(),
             options: None,
             connect_timeout: self.connect_timeout(environment)?,
             security: self.security(environment, url.as_deref())?,
