@@ -34,6 +34,7 @@ mod start_security;
 mod values;
 mod version;
 mod what_if;
+mod workload;
 mod zone;
 
 use std::process::ExitCode;
@@ -79,6 +80,8 @@ enum Command {
     Sql(Box<sql::SqlArgs>),
     /// Run a temporary cluster with a SQL shell; its data is deleted on exit
     Demo(Box<demo::DemoArgs>),
+    /// Load, run and check benchmark workloads, against crdb or PostgreSQL
+    Workload(Box<crdb_loadgen::Command>),
     /// Print the version
     Version(version::VersionArgs),
     /// List a node's internal limits, or draw random ones for a test
@@ -113,6 +116,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Gen(command) => (command.name(), generate::run(&command)),
         Command::Sql(args) => ("sql", sql::run(&args)),
         Command::Demo(args) => ("demo", demo::run(&args)),
+        Command::Workload(command) => (command.name(), workload::run(&command)),
         Command::Version(args) => ("version", version::run(&args)),
         Command::Limits(args) => ("limits", limits::run(&args)),
         Command::Completion { shell } => ("completion", print_completion(shell)),
@@ -131,7 +135,12 @@ fn report_usage_error(error: &clap::Error) -> ExitCode {
     let mut words = std::env::args().skip(1).take_while(|word| !word.starts_with('-'));
     let command = match words.next() {
         // These commands have subcommands.
-        Some(group) if matches!(group.as_str(), "cert" | "node" | "zone" | "debug" | "gen") => {
+        Some(group)
+            if matches!(
+                group.as_str(),
+                "cert" | "node" | "zone" | "debug" | "gen" | "workload"
+            ) =>
+        {
             words.next().map_or_else(|| group.clone(), |word| format!("{group} {word}"))
         }
         Some(command) => command,

@@ -13,6 +13,8 @@ const SHARED: &[SharedFlags] = &[
     SharedFlags { title: "Node flags", flag: "advertise-addr" },
     SharedFlags { title: "Connection flags", flag: "url" },
     SharedFlags { title: "Shell flags", flag: "echo-sql" },
+    SharedFlags { title: "Load flags", flag: "drop" },
+    SharedFlags { title: "Run flags", flag: "max-ops" },
 ];
 
 #[test]
