@@ -40,5 +40,6 @@ mod spilling;
 mod transactions;
 mod upgrade;
 mod what_if;
+mod workload;
 mod writers;
 mod zones;

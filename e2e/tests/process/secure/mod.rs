@@ -17,7 +17,12 @@ use crate::cli::{CommandOutput, run};
 use crate::cluster::Node;
 
 /// Starts a secure single node in `dir`, and waits until it serves.
-async fn single_node(dir: &Path, name: &str, ca: &TestCa, args: &[&str]) -> Result<Node> {
+pub(crate) async fn single_node(
+    dir: &Path,
+    name: &str,
+    ca: &TestCa,
+    args: &[&str],
+) -> Result<Node> {
     let mut node = Node::new(dir, name, "start-single-node", args)?;
     node.secure(ca)?;
     node.start()?;
