@@ -1,10 +1,12 @@
 //! A local PostgreSQL server, as a control for the checkers and a baseline for the benchmarks.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_testkit::Timeout;
@@ -62,11 +64,16 @@ impl Postgres {
     ///
     /// PostgreSQL is not installed, or does not start.
     pub async fn start(standbys: usize) -> Result<Postgres> {
-        Self::start_under(standbys, &[]).await
+        Self::start_with(standbys, &[], &[]).await
     }
 
-    /// Like [`Self::start`], with each server under the command `launcher`, which must not fork.
-    pub async fn start_under(standbys: usize, launcher: &[String]) -> Result<Postgres> {
+    /// Like [`Self::start`], with further settings as `name=value` for all servers. Each runs under
+    /// the command `launcher`, if there is one, which must not fork.
+    pub async fn start_with(
+        standbys: usize,
+        settings: &[&str],
+        launcher: &[String],
+    ) -> Result<Postgres> {
         let bin = bin_dir()?;
         let user =
             if rustix::process::geteuid().is_root() { Some(ids_of("postgres")?) } else { None };
@@ -83,7 +90,8 @@ impl Postgres {
         let port = reserve_port()?;
         let names: Vec<String> = (1..=standbys).map(|n| format!("s{n}")).collect();
         let common = ["max_connections=200", "max_pred_locks_per_transaction=256"];
-        let mut settings = common.map(str::to_owned).to_vec();
+        let common: Vec<String> = common.iter().chain(settings).map(ToString::to_string).collect();
+        let mut settings = common.clone();
         if standbys > 0 {
             settings.push("synchronous_commit=on".to_owned());
             settings.push(format!("synchronous_standby_names=ANY 1 ({})", names.join(", ")));
@@ -97,7 +105,7 @@ impl Postgres {
             let backup = ["--pgdata", &text(&data), "--dbname", &source, "--write-recovery-conf"];
             postgres.run("pg_basebackup", &[&backup[..], &["--checkpoint=fast"]].concat())?;
             let port = reserve_port()?;
-            postgres.start_server(&data, port, &common.map(str::to_owned))?;
+            postgres.start_server(&data, port, &common)?;
             postgres.wait(port).await?;
         }
         Ok(postgres)
@@ -113,6 +121,46 @@ impl Postgres {
     #[must_use]
     pub fn pids(&self) -> Vec<u32> {
         self.servers.iter().map(|server| server.child.id()).collect()
+    }
+
+    /// Returns the user and system CPU time of all servers so far, including exited children.
+    ///
+    /// It first waits until the backends of all clients have exited and been waited for. A child's
+    /// time then moves to its parent, so a reading at that moment could miss it or count it twice.
+    pub async fn cpu(&self) -> Result<Duration> {
+        let read = async || {
+            let (first, second) = (self.processes()?, self.processes()?);
+            ensure!(first.keys().eq(second.keys()), "a process has just started or ended");
+            for pid in first.keys() {
+                // A zombie has no title, and that of a client's backend begins with the user.
+                let title = fs::read_to_string(format!("/proc/{pid}/cmdline"))?;
+                let is_pending = title.is_empty() || title.starts_with("postgres: postgres ");
+                ensure!(!is_pending, "process {pid} is still there: {title:?}");
+            }
+            Ok(first.values().sum::<Duration>())
+        };
+        Ok(Timeout::Short.poll("the backends of all clients have exited").until_async(read).await?)
+    }
+
+    /// Returns the postmasters and their children, with the CPU time of each and of the children
+    /// that it has waited for.
+    pub fn processes(&self) -> Result<BTreeMap<u64, Duration>> {
+        let is_postmaster = |pid| self.servers.iter().any(|it| u64::from(it.child.id()) == pid);
+        let mut processes = BTreeMap::new();
+        for entry in fs::read_dir("/proc")?.flatten() {
+            let Ok(pid) = entry.file_name().to_string_lossy().parse() else { continue };
+            let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
+            // The second field is a name in parentheses that may contain spaces.
+            let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
+            let mut fields = rest.split_whitespace().map(str::parse::<u64>);
+            let parent = fields.nth(1).context("no parent in /proc/PID/stat")??;
+            if is_postmaster(pid) || is_postmaster(parent) {
+                // Fields 14 to 17, in hundredths of a second.
+                let ticks: u64 = fields.skip(9).take(4).sum::<Result<_, _>>()?;
+                processes.insert(pid, Duration::from_millis(ticks * 10));
+            }
+        }
+        Ok(processes)
     }
 
     fn command(&self, launcher: &[String], program: &str) -> Command {

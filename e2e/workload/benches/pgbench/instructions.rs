@@ -159,7 +159,7 @@ async fn count_natively(
     servers: &Servers,
     work: impl Future<Output = Result<()>>,
 ) -> Result<(Counts, f64)> {
-    let pids = Vec::from_iter(servers.processes()?.iter().map(u32::to_string));
+    let pids = Vec::from_iter(servers.processes()?.iter().map(u64::to_string));
     let mut perf = Command::new("perf");
     perf.args(["stat", "--field-separator=,", "--pid", &pids.join(",")]);
     // A thread that is switched out in a state other than running has gone to sleep.

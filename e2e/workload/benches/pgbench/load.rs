@@ -2,7 +2,6 @@
 
 use std::io::Write as _;
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum;
@@ -152,7 +151,7 @@ impl Measurement {
 pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Result<Measurement> {
     let file = run.script.file()?;
     let ports = servers.ports(place);
-    let before = servers.cpu()?;
+    let before = servers.cpu().await?;
     let mut running = JoinSet::new();
     let nodes = u32::try_from(ports.len())?;
     for (n, port) in (0..).zip(ports) {
@@ -168,9 +167,7 @@ pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Re
     while let Some(printed) = running.join_next().await {
         sum.add(&printed??);
     }
-    // The CPU time of a PostgreSQL backend is added to its parent's only after it has exited.
-    tokio::time::sleep(Duration::from_millis(200)).await;
-    let used = servers.cpu()?.saturating_sub(before);
+    let used = servers.cpu().await?.saturating_sub(before);
     ensure!(sum.transactions > 0, "no transaction of {run:?} ended");
     Ok(Measurement {
         system: servers.name(),

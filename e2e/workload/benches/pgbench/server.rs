@@ -1,6 +1,5 @@
 //! A common interface to the two systems under test: ports, processes and tables.
 
-use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
@@ -10,8 +9,6 @@ use crdb_workload::session::Isolation;
 use tokio::task::JoinSet;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-/// The clock ticks per second in `/proc` on Linux.
-const TICKS_PER_S: u64 = 100;
 /// The number of rows per INSERT.
 const BATCH: u32 = 1_000;
 
@@ -43,7 +40,7 @@ impl Servers {
     }
 
     pub(crate) async fn postgres(launcher: &[String]) -> Result<Servers> {
-        Ok(Servers::Postgres(Postgres::start_under(2, launcher).await?))
+        Ok(Servers::Postgres(Postgres::start_with(2, &[], launcher).await?))
     }
 
     pub(crate) fn name(&self) -> &'static str {
@@ -164,58 +161,19 @@ impl Servers {
         Ok(())
     }
 
-    /// Returns the ids of the processes that were started.
-    fn roots(&self) -> Result<Vec<u32>> {
-        match self {
-            Servers::Crdb(cluster) => cluster.nodes.iter().map(|node| node.pid()).collect(),
-            Servers::Postgres(postgres) => Ok(postgres.pids()),
-        }
-    }
-
     /// Returns the ids of the servers' processes, including their children.
-    pub(crate) fn processes(&self) -> Result<Vec<u32>> {
-        let roots = self.roots()?;
-        let own = |stat: &ProcessStat| roots.contains(&stat.pid) || roots.contains(&stat.parent);
-        Ok(ProcessStat::all()?.into_iter().filter(own).map(|stat| stat.pid).collect())
+    pub(crate) fn processes(&self) -> Result<Vec<u64>> {
+        match self {
+            Servers::Crdb(cluster) => cluster.nodes.iter().map(|it| Ok(it.pid()?.into())).collect(),
+            Servers::Postgres(postgres) => Ok(postgres.processes()?.into_keys().collect()),
+        }
     }
 
     /// Returns the servers' user and system CPU time so far, including exited children.
-    pub(crate) fn cpu(&self) -> Result<Duration> {
-        let roots = self.roots()?;
-        let ticks = ProcessStat::all()?.into_iter().map(|stat| match stat {
-            _ if roots.contains(&stat.pid) => stat.ticks + stat.ticks_of_exited_children,
-            _ if roots.contains(&stat.parent) => stat.ticks,
-            _ => 0,
-        });
-        Ok(Duration::from_millis(ticks.sum::<u64>() * 1000 / TICKS_PER_S))
-    }
-}
-
-/// The fields of `/proc/PID/stat` that the measurements need.
-struct ProcessStat {
-    pid: u32,
-    parent: u32,
-    ticks: u64,
-    ticks_of_exited_children: u64,
-}
-
-impl ProcessStat {
-    fn all() -> Result<Vec<Self>> {
-        let mut all = Vec::new();
-        for entry in fs::read_dir("/proc")?.flatten() {
-            let Ok(pid) = entry.file_name().to_string_lossy().parse::<u32>() else { continue };
-            let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
-            // The second field is a name in parentheses that may contain spaces.
-            let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
-            let fields: Vec<&str> = rest.split_whitespace().collect();
-            let field = |n: usize| fields.get(n).and_then(|it| it.parse::<u64>().ok()).unwrap_or(0);
-            all.push(Self {
-                pid,
-                parent: u32::try_from(field(1))?,
-                ticks: field(11) + field(12),
-                ticks_of_exited_children: field(13) + field(14),
-            });
+    pub(crate) async fn cpu(&self) -> Result<Duration> {
+        match self {
+            Servers::Crdb(cluster) => cluster.cpu(),
+            Servers::Postgres(postgres) => postgres.cpu().await,
         }
-        Ok(all)
     }
 }

@@ -9,15 +9,18 @@ mod availability;
 mod backup;
 mod data;
 mod garbage;
+mod growth;
 mod idle;
 mod index;
 mod large;
+mod loadgen;
 mod membership;
 mod neighbours;
 mod pgbench;
 mod statement_stats;
 mod tables;
 mod tls;
+mod tpcc;
 mod traffic;
 
 use anyhow::Result;
@@ -48,6 +51,12 @@ struct Args {
     _bench: bool,
     #[command(flatten)]
     garbage: garbage::Options,
+    #[command(flatten)]
+    loadgen: loadgen::Loadgen,
+    #[command(flatten)]
+    tpcc: tpcc::TpccOptions,
+    #[command(flatten)]
+    growth: growth::GrowthOptions,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -79,6 +88,10 @@ enum Suite {
     Tls,
     /// Three nodes: pgbench with and without statement statistics, in turns
     StatementStats,
+    /// Three nodes, and PostgreSQL: the CPU time per new order of `crdb workload`'s tpcc, in turns
+    Tpcc,
+    /// The CPU time per read and write with more nodes, and with more data than the cache holds
+    Growth,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -99,5 +112,7 @@ async fn main() -> Result<()> {
         Suite::Tables => tables::run().await,
         Suite::Tls => tls::run().await,
         Suite::StatementStats => statement_stats::run().await,
+        Suite::Tpcc => tpcc::run(&args.loadgen, &args.tpcc).await,
+        Suite::Growth => growth::run(&args.loadgen, &args.growth).await,
     }
 }
