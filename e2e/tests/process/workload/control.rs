@@ -40,6 +40,8 @@ impl Running {
     }
 
     async fn exits(self, code: i32) -> Result<Summary> {
+        // An unread pipe could fill up and block the run.
+        drop(self.progress);
         let output = timeout(Timeout::Short.duration(), self.child.wait_with_output()).await??;
         ensure!(output.status.code() == Some(code), "{output:?}");
         Summary::parse(&String::from_utf8(output.stdout)?)
