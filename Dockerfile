@@ -18,8 +18,8 @@ RUN mkdir -p /out/haproxy-libraries \
   | xargs cp -t /out/haproxy-libraries
 WORKDIR /src
 COPY . .
-# The Cargo profile: release, or quick for a shorter build.
-ARG PROFILE=release
+# The Cargo profile: lto, or release or quick for a shorter build.
+ARG PROFILE=lto
 RUN cargo build --profile "$PROFILE" --locked \
  && for name in crdb crdb-operator kubectl-crdb; do strip -o /out/$name "target/$PROFILE/$name" || exit; done \
  && rm -rf target

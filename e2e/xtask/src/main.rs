@@ -191,7 +191,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Image { release, push, .. } => {
             machine::ready_for_images(progress)?;
-            let profile = if *release { Profile::Release } else { Profile::Dev };
+            let profile = if *release { Profile::Lto } else { Profile::Dev };
             let docker = images::build(&workspace.with_rocksdb(profile)?, profile)?;
             push.iter().try_for_each(|registry| images::push(&docker, registry))
         }

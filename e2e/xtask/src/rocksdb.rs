@@ -48,7 +48,7 @@ pub(crate) fn archive(
 ) -> Result<PathBuf> {
     let (name, optimization) = match profile {
         Profile::Dev | Profile::Quick => ("rocksdb-quick", "-O1"),
-        Profile::Release => ("rocksdb", "-O3"),
+        Profile::Release | Profile::Lto => ("rocksdb", "-O3"),
     };
     let flags = format!("{optimization} {FLAGS} {MACHINE_FLAGS} {NO_COUNTERS}");
     let sources = Sources::find(metadata)?;

@@ -27,8 +27,10 @@ pub(crate) enum Profile {
     Dev,
     /// For `cargo xtask up`: lightly optimised, and much faster to build than `Release`.
     Quick,
-    /// For production and benchmarks.
+    /// For benchmarks and soak tests.
     Release,
+    /// For published binaries and images: `Release` with link-time optimisation.
+    Lto,
 }
 
 impl Profile {
@@ -38,6 +40,7 @@ impl Profile {
             Profile::Dev => "debug",
             Profile::Quick => "quick",
             Profile::Release => "release",
+            Profile::Lto => "lto",
         }
     }
 }
@@ -123,7 +126,7 @@ impl Workspace {
             // Naming a test makes cargo resolve features as it does for tests. Otherwise tokio and
             // every crate above it would be compiled a second time.
             Profile::Dev => format!("build {TEST_SELECTION} --bins --test tidy"),
-            Profile::Quick | Profile::Release => {
+            Profile::Quick | Profile::Release | Profile::Lto => {
                 format!("build --profile {} {product}", profile.dir())
             }
         })

@@ -39,8 +39,8 @@ pub(crate) struct Options {
     /// The address at which the folder will be published, for the krew manifest
     #[arg(long)]
     url: Option<String>,
-    /// The build profile; anything but release is only for trying the installation
-    #[arg(long, value_enum, default_value = "release")]
+    /// The build profile; dev and quick are only for trying the installation
+    #[arg(long, value_enum, default_value = "lto")]
     profile: Profile,
 }
 
