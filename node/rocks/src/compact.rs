@@ -100,7 +100,7 @@ mod tests {
             batch.clear();
             batch.delete_range(family, key(0), key(ENTRIES / 2));
             (ENTRIES / 2..ENTRIES).for_each(|index| batch.delete(family, key(index)));
-            engine.write(&batch, Durability::Buffered).unwrap();
+            engine.write(&batch, Durability::Synced).unwrap();
             assert!(directory_bytes(directory.path()) >= whole, "{family}");
 
             engine.compact(&FamilySpan { family, start: key(0), end: key(ENTRIES) }).unwrap();
