@@ -29,8 +29,9 @@ crdb_settings::limits! {
         pub output_bytes: usize = 64 << 10, min 1;
         /// The maximum capacity that the output buffer keeps after a flush.
         pub output_keep_bytes: usize = 1 << 20, min 0;
-        /// The bytes of later messages that are read while a statement runs. A client that pipelines
-        /// more gets backpressure, and its disconnection does not interrupt the statement.
+        /// The bytes of later messages that are read while a statement runs. A client that
+        /// pipelines more gets backpressure, and its disconnection does not interrupt the
+        /// statement.
         pub read_ahead_bytes: usize = 256 << 10, min 1 << 10;
         /// The step by which the input buffer grows at least, in bytes.
         pub read_bytes: usize = 8 << 10, min 16;

@@ -47,7 +47,8 @@ pub(crate) struct Interrupts {
 
 impl Interrupts {
     /// Runs a statement until it ends or is interrupted. Waits for a write in flight, because its
-    /// result decides the statement's outcome. Pin a large `statement` first, or it is stored twice.
+    /// result decides the statement's outcome. Pin a large `statement` first, or it is stored
+    /// twice.
     pub(crate) async fn run<T>(
         &self,
         statement: impl Future<Output = Result<T, SqlError>>,

@@ -218,8 +218,8 @@ impl Outbox {
         holding.map(|peer| peer.hold_until).min()
     }
 
-    /// Takes the batches that are due and stamps them as sent at `sent`. Each store's prompt batches
-    /// precede its bulk ones.
+    /// Takes the batches that are due and stamps them as sent at `sent`. Each store's prompt
+    /// batches precede its bulk ones.
     pub(crate) fn flush(&mut self, sent: SentAt) -> Vec<(StoreId, RaftBatch)> {
         let oldest = sent.mono.0.saturating_sub(self.ring_nanos);
         let mut batches = Vec::new();

@@ -1,8 +1,8 @@
 //! The two ends of the store heartbeat, which stands for the heartbeats of many quiescent ranges.
 //!
 //! The leaders' store owns the set of these ranges, its *members*. Each change raises the set's
-//! version, and each heartbeat repeats the changes that the followers' store has not confirmed. That
-//! store lists in each response the members that it does not support.
+//! version, and each heartbeat repeats the changes that the followers' store has not confirmed.
+//! That store lists in each response the members that it does not support.
 //!
 //! ```text
 //! sender:    epoch, base, version, changes since base, closed timestamp ─▶

@@ -2,9 +2,9 @@
 //! they hardly depend on the machine or on its other load.
 //!
 //! All servers of a system run under callgrind, which counts the first two. It also serializes
-//! threads, so the others come from a second run without it, counted by the kernel and `perf`. Two things are subtracted: the cost
-//! of connecting, as the difference between a long and a short run, and the work that an idle
-//! system does in the same time.
+//! threads, so the others come from a second run without it, counted by the kernel and `perf`. Two
+//! things are subtracted: the cost of connecting, as the difference between a long and a short run,
+//! and the work that an idle system does in the same time.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -29,8 +29,8 @@ const SHORT_RUN: u32 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(5);
 /// The time for PostgreSQL's backend to exit and write its profile.
 const EXIT_TIME: Duration = Duration::from_secs(1);
-/// The functions whose calls count as allocations. C++'s `new` calls `malloc`, and the last four are
-/// PostgreSQL's.
+/// The functions whose calls count as allocations. C++'s `new` calls `malloc`, and the last four
+/// are PostgreSQL's.
 const ALLOCATORS: [&str; 8] = [
     "malloc",
     "calloc",

@@ -184,8 +184,8 @@ pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Re
     })
 }
 
-/// Runs a number of prepared READ COMMITTED transactions on one connection to the first server, whose
-/// tables have scale 1.
+/// Runs a number of prepared READ COMMITTED transactions on one connection to the first server,
+/// whose tables have scale 1.
 pub(crate) async fn run_transactions(servers: &Servers, script: Script, count: u32) -> Result<()> {
     let port = servers.ports(Gateways::First).first().copied().context("no port")?;
     let file = script.file()?;

@@ -123,9 +123,9 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Whether enough other voters are ahead of `replica` to commit without it. Ties go to the lower
-    /// store, so that all ranges spare the same one. A voter that stalls falls behind with the next
-    /// command, and so loses its place.
+    /// Whether enough other voters are ahead of `replica` to commit without it. Ties go to the
+    /// lower store, so that all ranges spare the same one. A voter that stalls falls behind with
+    /// the next command, and so loses its place.
     fn is_outside_quorum(&self, replica: u64) -> bool {
         let (conf, progress) = (&self.applied.conf, self.raw.raft.prs());
         let rank = |replica: u64| {

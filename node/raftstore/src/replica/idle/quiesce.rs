@@ -47,7 +47,8 @@ impl IdleReplica {
         !ctx.draining && ctx.now.since(leader.unused_since) >= ctx.config.limits.quiesce_after
     }
 
-    /// Whether this is a leader with nothing to do for itself or for any follower that is reachable.
+    /// Whether this is a leader with nothing to do for itself or for any follower that is
+    /// reachable.
     pub(crate) fn has_no_work(&self, is_silent: impl Fn(StoreId) -> bool) -> bool {
         let IdleRole::Leader(leader) = &self.role else { return false };
         !self.common.has_periodic_work
@@ -82,8 +83,8 @@ impl IdleReplica {
             && handle.closed_timestamps.share(shared, &handle.writes)
     }
 
-    /// Makes a leader's lease follow the acknowledgements of its followers' stores. Returns false if
-    /// a store has no `sender` yet, or if that would shorten the lease.
+    /// Makes a leader's lease follow the acknowledgements of its followers' stores. Returns false
+    /// if a store has no `sender` yet, or if that would shorten the lease.
     pub(crate) fn share_lease<'a>(
         &self,
         sender: impl Fn(StoreId) -> Option<&'a HeartbeatSender>,
