@@ -167,6 +167,9 @@ fn check_coverage(total: &Stats, seeds: u64) -> Vec<String> {
     if total.snapshots == 0 {
         problems.push(format!("no replica needed a snapshot in {seeds} seeds"));
     }
+    if total.quiescent_faults == 0 {
+        problems.push(format!("no fault met a quiescent replica in {seeds} seeds"));
+    }
     let committed = total.txns_committed;
     if committed <= COMMITS_PER_SEED_MIN.saturating_mul(seeds) {
         problems.push(format!("only {committed} transactions committed in {seeds} seeds"));
@@ -220,6 +223,7 @@ fn add(total: &mut Stats, stats: &Stats) {
     total.ambiguous += stats.ambiguous;
     total.refused += stats.refused;
     total.faults += stats.faults;
+    total.quiescent_faults += stats.quiescent_faults;
     total.crashes += stats.crashes;
     total.leases += stats.leases;
     total.snapshots += stats.snapshots;

@@ -22,6 +22,8 @@ impl World {
             return;
         }
         self.stats.faults += 1;
+        let mut stores = self.nodes.iter().filter_map(|node| node.handle.as_ref());
+        self.stats.quiescent_faults += u64::from(stores.any(|it| it.counts().quiescent > 0));
         if self.is_in_outage() {
             return self.advance_outage();
         }

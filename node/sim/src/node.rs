@@ -142,6 +142,7 @@ impl Node {
         config.planted = options.bug.and_then(Bug::of_store);
         config.limits = plan.limits;
         config.storage = plan.storage;
+        config.settings.set_closed_target(Duration::from_nanos(plan.closed_target));
         // The store must time out before the gateway does.
         config.limits.lease_wait_timeout = Duration::from_millis(700);
         let clock = self.clock();

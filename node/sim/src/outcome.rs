@@ -36,6 +36,8 @@ pub struct Stats {
     pub snapshots: u64,
     /// Reads served without a lease.
     pub follower_reads: u64,
+    /// Faults that met a quiescent replica.
+    pub quiescent_faults: u64,
     /// Transactions that committed.
     pub txns_committed: u64,
     /// Transactions that definitely had no effect.

@@ -144,6 +144,8 @@ pub(crate) struct Plan {
     pub(crate) call_timeout: u64,
     /// The maximum timeout after which a client abandons an operation.
     pub(crate) op_timeout: u64,
+    /// The lag of the closed timestamp.
+    pub(crate) closed_target: u64,
     /// The limits of the stores.
     pub(crate) limits: Limits,
     /// The limits of evaluations and of gateways.
@@ -189,6 +191,7 @@ impl Plan {
             txn_timeout: if rng.chance(20) { 1_500 * MS } else { 12_000 * MS },
             call_timeout: if rng.chance(20) { 10_000 * MS } else { 2_200 * MS },
             op_timeout: if rng.chance(20) { 800 * MS } else { 3_000 * MS },
+            closed_target: 3_000 * MS,
             limits: if rng.chance(60) { short_logs() } else { Limits::default() },
             storage: crdb_storage::Limits::default(),
             kv: crdb_kv::Limits::default(),
@@ -238,6 +241,31 @@ impl Plan {
             offset: self.offset.min(250 * MS),
             limits,
             ..self.high_contention()
+        }
+    }
+
+    /// Makes ranges quiesce at once, and leaves them unused for long enough that faults meet them
+    /// in every stage of quiescence.
+    pub(crate) fn with_quiescence(self, rng: &mut Rng) -> Self {
+        let limits = Limits {
+            queue_ticks: 1,
+            quiesce_after: Duration::from_nanos(rng.within(0..300 * MS)),
+            quiescing_ranges_max: 1 + rng.index(8),
+            ..self.limits
+        };
+        if self.profile != FaultProfile::Mixed {
+            return Self { limits, ..self };
+        }
+        // Short enough for slow writes to fall behind it, and for followers to serve many reads.
+        let closed_target = rng.within(20 * MS..600 * MS);
+        Self {
+            limits,
+            closed_target,
+            mix: WorkloadMix { as_of: 60, as_of_age: 3 * closed_target, ..self.mix },
+            think: rng.within(300 * MS..2_000 * MS),
+            fault_gap: self.fault_gap * 2,
+            faulty: self.faulty * 3,
+            ..self
         }
     }
 
@@ -336,6 +364,7 @@ fn mix(rng: &mut Rng) -> WorkloadMix {
         read_committed: often(40, 0),
         read_only: often(15, 2),
         as_of: often(10, 0),
+        as_of_age: 6_000 * MS,
         bank: often(20, 60),
         single: often(10, 0),
         locking: often(40, 5),
@@ -373,6 +402,8 @@ pub(crate) struct WorkloadMix {
     pub(crate) read_committed: u32,
     pub(crate) read_only: u32,
     pub(crate) as_of: u32,
+    /// The maximum age of a historical read's timestamp.
+    pub(crate) as_of_age: u64,
     pub(crate) bank: u32,
     pub(crate) single: u32,
     pub(crate) locking: u32,
@@ -393,4 +424,9 @@ pub(crate) struct WorkloadMix {
 /// Whether the run of `seed` draws zone configurations.
 pub(crate) fn has_zone_configs(seed: u64) -> bool {
     seed.is_multiple_of(8)
+}
+
+/// Whether the run of `seed` concentrates on quiescence.
+pub(crate) fn has_quiescence(seed: u64) -> bool {
+    seed.is_multiple_of(3)
 }

@@ -39,11 +39,15 @@ impl RequestServer {
         let asked = if self.runtime.traces { show(&batch) } else { String::new() };
         let (me, from) = (self.node + 1, caller.node + 1);
         self.runtime.trace(|| format!("s{me} for s{from} begins {asked}"));
-        let host = SimEvalHost { lease: Mutex::new(None), server: self };
+        let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
+        let closed = self.store.closed_timestamp_of(range).unwrap_or_default();
+        let puts_only =
+            batch.requests.iter().all(|it| matches!(it.kind, Some(kv::request::Kind::Put(_))));
+        let host = SimEvalHost { lease: Mutex::new(None), proposed: false.into(), server: self };
         let waiter = Waiter::of(&batch);
         let mut evaluation = host.server.store.evaluate(batch, host.mono());
         let response = contention::drive(&mut evaluation, &waiter, &host).await;
-        let SimEvalHost { server, lease } = host;
+        let SimEvalHost { server, lease, proposed } = host;
         server
             .runtime
             .trace(|| format!("s{me} for s{from} ends {asked} ─▶ {}", show_answer(&response)));
@@ -57,6 +61,11 @@ impl RequestServer {
         // A write without effect has no timestamp to check.
         let served = served.filter(|(timestamp, _)| !timestamp.is_zero());
         if let Some((timestamp, present)) = served {
+            // A repeated write proposes nothing, and reports the timestamp of its intent.
+            assert!(
+                !(puts_only && proposed.into_inner()) || timestamp > closed,
+                "{range} wrote at {timestamp}, although it had closed {closed}"
+            );
             server.runtime.submit(TaskRequest::Served(Box::new(ServedRequest {
                 node: server.node,
                 range: evaluation.range_id().unwrap_or_default(),
@@ -162,6 +171,7 @@ struct SimEvalHost {
     server: RequestServer,
     /// The sequence of the lease under which the request was last checked.
     lease: Mutex<Option<u64>>,
+    proposed: Mutex<bool>,
 }
 
 impl EvalHost for SimEvalHost {
@@ -170,6 +180,7 @@ impl EvalHost for SimEvalHost {
     }
 
     fn propose(&self, proposal: Proposal) {
+        *self.proposed.lock() = true;
         let input = Box::new(Input::Propose(proposal));
         self.server.runtime.submit(TaskRequest::Input { node: self.server.node, input });
     }

@@ -21,7 +21,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracle;
 use crate::outcome::{Outcome, Stats};
-use crate::plan::{Options, Plan, has_zone_configs};
+use crate::plan::{Options, Plan, has_quiescence, has_zone_configs};
 use crate::replica_state::ReplicaStates;
 use crate::rng::Rng;
 use crate::scenario::Outage;
@@ -129,6 +129,9 @@ impl World {
         let outage = Outage::of(seed, &mut rng);
         if let Some(outage) = &outage {
             plan = outage.plan(plan, &mut rng);
+        }
+        if has_quiescence(seed) {
+            plan = plan.with_quiescence(&mut rng);
         }
         let mut keys = Vec::new();
         for at in 0..plan.keys_per_range {

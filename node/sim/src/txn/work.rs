@@ -266,7 +266,7 @@ impl Job {
 
     fn begin(&self, bank: bool) -> ActiveTxn {
         let as_of = self.draw(|rng, mix| {
-            (!bank && rng.chance(mix.as_of)).then(|| (rng.within(0..6_000 * MS), rng.chance(70)))
+            (!bank && rng.chance(mix.as_of)).then(|| (rng.within(0..mix.as_of_age), rng.chance(70)))
         });
         let options = self.draw(|rng, mix| TxnOptions {
             isolation: if !bank && rng.chance(mix.read_committed) {
