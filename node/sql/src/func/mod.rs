@@ -16,6 +16,7 @@ mod privilege;
 pub(crate) mod procs;
 mod resolve;
 mod string;
+pub(crate) mod syntax;
 mod system;
 #[cfg(test)]
 mod tests;
