@@ -48,6 +48,7 @@ pub(crate) fn read<E: Engine>(
     let args = EvalArgs {
         certain_above: Timestamp::MAX,
         gc_threshold: replica.closed_timestamps.threshold(),
+        interpreter: store.scan_interpreter(),
         limits: config.storage,
         ..EvalArgs::standalone(
             BatchTimestamps { read, write: Timestamp::ZERO },

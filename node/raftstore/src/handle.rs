@@ -13,8 +13,8 @@
 //!    below its start, and it raises the bound before it proposes a write.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::task::Waker;
 
 use crdb_allocator::WaitReason;
@@ -23,6 +23,7 @@ use crdb_keys::hlc::Clock;
 use crdb_keys::{RangeId, Span, Timestamp};
 use crdb_proto::kv::{LockInfo, RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
+use crdb_storage::evaluate::ScanInterpreter;
 use parking_lot::{Mutex, RwLock};
 
 use crate::byte_counter::ByteCounter;
@@ -295,6 +296,7 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) frozen: FrozenRanges<E::Snapshot>,
     ranges: RwLock<Ranges>,
     stopped: AtomicBool,
+    interpreter: OnceLock<Arc<dyn ScanInterpreter>>,
 }
 
 /// A shared handle on a store: looks ranges up and evaluates requests on the caller's thread.
@@ -325,6 +327,7 @@ impl<E: Engine> StoreHandle<E> {
             counters: EventCounters::default(),
             waiting: ByteCounter::default(),
             next_files: AtomicU64::new(0),
+            interpreter: OnceLock::new(),
             counts: Arc::default(),
             frozen: FrozenRanges::default(),
             ranges: RwLock::default(),
@@ -349,6 +352,15 @@ impl<E: Engine> StoreHandle<E> {
     #[must_use]
     pub fn config(&self) -> &StoreConfig {
         &self.shared.config
+    }
+
+    /// Installs the loader of scan programs. Only the first call has an effect.
+    pub fn install_scan_interpreter(&self, interpreter: Arc<dyn ScanInterpreter>) {
+        drop(self.shared.interpreter.set(interpreter));
+    }
+
+    pub(crate) fn scan_interpreter(&self) -> Option<&dyn ScanInterpreter> {
+        self.shared.interpreter.get().map(|interpreter| &**interpreter)
     }
 
     /// Returns the status of each range as of the last tick, ordered by id.

@@ -66,7 +66,7 @@ impl Batch {
             max_bytes,
             reverse,
             lock: lock.into(),
-            count_only: false,
+            ..kv::ScanRequest::default()
         }));
     }
 

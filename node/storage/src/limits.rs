@@ -13,6 +13,11 @@ crdb_settings::limits! {
         pub response_bytes: u64 = 4 << 20, min 1;
         /// Keys that one scan or validation visits.
         pub scan_keys: u64 = 20_000, min 1;
+        /// The work of the scan programs of one batch. An operation on a row costs the row's size
+        /// in bytes plus 64.
+        pub program_work: u64 = 32 << 20, min 1;
+        /// Bytes of groups and aggregate states that the program of one scan holds.
+        pub program_bytes: usize = 4 << 20, min 1;
         /// Conflicting intents that one batch reports.
         pub conflicting_intents: usize = 128, min 1;
         /// Intents that a scan holds in memory at a time.

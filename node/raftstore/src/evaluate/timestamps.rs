@@ -138,6 +138,7 @@ impl<E: Engine> Evaluation<E> {
             certain_above: self.certain_above(replica, chosen),
             skip: &skip,
             committed: &|txn_id| replica.locks.committed_at(txn_id),
+            interpreter: self.store.scan_interpreter(),
             limits: self.store.shared.config.storage,
         };
         evaluate::evaluate(snapshot, &self.request, &args)

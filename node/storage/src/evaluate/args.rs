@@ -5,6 +5,7 @@ use std::fmt;
 use crdb_keys::Timestamp;
 use crdb_proto::kv;
 
+use super::program::ScanInterpreter;
 use crate::Limits;
 
 /// The read and write timestamps of a batch.
@@ -44,6 +45,8 @@ pub struct EvalArgs<'a> {
     /// reads treat its intents as versions at that timestamp and need not wait for their
     /// resolution.
     pub committed: &'a dyn Fn(&[u8]) -> Option<Timestamp>,
+    /// The loader of scan programs. Without one, a scan that has a program fails.
+    pub interpreter: Option<&'a dyn ScanInterpreter>,
     /// The limits at which the evaluation stops early.
     pub limits: Limits,
 }
@@ -61,6 +64,7 @@ impl EvalArgs<'_> {
             certain_above: Timestamp::MAX,
             skip: &|_, _| false,
             committed: &|_| None,
+            interpreter: None,
             limits: Limits::default(),
         }
     }

@@ -51,6 +51,8 @@ pub(super) struct Evaluation<'a, R> {
     pub(super) bytes: usize,
     /// Bytes of keys and values in the responses.
     pub(super) response_bytes: u64,
+    /// The work that the programs of its scans have done.
+    pub(super) program_work: u64,
     /// The transaction records that this batch has written, by anchor and id. `None` is a deletion.
     pub(super) records: BTreeMap<(Key, Bytes), Option<kv::TxnRecord>>,
     /// The changes in MVCC statistics from the intents that this batch resolves or reverts.

@@ -44,6 +44,7 @@ mod evaluation;
 mod export;
 mod gc;
 mod output;
+mod program;
 mod read;
 mod record;
 mod resolve;
@@ -65,6 +66,7 @@ use self::error::{TXN_ID_LEN, failed, invalid, retry, write_timestamp};
 use self::evaluation::{Evaluation, NewerVersion, WriteMode};
 pub use self::gc::ABANDONED_AFTER;
 pub use self::output::{Evaluated, ServedRead};
+pub use self::program::{ProcessedRow, ScanInterpreter, ScanProgram};
 pub use self::record::{EXPIRES_AFTER, RECORD_WINDOW};
 pub use self::spans::{latch_spans, out_of_bounds};
 use crate::Reader;
@@ -136,6 +138,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             validated: BTreeMap::new(),
             bytes: 0,
             response_bytes: 0,
+            program_work: 0,
             records: BTreeMap::new(),
             resolution_stats: BTreeMap::new(),
             blocking: BTreeMap::new(),
@@ -162,7 +165,10 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             if self.blocking.is_empty() {
                 self.check_newer()?;
             }
-            if !self.writing && self.response_bytes >= self.args.limits.response_bytes {
+            let limits = &self.args.limits;
+            let is_spent = self.response_bytes >= limits.response_bytes
+                || self.program_work >= limits.program_work;
+            if !self.writing && is_spent {
                 break;
             }
         }

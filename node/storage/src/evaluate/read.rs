@@ -19,6 +19,8 @@
 //! the reader began, as if they were above the uncertainty limit.
 //!
 //! A SKIP LOCKED read omits rows with a conflicting intent and does not read their versions.
+//!
+//! A scan with a program passes each visible row through it, see [`super::program`].
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -31,6 +33,7 @@ use crdb_proto::kv::{self, LockStrength};
 use super::arena::Arena;
 use super::error::{EvalError, check_key, check_span, invalid};
 use super::evaluation::{Evaluation, NewerVersion, PendingWrite};
+use super::program::ProgramRun;
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 
@@ -61,7 +64,7 @@ struct IntentPage {
     left: Option<Span>,
 }
 
-impl<R: Reader> Evaluation<'_, R> {
+impl<'a, R: Reader> Evaluation<'a, R> {
     pub(super) fn get(&mut self, get: &kv::GetRequest) -> Result<kv::GetResponse, EvalError> {
         check_key(&get.key)?;
         self.check_threshold(self.read)?;
@@ -130,8 +133,13 @@ impl<R: Reader> Evaluation<'_, R> {
         let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
         let rows = self.rows(scan, &span, direction, lock)?;
         let read = rows.covered_span(&span, direction);
-        let ScanState { mut response, arena, locked, newer, foreign, bytes, .. } = rows;
+        let ScanState { mut response, arena, locked, newer, foreign, bytes, program, .. } = rows;
         response.rows = arena.into_rows();
+        if let Some((result, work)) = program.map(ProgramRun::finish) {
+            self.response_bytes += result.output.len() as u64;
+            self.program_work = self.program_work.saturating_add(work);
+            response.program = Some(result);
+        }
         self.response_bytes += bytes;
         self.blocking.extend(foreign);
         if let Some((key, existing)) = newer {
@@ -155,16 +163,19 @@ impl<R: Reader> Evaluation<'_, R> {
         span: &Span,
         direction: Direction,
         lock: Option<LockStrength>,
-    ) -> Result<ScanState<'s>, EvalError> {
+    ) -> Result<ScanState<'s>, EvalError>
+    where
+        'a: 's,
+    {
         let ceiling = self.max_version_timestamp(lock);
         let foreign = |intent: kv::Intent| self.classify_foreign_intent(intent, lock);
-        let mut rows = ScanState::new(self, scan, lock);
+        let mut merged = None;
         let mut left = span.clone();
         let mut times = 1_u64;
         loop {
             let mut page = left.clone();
             if self.written.is_empty() {
-                let mut plain = ScanState::new(self, scan, lock);
+                let mut plain = ScanState::new(self, scan, lock)?;
                 plain.max_rows = plain.max_rows.saturating_mul(times);
                 mvcc::scan(self.reader, &left, ceiling, direction, &mut |key, version, value| {
                     Ok(plain.visit(self, key, &MergedEntry::Version(version, value)))
@@ -179,6 +190,7 @@ impl<R: Reader> Evaluation<'_, R> {
                     return Ok(plain);
                 }
             }
+            let mut rows = merged.map_or_else(|| ScanState::new(self, scan, lock), Ok)?;
             let mut visit = |key: &[u8], entry: MergedEntry<'_>| rows.visit(self, key, &entry);
             self.visit_merged(&page, ceiling, direction, &foreign, &mut visit)?;
             left = match direction {
@@ -192,6 +204,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 rows.response.resume = Some(left.into());
                 return Ok(rows);
             }
+            merged = Some(rows);
             times = times.saturating_mul(4);
         }
     }
@@ -372,14 +385,15 @@ struct ScanState<'a> {
     /// The key with the highest version that makes the read fail.
     newer: Option<(Key, Timestamp)>,
     foreign: BTreeMap<Key, kv::TxnMeta>,
+    program: Option<ProgramRun<'a>>,
 }
 
 impl<'a> ScanState<'a> {
     fn new<R: Reader>(
-        evaluation: &Evaluation<'_, R>,
+        evaluation: &Evaluation<'a, R>,
         scan: &'a kv::ScanRequest,
         lock: Option<LockStrength>,
-    ) -> Self {
+    ) -> Result<Self, EvalError> {
         let unless_zero = |limit: u64| if limit == 0 { u64::MAX } else { limit };
         let limits = evaluation.args.limits;
         // A batch with writes cannot be resumed by a second batch, so the range's limits do not
@@ -391,7 +405,7 @@ impl<'a> ScanState<'a> {
                 (room, limits.scan_keys)
             }
         };
-        Self {
+        Ok(Self {
             scan,
             lock,
             read: evaluation.read,
@@ -406,7 +420,13 @@ impl<'a> ScanState<'a> {
             locked: Vec::new(),
             newer: None,
             foreign: BTreeMap::new(),
-        }
+            program: ProgramRun::load(
+                scan,
+                evaluation.args,
+                evaluation.writing,
+                evaluation.program_work,
+            )?,
+        })
     }
 
     #[inline]
@@ -431,15 +451,15 @@ impl<'a> ScanState<'a> {
             self.response.own_intents += own;
             return ControlFlow::Continue(());
         }
-        if self.response.count >= self.max_rows || self.bytes >= self.max_bytes {
+        if self.has_enough_rows() {
             self.response.resume = Some(self.resume_span_at(key));
             return ControlFlow::Break(());
         }
-        // Conflicts count as rows too, so a limited scan does not wait for locks beyond its limit.
-        self.response.count += 1;
         self.response.own_intents += own;
-        let value = match entry {
+        // Conflicts count as rows too, so a limited scan does not wait for locks beyond its limit.
+        let mut value = match entry {
             MergedEntry::Foreign(holder) => {
+                self.response.count += 1;
                 self.foreign.insert(Bytes::copy_from_slice(key), (*holder).clone());
                 return if self.foreign.len() < self.conflicting_intents {
                     ControlFlow::Continue(())
@@ -448,6 +468,7 @@ impl<'a> ScanState<'a> {
                 };
             }
             MergedEntry::Version(at, _) if *at > self.read => {
+                self.response.count += 1;
                 if self.newer.as_ref().is_none_or(|(_, newer)| newer < at) {
                     self.newer = Some((Bytes::copy_from_slice(key), *at));
                 }
@@ -455,9 +476,13 @@ impl<'a> ScanState<'a> {
             }
             MergedEntry::Own(value) | MergedEntry::Version(_, value) => value.unwrap_or_default(),
         };
-        if self.scan.count_only && self.lock.is_none() {
-            return ControlFlow::Continue(());
+        if let Some(program) = &mut self.program {
+            let Some(returned) = program.process(key, value) else {
+                return ControlFlow::Continue(());
+            };
+            value = returned;
         }
+        self.response.count += 1;
         if self.lock.is_some() {
             // Copy the key, because the lock outlives the response.
             self.locked.push(Bytes::copy_from_slice(key));
@@ -469,10 +494,19 @@ impl<'a> ScanState<'a> {
         ControlFlow::Continue(())
     }
 
-    /// Whether the scan has reached a limit on rows, bytes, visited keys or conflicting intents.
+    /// Whether the scan has reached a limit on rows or bytes, or a budget of its program.
+    #[inline]
+    fn has_enough_rows(&self) -> bool {
+        self.response.count >= self.max_rows
+            || self.bytes >= self.max_bytes
+            || self.program.as_ref().is_some_and(ProgramRun::is_full)
+    }
+
+    /// Whether the scan has enough rows, or has reached a limit on keys or conflicting intents.
     fn is_full(&self) -> bool {
-        let enough = self.response.count >= self.max_rows || self.bytes >= self.max_bytes;
-        enough || self.keys_left == 0 || self.foreign.len() >= self.conflicting_intents
+        self.has_enough_rows()
+            || self.keys_left == 0
+            || self.foreign.len() >= self.conflicting_intents
     }
 
     /// Returns the part of `span` that the response covers.

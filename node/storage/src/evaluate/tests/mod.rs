@@ -5,6 +5,7 @@ mod export;
 mod gc;
 mod history;
 mod model;
+mod program;
 mod recovery;
 
 use std::collections::BTreeSet;

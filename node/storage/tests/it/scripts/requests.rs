@@ -91,6 +91,7 @@ pub(super) fn parse(text: &str, txns: &Txns) -> Parsed<Kind> {
                 reverse,
                 count_only,
                 lock,
+                ..kv::ScanRequest::default()
             })
         }
         _ => parse_write(&words.names)
