@@ -13,7 +13,8 @@
 //! stops at one of its own limits, the remainder is sent again. A request with a caller's limit on
 //! rows, bytes or keys goes to one range at a time, in scan direction, with the unused part of the
 //! limit. It ends when the limit is used up, a range stops early, or the span ends, and its
-//! response carries the resume span.
+//! response carries the resume span. A scan with a program ends with its first range, because the
+//! outputs of programs cannot be merged here.
 //!
 //! Invariants:
 //! 1. Every key of a request is served by exactly one range, or lies in the returned resume span.
@@ -239,7 +240,7 @@ pub(crate) fn drop_resume_spans(batch: &BatchRequest, responses: &mut [Response]
 /// Whether the caller set a limit on the request, and therefore handles its resume span.
 fn has_limit(kind: &Kind) -> bool {
     match kind {
-        Kind::Scan(r) => r.max_rows != 0 || r.max_bytes != 0,
+        Kind::Scan(r) => r.max_rows != 0 || r.max_bytes != 0 || !r.program.is_empty(),
         Kind::DeleteRange(r) => r.max_keys != 0,
         Kind::ResolveIntent(r) => r.max_keys != 0,
         Kind::QueryLocks(r) => r.max_locks != 0,
@@ -473,6 +474,7 @@ impl RequestState {
         let (units, bytes) = self.count_items_and_bytes();
         let full = |bound: u64, used: u64| bound != 0 && used >= bound;
         match &self.kind {
+            Kind::Scan(r) if !r.program.is_empty() => true,
             Kind::Scan(r) => full(r.max_rows, units) || full(r.max_bytes, bytes),
             Kind::DeleteRange(r) => full(r.max_keys, units),
             Kind::ResolveIntent(r) => full(r.max_keys, units),

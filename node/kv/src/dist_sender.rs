@@ -627,6 +627,14 @@ impl Sender for DistSender {
         let leaseholder = self.cache.lookup(key).and_then(|range| range.leaseholder);
         leaseholder.is_some_and(|node| node != self.transport.local_node())
     }
+
+    fn range_boundary<'a>(
+        &'a self,
+        span: &'a crdb_keys::Span,
+        reverse: bool,
+    ) -> BoxFuture<'a, Result<Option<crdb_keys::Key>, SendError>> {
+        Box::pin(self.first_boundary(span, reverse))
+    }
 }
 
 /// Whether a batch writes intents of a transaction that continues afterwards. Heartbeats and

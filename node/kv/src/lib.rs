@@ -36,7 +36,9 @@ mod tests;
 mod transport;
 mod txn;
 
+use crdb_keys::{Key, Span};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
+pub use crdb_storage::evaluate::{ProcessedRow, ScanInterpreter, ScanProgram};
 pub use dist_sender::{DistSender, DistSenderConfig};
 pub use error::SendError;
 use futures::future::BoxFuture;
@@ -74,5 +76,15 @@ pub trait Sender: Send + Sync + 'static {
     /// Whether another node is believed to serve `key`. A hint: it may be wrong either way.
     fn is_remote(&self, _key: &[u8]) -> bool {
         false
+    }
+
+    /// Returns the first range boundary inside `span`, or with `reverse` the last. A hint: ranges
+    /// may split and merge at any time.
+    fn range_boundary<'a>(
+        &'a self,
+        _span: &'a Span,
+        _reverse: bool,
+    ) -> BoxFuture<'a, Result<Option<Key>, SendError>> {
+        Box::pin(std::future::ready(Ok(None)))
     }
 }

@@ -19,7 +19,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
-use crdb_keys::{NodeId, RangeId, StoreId, layout};
+use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, layout};
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_raftstore::{Input, Mono, Proposal, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
@@ -151,6 +151,14 @@ impl Sender for LocalSender {
 
     fn try_send(&self, batch: &mut BatchRequest) -> Option<BatchResponse> {
         self.dist.try_send(batch)
+    }
+
+    fn range_boundary<'a>(
+        &'a self,
+        span: &'a Span,
+        reverse: bool,
+    ) -> BoxFuture<'a, Result<Option<Key>, SendError>> {
+        self.dist.range_boundary(span, reverse)
     }
 }
 

@@ -16,7 +16,7 @@
 //!    the outcome of the batch.
 //! 3. A read-only batch sends no further sub-batch once its gets exceed their budget.
 
-use crdb_keys::Timestamp;
+use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, request};
 use futures::future::BoxFuture;
 use futures::stream;
@@ -206,8 +206,13 @@ impl DistSender {
     ) -> Result<(), SendError> {
         let answer =
             |sub_batch| async move { (sub_batch, self.send_sub_batch(sub_batch, header).await) };
-        let sends: Vec<BoxFuture<'_, (&SubBatch, Result<BatchResponse, SendError>)>> = sub_batches
-            .iter()
+        let mut order: Vec<&SubBatch> = sub_batches.iter().collect();
+        if !writes {
+            // A local read runs on this task, so the other nodes get their parts first.
+            order.sort_by_cached_key(|sub_batch| !self.is_remote(&sub_batch.key_bounds.start));
+        }
+        let sends: Vec<BoxFuture<'_, (&SubBatch, Result<BatchResponse, SendError>)>> = order
+            .into_iter()
             .map(|sub_batch| Box::pin(answer(sub_batch)) as BoxFuture<'_, _>)
             .collect();
         let mut answers =
@@ -250,6 +255,19 @@ impl DistSender {
             }
             error => error,
         })
+    }
+
+    /// See [`crate::Sender::range_boundary`].
+    pub(crate) async fn first_boundary(
+        &self,
+        span: &Span,
+        reverse: bool,
+    ) -> Result<Option<Key>, SendError> {
+        let boundary = match reverse {
+            true => bounds_of(&*self.range_before(&span.end).await?).start,
+            false => bounds_of(&*self.range_of(&span.start).await?).end,
+        };
+        Ok((span.start < boundary && boundary < span.end).then_some(boundary))
     }
 
     /// Performs the range lookups and returns the bounds of the ranges.

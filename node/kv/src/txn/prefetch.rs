@@ -18,12 +18,13 @@
 
 use std::sync::Arc;
 
-use crdb_keys::Timestamp;
+use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::RoutingKeys;
 use crdb_proto::kv::{BatchRequest, BatchResponse, LockStrength, Request, request};
 use futures::channel::oneshot;
 use futures::future::{Either, select};
 
+use super::client::TxnClient;
 use super::coordinator::{Txn, TxnState};
 use super::options::ReadOptions;
 use crate::SendError;
@@ -41,6 +42,23 @@ pub(super) struct Prefetch {
     options: ReadOptions,
     timestamp: Timestamp,
     outcome: oneshot::Receiver<Outcome>,
+}
+
+impl TxnClient {
+    /// See [`crate::Sender::is_remote`].
+    #[must_use]
+    pub fn is_remote(&self, key: &[u8]) -> bool {
+        self.sender().is_remote(key)
+    }
+
+    /// See [`crate::Sender::range_boundary`].
+    pub async fn range_boundary(
+        &self,
+        span: &Span,
+        reverse: bool,
+    ) -> Result<Option<Key>, SendError> {
+        self.sender().range_boundary(span, reverse).await
+    }
 }
 
 impl Txn {
@@ -74,13 +92,15 @@ impl Txn {
             Some(request::Kind::Scan(scan)) => scan.lock() == LockStrength::LockNone,
             _ => false,
         };
-        let is_remote =
-            match requests.first().and_then(|it| it.kind.as_ref()).map(|it| it.routing_keys()) {
-                Some(RoutingKeys::Point(key) | RoutingKeys::Span(key, _)) => {
-                    self.client.sender().is_remote(key)
-                }
-                _ => false,
-            };
+        let is_remote = |request: &Request| match request.kind.as_ref().map(|it| it.routing_keys())
+        {
+            Some(RoutingKeys::Point(key) | RoutingKeys::Span(key, _)) => self.client.is_remote(key),
+            _ => false,
+        };
+        // A local scan would occupy the task that runs all background jobs.
+        let mut scans =
+            requests.iter().filter(|it| matches!(it.kind, Some(request::Kind::Scan(_))));
+        let is_remote = requests.first().is_some_and(is_remote) && scans.all(is_remote);
         let only_reads = self.heartbeat.is_none() && !self.has_writes();
         let is_free = self.state == TxnState::Active
             && self.prefetches.len() < PREFETCH_MAX

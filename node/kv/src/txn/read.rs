@@ -19,7 +19,8 @@ use crate::{PlantedTxnBug, SendError, recovery};
 impl Txn {
     /// Executes gets and scans at one timestamp, overlaid with the transaction's own writes.
     ///
-    /// A scan with a limit may return a resume span even with fewer rows than the limit.
+    /// A scan with a limit may return a resume span even with fewer rows than the limit. A scan
+    /// that overlaps buffered writes runs without its program, which its response shows.
     pub async fn read(
         &mut self,
         requests: Vec<Request>,
@@ -90,8 +91,10 @@ impl Txn {
                 }
                 Some(request::Kind::Scan(scan)) => {
                     let mut scan_sent = scan.clone();
-                    // Counting rows that overlap buffered writes needs their keys.
-                    scan_sent.count_only &= !self.buffer.has_write_in(&scan.start, &scan.end);
+                    // Buffered writes can only be overlaid on the rows as they are stored.
+                    if self.buffer.has_write_in(&scan.start, &scan.end) {
+                        (scan_sent.count_only, scan_sent.program) = (false, Bytes::new());
+                    }
                     sent.push(Request { kind: Some(request::Kind::Scan(scan_sent)) });
                     (&scan.start, scan.end.clone(), scan.lock())
                 }
@@ -159,11 +162,11 @@ impl Txn {
                 let (start, end) = covered_span(&scan, &read);
                 if start < end && !skips {
                     self.record_read(start.clone(), end.clone(), at, locked, options);
-                    self.refresher.add_size(
-                        read.count,
-                        row_bytes(&read),
-                        locked || options.validate,
-                    );
+                    let (rows, bytes) = match &read.program {
+                        Some(program) => (program.rows_read, program.bytes_read),
+                        None => (read.count, row_bytes(&read)),
+                    };
+                    self.refresher.add_size(rows, bytes, locked || options.validate);
                 }
                 Ok(response::Kind::Scan(read))
             }
