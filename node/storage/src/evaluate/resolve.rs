@@ -155,6 +155,10 @@ impl<R: Reader> Evaluation<'_, R> {
         let mut intents = Intents::new();
         let mut resume = None;
         let mut bytes = self.out.batch.byte_size();
+        // Hundreds of requests may follow the one that filled the batch. Each would read an intent.
+        if bytes >= limits.resolve_bytes && !self.out.batch.is_empty() && !span.is_point() {
+            return Ok((intents, Some(span.clone().into())));
+        }
         lock::scan_intents(self.reader, span, Direction::Forward, &mut |key, intent| {
             if !is_of(&intent, txn_id) || !wanted(&intent) {
                 return ControlFlow::Continue(());
