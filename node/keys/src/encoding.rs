@@ -280,12 +280,15 @@ pub fn unescape(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
     unescape_masked(input, 0)
 }
 
-/// Decodes exactly one output of [`escape`] into the reusable `buffer`. Tuned for the short keys of
-/// a scan, where a byte loop is faster than searching and copying.
+/// Decodes exactly one output of [`escape`], into the reusable `buffer` if anything was escaped.
+/// Tuned for the short keys of a scan, where a byte loop is faster than searching and copying.
 #[inline]
-pub fn unescaped<'a>(escaped: &[u8], buffer: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
+pub fn unescaped<'a>(escaped: &'a [u8], buffer: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
     let corrupt = || DecodeError::new("escaped bytes with a terminator", escaped);
     let [body @ .., ESCAPE, TERMINATOR] = escaped else { return Err(corrupt()) };
+    if body.iter().all(|byte| *byte != ESCAPE) {
+        return Ok(body);
+    }
     if buffer.len() < body.len() {
         buffer.resize(body.len(), 0);
     }

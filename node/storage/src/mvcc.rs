@@ -143,18 +143,17 @@ pub enum Direction {
     Reverse,
 }
 
-/// Called with each key and the version a scan sees of it, tombstones included.
-pub type VersionVisitor<'a> =
-    dyn FnMut(&[u8], Timestamp, Option<&[u8]>) -> Result<ControlFlow<()>, Error> + 'a;
+/// A visitor's decision whether to go on, or its error.
+type Flow = Result<ControlFlow<()>, Error>;
 
 /// Visits, in order, the version of each key of `span` that a read at `timestamp` sees, tombstones
-/// included.
+/// included. The visitor is generic, so that it is compiled into the loop over the engine's keys.
 pub fn scan(
     reader: &impl Reader,
     span: &Span,
     timestamp: Timestamp,
     direction: Direction,
-    visit: &mut VersionVisitor<'_>,
+    visit: &mut impl FnMut(&[u8], Timestamp, Option<&[u8]>) -> Flow,
 ) -> Result<(), Error> {
     let (start, end) = engine_span(span);
     match direction {
@@ -218,7 +217,7 @@ fn scan_forward(
     start: &[u8],
     end: &[u8],
     timestamp: Timestamp,
-    visit: &mut VersionVisitor<'_>,
+    visit: &mut impl FnMut(&[u8], Timestamp, Option<&[u8]>) -> Flow,
 ) -> Result<(), Error> {
     // The escaped key that the scan is at, and how many of its versions it has stepped over.
     let (mut current, mut steps) = (Vec::new(), 0);
@@ -261,7 +260,7 @@ fn scan_reverse(
     start: &[u8],
     mut end: Bytes,
     timestamp: Timestamp,
-    visit: &mut VersionVisitor<'_>,
+    visit: &mut impl FnMut(&[u8], Timestamp, Option<&[u8]>) -> Flow,
 ) -> Result<(), Error> {
     loop {
         let mut next = ReverseScanStep::Done;
@@ -324,14 +323,14 @@ fn scan_reverse(
 }
 
 /// Visits one version. `room` is a scratch buffer for the unescaped user key.
-#[inline]
+#[inline(always)]
 fn visit_one(
     room: &mut Vec<u8>,
     escaped: &[u8],
     version: Timestamp,
     value: &[u8],
-    visit: &mut VersionVisitor<'_>,
-) -> Result<ControlFlow<()>, Error> {
+    visit: &mut impl FnMut(&[u8], Timestamp, Option<&[u8]>) -> Flow,
+) -> Flow {
     let key = encoding::unescaped(escaped, room)
         .map_err(|error| Error::corrupt(WHAT, error.to_string()))?;
     let value = if is_value(key, value)? { value.get(1..) } else { None };
