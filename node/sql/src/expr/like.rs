@@ -15,6 +15,9 @@ use crate::limits::Limits;
 /// The maximum number of pattern kinds, and of patterns per kind, in a thread's cache.
 const CACHE: usize = 64;
 
+/// The maximum length of the text whose searcher a thread keeps.
+const SEARCHER_BYTES: usize = 256;
+
 /// The syntax and options of a pattern.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum PatternKind {
@@ -26,6 +29,9 @@ enum PatternKind {
 thread_local! {
     /// The cache. Entries are shared, because each clone of a `Regex` allocates new scratch space.
     static COMPILED: RefCell<HashMap<PatternKind, HashMap<String, Rc<Regex>>>> = RefCell::default();
+    /// The searcher for the last pattern of the form `%text%`. Building one takes longer than
+    /// searching a short text, and a scan uses the same for each row.
+    static SEARCHER: RefCell<Option<memmem::Finder<'static>>> = const { RefCell::new(None) };
 }
 
 fn cached(
@@ -96,6 +102,20 @@ pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) ->
     cached(PatternKind::Regex(flags), pattern, build)
 }
 
+/// Evaluates a pattern of the form `%text%`. Returns `None` for any other.
+fn matches_infix(text: &str, pattern: &str, escape: Option<char>) -> Option<bool> {
+    let [b'%', infix @ .., b'%'] = pattern.as_bytes() else { return None };
+    let is_special = |byte: &u8| matches!(byte, b'%' | b'_' | b'\\');
+    if infix.len() > SEARCHER_BYTES || escape != Some('\\') || infix.iter().any(is_special) {
+        return None;
+    }
+    SEARCHER.with_borrow_mut(|searcher| {
+        searcher.take_if(|searcher| searcher.needle() != infix);
+        let searcher = searcher.get_or_insert_with(|| memmem::Finder::new(infix).into_owned());
+        Some(searcher.find(text.as_bytes()).is_some())
+    })
+}
+
 /// Whether `text` matches a pattern that consists only of `%` and literal text.
 fn matches_parts(text: &str, pattern: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('%') else { return text == pattern };
@@ -130,6 +150,9 @@ pub(crate) fn like(
     escape: Option<char>,
     insensitive: bool,
 ) -> Result<bool> {
+    if !insensitive && let Some(matches) = matches_infix(text, pattern, escape) {
+        return Ok(matches);
+    }
     let is_special = |c: char| c == '_' || Some(c) == escape;
     if !insensitive && !pattern.contains(is_special) {
         return Ok(matches_parts(text, pattern));
@@ -231,6 +254,11 @@ mod tests {
             for text in &texts {
                 let expected = matches_regex(text, &pattern, None, false);
                 assert_eq!(Ok(matches_parts(text, &pattern)), expected, "{text:?} {pattern:?}");
+                assert_eq!(
+                    like(text, &pattern, Some('\\'), false),
+                    expected,
+                    "{text:?} {pattern:?}"
+                );
             }
         }
         assert!(matches_parts("größer", "%ö%r") && !matches_parts("größer", "%ö%ö%"));
