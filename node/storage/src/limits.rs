@@ -22,6 +22,9 @@ crdb_settings::limits! {
         pub conflicting_intents: usize = 128, min 1;
         /// Intents that a scan holds in memory at a time.
         pub intent_page: usize = 256, min 1;
+        /// Bytes of intents that a scan holds in memory at a time, exceeded by at most one. A scan
+        /// that stops has read up to this much in vain.
+        pub intent_page_bytes: usize = 128 << 10, min 1;
         /// Bytes of intents that one batch resolves or reverts.
         pub resolve_bytes: usize = 1 << 20, min 1;
         /// Intents that one request resolves or reverts.

@@ -246,13 +246,14 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         direction: Direction,
         foreign: &impl Fn(kv::Intent) -> Option<Overlay>,
     ) -> Result<IntentPage, EvalError> {
-        let page = self.args.limits.intent_page;
+        let limits = &self.args.limits;
         let mut overlay = BTreeMap::new();
         let mut last = None;
-        let mut count = 0;
+        let (mut count, mut bytes) = (0, 0);
         lock::scan_intents(self.reader, &span, direction, &mut |key, intent| {
             count += 1;
-            if count == page {
+            bytes += key.len() + intent.value.as_ref().map_or(0, Bytes::len);
+            if count >= limits.intent_page || bytes >= limits.intent_page_bytes {
                 last = Some(key.clone());
             }
             if self.is_own(&intent) {
@@ -260,7 +261,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             } else if let Some(intent) = foreign(intent) {
                 overlay.insert(key, intent);
             }
-            if count < page { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if last.is_none() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         let (part, left) = match (last, direction) {
             (None, _) => (span, None),

@@ -65,6 +65,7 @@ fn a_program_sees_each_visible_row_once_whichever_limit_stops_the_scan() {
     for (limits, max_rows, pages) in [
         (base, 0, 1),
         (base, 5, 3),
+        (Limits { intent_page_bytes: 1, ..base }, 0, 1),
         (Limits { program_work: 1, ..base }, 0, 80),
         (Limits { program_bytes: 20, ..base }, 0, 4),
         (Limits { scan_keys: 25, ..base }, 0, 4),
