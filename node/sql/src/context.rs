@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sqlfront::ast::Show;
 use crdb_value::{Datum, Result, Row, SqlError, SqlType};
 use futures::future::BoxFuture;
@@ -63,6 +64,12 @@ impl SessionInfo {
     /// Returns the schema changes of the open transaction, if it has any.
     pub(crate) fn schema_txn(&self) -> Option<Arc<SchemaTxn>> {
         self.effects.schema.lock().upgrade()
+    }
+
+    /// Whether scans send programs to the replicas, and read several ranges at a time.
+    pub(crate) fn pushes_down(&self) -> bool {
+        self.node.settings.get(CLUSTER_VERSION) >= Version::SCALE
+            && self.env.vars.get("enable_scan_pushdown") == Ok("on")
     }
 
     /// Pins the current catalog as this session sees it.

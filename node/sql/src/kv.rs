@@ -223,6 +223,17 @@ impl Reply {
         }
     }
 
+    /// Takes the response to the scan at `index`, with the resume span moved out of it.
+    pub(crate) fn scan(&mut self, index: usize) -> Result<(kv::ScanResponse, ResumeSpan)> {
+        match self.take(index) {
+            Some(kv::response::Kind::Scan(mut scan)) => {
+                let rest = scan.resume.take().into();
+                Ok((scan, rest))
+            }
+            _ => Err(wrong_response_error()),
+        }
+    }
+
     /// Takes the count and the resume span of the counting scan at `index`.
     pub(crate) fn count(&mut self, index: usize) -> Result<(u64, ResumeSpan)> {
         match self.take(index) {

@@ -35,6 +35,7 @@
 //! | `node` | state that the sessions of a node share |
 //! | `activity`, `statement_stats` | the registry of sessions, cancellation, statistics by fingerprint |
 //! | `plan`, `temp` | plans as data, temporary storage |
+//! | `program` | the filters, projections and aggregates that scans push down to the replicas |
 //! | `expr`, `func` | expressions, operators and functions |
 //! | `catalog`, `encoding` | descriptors, roles and privileges, and rows as keys and values |
 //! | `kv`, `memory` | KV batches and errors, memory accounting |
@@ -72,6 +73,7 @@ mod named;
 mod node;
 mod plan;
 mod planted;
+mod program;
 mod ranges;
 mod schema;
 mod schema_txn;

@@ -97,6 +97,14 @@ crdb_settings::limits! {
         pub scan_rows: u64 = 10_000, min 1;
         /// The byte limit of one scan request. The response exceeds it by at most one row.
         pub scan_bytes: u64 = 1 << 20, min 1;
+        /// The maximum number of ranges that one scan reads at a time.
+        pub scan_ranges: usize = 8, min 1;
+        /// The maximum size of the program that a scan pushes down with each request. The gateway
+        /// does the work of a larger one.
+        pub pushdown_bytes: usize = 16 << 10, min 0;
+        /// The number of rows of one response from which a scan judges whether aggregating on the
+        /// replicas pays. If more than half of them are returned, it stops doing so.
+        pub pushdown_sample_rows: u64 = 2000, min 1;
         /// The row limit of one locking scan request. It is lower because each row costs the
         /// leaseholder a lock and possibly an intent resolution.
         pub lock_rows: u64 = 1000, min 1;

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crdb_backup::Destinations;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Timestamp};
-use crdb_kv::TxnClient;
+use crdb_kv::{ScanInterpreter, TxnClient};
 use crdb_proto::peer::{self, SqlSession};
 use crdb_settings::{Settings, Version};
 use parking_lot::Mutex;
@@ -22,6 +22,7 @@ use crate::memory::{NodeMemory, SessionMemory, statement_limit};
 use crate::migration::Migration;
 use crate::plan::cache::PlanCache;
 use crate::planted::PlantedSqlBug;
+use crate::program::Interpreter;
 use crate::statement_stats::{Latencies, StatementStats};
 use crate::temp::{TempSpace, TempStorage, TempUsage};
 use crate::timer::Timer;
@@ -145,6 +146,12 @@ impl SqlNode {
     #[must_use]
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
+    }
+
+    /// Returns the loader of the programs that scans push down, for the node's store.
+    #[must_use]
+    pub fn scan_interpreter(&self) -> Arc<dyn ScanInterpreter> {
+        Arc::new(Interpreter { env: self.neutral_env.clone() })
     }
 
     /// Returns the number of automatic retries of statements and transactions on this node. The KV

@@ -148,6 +148,7 @@ impl StatementStats {
         let mut text = String::new();
         let lines = plan.statement.explain(None);
         let lines = lines.iter().skip_while(|line| !line.contains('•'));
+        let lines = lines.filter(|line| !crate::plan::describes_pushdown(line));
         for line in lines.filter(|line| !line.trim_start().starts_with("statement: ")) {
             if text.len() + line.len() > self.limits.statement_plan_bytes {
                 text.push('…');

@@ -13,6 +13,7 @@ const SQL: &[&[&str]] = &[
     &["kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],
+    &["program"],
     &["plan", "temp"],
     &["activity", "statement_stats"],
     &["node"],

@@ -11,12 +11,14 @@
 //!    table is a prefix of another.
 //! 2. Encoding and decoding round-trip. A corrupt value is an error, never a panic.
 
+mod columns;
 mod decimal;
 mod index;
 mod key;
 mod row;
 mod value;
 
+pub(crate) use columns::{ColumnDecoder, KeyField, project_value};
 pub(crate) use index::{IndexEntry, encode_index_entry};
 pub(crate) use key::{encode_key_datum, is_key_type};
 pub(crate) use row::{

@@ -64,11 +64,15 @@ pub(super) fn encode_columns(
     out.into()
 }
 
+/// Returns the encoded columns in the value of a row or index entry.
+#[inline]
+pub(super) fn stored_columns(value: &[u8]) -> Result<&[u8]> {
+    value.strip_prefix(&[VERSION]).ok_or_else(|| corrupt("its value has an unknown format"))
+}
+
 /// Returns the value of a row or index entry with other OIDs for its enums.
 pub(crate) fn remap_row_value(value: &[u8], oids: &BTreeMap<u32, u32>) -> Result<Bytes> {
-    let Some((&VERSION, mut rest)) = value.split_first() else {
-        return Err(corrupt("its value has an unknown format"));
-    };
+    let mut rest = stored_columns(value)?;
     let mut out = Vec::with_capacity(value.len() + 8);
     out.push(VERSION);
     while !rest.is_empty() {
@@ -287,9 +291,7 @@ impl<'a> RowDecoder<'a> {
                 }
             }
         }
-        let Some((&VERSION, mut rest)) = value.split_first() else {
-            return Err(corrupt("its value has an unknown format"));
-        };
+        let mut rest = stored_columns(value)?;
         let mut id = 0u64;
         let mut position = 0;
         while !rest.is_empty() {

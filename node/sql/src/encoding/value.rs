@@ -205,6 +205,10 @@ pub(crate) fn take_datum(input: &mut &[u8]) -> Result<Datum> {
             let length = take_varint(input)?;
             let mut items = Vec::new();
             for _ in 0..length {
+                // Arrays have one dimension, and nesting would let a peer overflow the stack.
+                if input.first() == Some(&ARRAY) {
+                    return Err(corrupt("an array contains an array"));
+                }
                 items.push(take_datum(input)?);
             }
             Datum::Array(Arc::new(ArrayValue { elem, items }))

@@ -8,6 +8,7 @@ use super::batch::OutputBatch;
 use super::group::{Aggregator, Group};
 use super::op::{Op, Operator};
 use crate::expr::{AggCall, EvalCtx, Expr};
+use crate::program::Aggregation;
 
 /// The operator for GROUP BY and aggregates, if the rows of each group are adjacent.
 pub(super) struct AggregateOp<'p> {
@@ -23,7 +24,7 @@ pub(super) struct AggregateOp<'p> {
 
 impl<'p> AggregateOp<'p> {
     pub(super) fn new(mut input: Op<'p>, groups: &'p [Expr], aggs: &'p [AggCall]) -> Self {
-        input.use_small_batches();
+        input.feed_aggregate(Aggregation { groups, aggs }, true);
         let mut aggregator = Aggregator::new(aggs, true);
         // Without GROUP BY there is exactly one group, even for empty input.
         let current = groups.is_empty().then(|| (Vec::new(), aggregator.new_group()));
@@ -55,7 +56,10 @@ impl Operator for AggregateOp<'_> {
         while !out.is_full() && !self.done {
             let Some(row) = self.pending.next() else {
                 match self.input.next(ctx).await? {
-                    Some(rows) => self.pending = rows.into_iter(),
+                    Some(rows) => {
+                        self.aggregator.states_column = self.input.states_column();
+                        self.pending = rows.into_iter();
+                    }
                     None => {
                         self.done = true;
                         self.end_group(ctx, &mut out).await?;

@@ -3,6 +3,9 @@
 //! Most aggregates have a state of fixed size. The others grow with their input: those that collect
 //! values, and those with DISTINCT or ORDER BY. When such a state has no room to grow, its further
 //! input is deferred: sorted by group, and added when the group is finished.
+//!
+//! A row from a scan may bring the states of further rows of its group, which a replica has
+//! aggregated (see [`crate::program`]).
 
 use crdb_value::{Datum, Result, Row, RowSet};
 
@@ -12,6 +15,7 @@ use super::spill::{OrderedEntries, Sorter};
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
 use crate::memory::{HeldBytes, row_memory};
+use crate::program::take_partial;
 
 /// The states of the aggregates in one group.
 pub(super) struct Group {
@@ -40,6 +44,8 @@ pub(super) struct Aggregator<'p> {
     aggs: &'p [AggCall],
     /// Whether it has one group at a time, whose collected values have to fit in any case.
     is_streaming: bool,
+    /// The column in which the input rows have partial states, if any.
+    pub(super) states_column: Option<usize>,
     held: HeldBytes,
     next_position: u64,
     /// The deferred input: whole rows for aggregates with ORDER BY, and else arguments.
@@ -52,6 +58,7 @@ impl<'p> Aggregator<'p> {
         Self {
             aggs,
             is_streaming,
+            states_column: None,
             held: HeldBytes::default(),
             next_position: 0,
             deferring: None,
@@ -93,12 +100,44 @@ impl<'p> Aggregator<'p> {
         let states = self.aggs.iter().zip(&mut group.states);
         for (position, (agg, state)) in (group.first_position..).zip(states) {
             if let Some(input) = self.add_to_state(ctx, agg, state, &mut group.bytes, row)? {
-                state.is_deferred = true;
-                let sorter = self.deferring.get_or_insert_with(|| Sorter::new(&[], None));
-                sorter.push(ctx, position, input).await?;
+                self.defer(ctx, state, position, input).await?;
+            }
+        }
+        match self.states_column.and_then(|column| row.get(column)) {
+            Some(Datum::Bytes(partials)) => Box::pin(self.merge(ctx, group, partials)).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds encoded partial states to a group: one for each aggregate without DISTINCT.
+    async fn merge(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        group: &mut Group,
+        mut partials: &[u8],
+    ) -> Result<()> {
+        let states = (group.first_position..).zip(self.aggs.iter().zip(&mut group.states));
+        for (position, (_, state)) in states.filter(|(_, (agg, _))| !agg.distinct) {
+            let Some(value) = state.accumulator.merge(take_partial(&mut partials)?)? else {
+                continue;
+            };
+            if let Some(input) = self.add_arguments(ctx, state, &mut group.bytes, &[value])? {
+                self.defer(ctx, state, position, input).await?;
             }
         }
         Ok(())
+    }
+
+    async fn defer(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        state: &mut State,
+        position: u64,
+        input: Row,
+    ) -> Result<()> {
+        state.is_deferred = true;
+        let sorter = self.deferring.get_or_insert_with(|| Sorter::new(&[], None));
+        sorter.push(ctx, position, input).await
     }
 
     /// Adds a row to one aggregate, or returns the input that has to be deferred.
@@ -139,6 +178,18 @@ impl<'p> Aggregator<'p> {
                 several.as_slice()
             }
         };
+        self.add_arguments(ctx, state, group_bytes, args)
+    }
+
+    /// Adds one row's arguments to an aggregate, or returns them if they have to be deferred.
+    #[inline]
+    fn add_arguments(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        state: &mut State,
+        group_bytes: &mut usize,
+        args: &[Datum],
+    ) -> Result<Option<Row>> {
         let buffered = match &state.seen {
             Some(seen) if seen.contains(args) => return Ok(None),
             Some(_) => row_memory(args) + size_of::<usize>(),

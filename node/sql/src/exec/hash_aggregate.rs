@@ -13,6 +13,7 @@ use super::op::{Op, Operator};
 use super::spill::{KeyColumns, OrderedEntries, Partition, Partitioner};
 use crate::expr::{AggCall, Expr};
 use crate::memory::row_memory;
+use crate::program::Aggregation;
 use crate::temp::{Entry, RunWriter};
 
 /// The operator for GROUP BY over input in any order. An output row has the group's key followed by
@@ -22,6 +23,8 @@ pub(super) struct HashAggregateOp<'p> {
     input: Option<Op<'p>>,
     keys: KeyColumns<'p>,
     aggs: &'p [AggCall],
+    /// See [`Op::states_column`].
+    states_column: Option<usize>,
     in_memory: Option<Groups<'p>>,
     partitions: Vec<Partition>,
     spilled: OrderedEntries<'p>,
@@ -29,11 +32,12 @@ pub(super) struct HashAggregateOp<'p> {
 
 impl<'p> HashAggregateOp<'p> {
     pub(super) fn new(mut input: Op<'p>, groups: &'p [Expr], aggs: &'p [AggCall]) -> Self {
-        input.use_small_batches();
+        input.feed_aggregate(Aggregation { groups, aggs }, false);
         Self {
             input: Some(input),
             keys: KeyColumns::new(groups),
             aggs,
+            states_column: None,
             in_memory: None,
             partitions: Vec::new(),
             spilled: OrderedEntries::default(),
@@ -43,6 +47,8 @@ impl<'p> HashAggregateOp<'p> {
     async fn read_input(&mut self, ctx: &mut ExecCtx<'_>, mut input: Op<'p>) -> Result<()> {
         let (mut table, mut position) = (Table::new(self.aggs, 0), 0);
         while let Some(rows) = input.next(ctx).await? {
+            self.states_column = input.states_column();
+            table.aggregator.states_column = self.states_column;
             for mut row in rows {
                 ctx.yield_budget.spend().await?;
                 self.keys.append(&ctx.eval(), &mut row)?;
@@ -59,6 +65,7 @@ impl<'p> HashAggregateOp<'p> {
         let mut results = Vec::new();
         while let Some(Partition { run, depth }) = self.partitions.pop() {
             let (mut table, mut rows) = (Table::new(self.aggs, depth), run.into_reader());
+            table.aggregator.states_column = self.states_column;
             while let Some(entry) = ctx.read_spilled(&mut rows).await? {
                 table.add(ctx, &self.keys, entry.position, &entry.row).await?;
             }

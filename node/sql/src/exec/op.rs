@@ -8,6 +8,7 @@ use super::ExecCtx;
 use super::scan::ScanOp;
 use crate::context::KeyValues;
 use crate::plan::{Plan, Profile};
+use crate::program::Aggregation;
 
 /// An operator that produces batches of rows on demand.
 #[async_trait]
@@ -62,8 +63,9 @@ impl<'p> Op<'p> {
 
     /// See [`Operator::set_limit_hint`].
     pub(super) fn set_limit_hint(&mut self, rows: u64) {
-        if let Self::Other(operator, _) = self {
-            operator.set_limit_hint(rows);
+        match self {
+            Self::Scan(scan) => scan.set_limit_hint(rows),
+            Self::Other(operator, _) => operator.set_limit_hint(rows),
         }
     }
 
@@ -74,11 +76,17 @@ impl<'p> Op<'p> {
         }
     }
 
-    /// Makes a scan return small batches, for a consumer that calls [`Self::recycle`].
-    pub(super) fn use_small_batches(&mut self) {
+    /// Lets a scan push an aggregation down, and makes it return small batches. The consumer must
+    /// merge the states in [`Self::states_column`], and should call [`Self::recycle`].
+    pub(super) fn feed_aggregate(&mut self, aggregation: Aggregation<'p>, is_streaming: bool) {
         if let Self::Scan(scan) = self {
-            scan.small_batches = true;
+            scan.feed_aggregate(aggregation, is_streaming);
         }
+    }
+
+    /// Returns the column in which the rows so far have partial states of aggregates, if any.
+    pub(super) fn states_column(&self) -> Option<usize> {
+        if let Self::Scan(scan) = self { scan.states_column() } else { None }
     }
 
     /// Returns a row's allocation to a scan for reuse.

@@ -82,6 +82,7 @@ const VARIABLES: &[Variable] = &[
     var("default_transaction_read_only", "off", VarKind::OneOf(&["on", "off"])),
     var("default_transaction_use_follower_reads", "off", ON_OFF),
     var("dialect", "cockroachdb", VarKind::OneOf(Dialect::NAMES)),
+    var("enable_scan_pushdown", "on", ON_OFF),
     var("experimental_enable_implicit_column_partitioning", "off", ON_OFF),
     var("extra_float_digits", "1", VarKind::Int(-15, 3)),
     var("idle_in_transaction_session_timeout", "0", VarKind::Duration),

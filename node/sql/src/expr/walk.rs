@@ -59,7 +59,8 @@ macro_rules! each_child {
 }
 
 impl<U> Expr<U> {
-    fn each_child(&self, f: &mut dyn FnMut(&Self)) {
+    /// Calls `f` for each operand, in the order of evaluation.
+    pub(crate) fn each_child(&self, f: &mut dyn FnMut(&Self)) {
         let mut visit = |part: &Self| {
             f(part);
             Ok::<(), Infallible>(())

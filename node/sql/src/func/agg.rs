@@ -134,6 +134,17 @@ pub(crate) struct Accumulator {
     largest: usize,
 }
 
+/// The state of an aggregate over a part of its input, for [`Accumulator::merge`]. It covers
+/// counts, sums of integers and decimals, and the aggregates whose state is one of their inputs.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct PartialState {
+    pub(crate) count: i64,
+    pub(crate) int_sum: i128,
+    pub(crate) decimal: Option<Decimal>,
+    pub(crate) decimal_squares: Option<Decimal>,
+    pub(crate) value: Datum,
+}
+
 impl Accumulator {
     pub(crate) fn new(kind: AggKind, arg: S, result: S) -> Self {
         Self {
@@ -234,6 +245,30 @@ impl Accumulator {
             AggKind::Count | AggKind::CountRows | AggKind::ArrayAgg | AggKind::JsonAgg => {}
         }
         Ok(())
+    }
+
+    pub(crate) fn into_partial(self) -> PartialState {
+        let Self { count, int_sum, decimal, decimal_squares, value, .. } = self;
+        PartialState { count, int_sum, decimal, decimal_squares, value }
+    }
+
+    /// Adds the counts and sums of a part of the input. If a single value stands for that part, as
+    /// for `min`, returns it instead, for [`Self::add`].
+    pub(crate) fn merge(&mut self, part: PartialState) -> Result<Option<Datum>> {
+        if !part.value.is_null() {
+            return Ok(Some(part.value));
+        }
+        let overflow = || crdb_value::cast::int_overflow(S::Int8);
+        self.count = self.count.checked_add(part.count).ok_or_else(overflow)?;
+        self.int_sum = self.int_sum.checked_add(part.int_sum).ok_or_else(overflow)?;
+        let sums = [&mut self.decimal, &mut self.decimal_squares];
+        for (sum, more) in sums.into_iter().zip([part.decimal, part.decimal_squares]) {
+            *sum = match (sum.take(), more) {
+                (Some(sum), Some(more)) => Some(sum.add(&more)?),
+                (sum, more) => sum.or(more),
+            };
+        }
+        Ok(None)
     }
 
     /// Undoes an earlier [`Self::add`]. Returns false, and changes nothing, if the result would

@@ -19,7 +19,7 @@ mod string;
 pub(crate) mod syntax;
 mod system;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod time;
 mod to_char;
 mod transcendental;

@@ -69,7 +69,7 @@ pub(super) static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>
     });
 
 /// Returns the overloads of a function.
-pub(super) fn candidates(name: &str) -> &'static [&'static Builtin] {
+pub(crate) fn candidates(name: &str) -> &'static [&'static Builtin] {
     BY_NAME.get(name).map_or(&[], Vec::as_slice)
 }
 

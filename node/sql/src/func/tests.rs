@@ -14,7 +14,7 @@ use super::{agg, missing, op};
 use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Vars};
 use crate::limits::Limits;
 
-fn env() -> Env {
+pub(crate) fn env() -> Env {
     let wall = Arc::new(ManualClock::new(1_704_067_200_000_000_000));
     let node = NodeEnv {
         node_id: NodeId(1),

@@ -7,6 +7,15 @@ use super::{
     StatementPlan,
 };
 use crate::expr::{AggCall, Expr};
+use crate::program::Aggregation;
+
+const PUSHED_DOWN: &str = "pushed down: ";
+
+/// Whether a line of an EXPLAIN applies only in sessions that push work down to the replicas.
+/// Plans are shared between sessions, so the others omit such lines.
+pub(crate) fn describes_pushdown(line: &str) -> bool {
+    line.trim_start().starts_with(PUSHED_DOWN)
+}
 
 /// The numbers of rows that the operators of a statement have returned, and of bytes that they have
 /// spilled.
@@ -59,6 +68,20 @@ struct Output<'a> {
     lines: Vec<String>,
     /// The row counts of EXPLAIN ANALYZE.
     profile: Option<&'a Profile>,
+    /// The work of its parent that the next node can push down, if it is a scan.
+    parent: ParentWork,
+    /// Whether the current node runs for each row of an outer query. Its scans are then cached
+    /// before they are filtered, so they push nothing down.
+    is_correlated: bool,
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum ParentWork {
+    #[default]
+    Nothing,
+    Limit,
+    Count,
+    Aggregation,
 }
 
 fn line(out: &mut Output<'_>, depth: usize, text: &str) {
@@ -138,6 +161,22 @@ impl Scan {
             detail(out, depth, &format!("estimated row count: {:.0}", self.estimated_rows()));
         }
     }
+
+    fn explain_pushdown(&self, depth: usize, out: &mut Output<'_>, parent: ParentWork) {
+        let mut parts = Vec::new();
+        if let Some(pushdown) = self.pushdown(None).filter(|_| parent != ParentWork::Count) {
+            let has_filter = !pushdown.conditions.is_empty();
+            let filter = if pushdown.has_whole_filter { "filter" } else { "part of the filter" };
+            parts.extend(has_filter.then_some(filter));
+            parts.extend(pushdown.projection.map(|_| "columns"));
+            let can_limit = has_filter && pushdown.has_whole_filter && self.lock.is_none();
+            parts.extend((can_limit && parent == ParentWork::Limit).then_some("limit"));
+        }
+        parts.extend((parent == ParentWork::Aggregation).then_some("aggregation"));
+        if !parts.is_empty() && !out.is_correlated {
+            detail(out, depth, &format!("{PUSHED_DOWN}{}", parts.join(", ")));
+        }
+    }
 }
 
 impl Join {
@@ -165,11 +204,34 @@ impl LateralJoin {
         let kind = if self.keeps_left { " (left outer)" } else { "" };
         line(out, depth, &format!("apply join{kind}"));
         self.left.explain(depth + 1, out);
-        self.right.explain(depth + 1, out);
+        self.right.explain_correlated(depth + 1, out);
     }
 }
 
 impl Plan {
+    fn explain_correlated(&self, depth: usize, out: &mut Output<'_>) {
+        let was_correlated = std::mem::replace(&mut out.is_correlated, true);
+        self.explain(depth, out);
+        out.is_correlated = was_correlated;
+    }
+
+    /// Returns the work of this node that its input can push down. `parent` is that of its parent.
+    fn work_for_input(&self, parent: ParentWork) -> ParentWork {
+        match self {
+            Self::Limit { limit: Some(_), .. } => ParentWork::Limit,
+            Self::Project { .. } if parent == ParentWork::Limit => ParentWork::Limit,
+            Self::Aggregate { input, groups, aggs } => match &**input {
+                _ if input.countable_scan(groups, aggs).is_some() => ParentWork::Count,
+                Self::Scan(scan) => match scan.pushdown(Some(Aggregation { groups, aggs })) {
+                    Some(pushdown) if pushdown.aggregation.is_some() => ParentWork::Aggregation,
+                    _ => ParentWork::Nothing,
+                },
+                _ => ParentWork::Nothing,
+            },
+            _ => ParentWork::Nothing,
+        }
+    }
+
     fn explain(&self, depth: usize, out: &mut Output<'_>) {
         self.explain_as(depth, out, false);
     }
@@ -189,7 +251,8 @@ impl Plan {
     }
 
     fn explain_node(&self, depth: usize, out: &mut Output<'_>, is_lookup: bool) {
-        let next = depth + 1;
+        let (next, parent) = (depth + 1, out.parent);
+        out.parent = self.work_for_input(parent);
         let mut over = |name: &str, inputs: &[&Self]| {
             line(out, depth, name);
             inputs.iter().for_each(|input| input.explain(next, out));
@@ -199,7 +262,11 @@ impl Plan {
                 line(out, depth, "values");
                 detail(out, depth, &format!("size: {} row(s)", rows.len()));
             }
-            Self::Scan(scan) => scan.explain(depth, out, is_lookup),
+            Self::Scan(scan) if is_lookup => scan.explain(depth, out, true),
+            Self::Scan(scan) => {
+                scan.explain(depth, out, false);
+                scan.explain_pushdown(depth, out, parent);
+            }
             Self::Virtual(table) => {
                 line(out, depth, "virtual table");
                 detail(out, depth, &format!("table: {}.{}", table.schema, table.name));
@@ -259,7 +326,7 @@ impl Plan {
                 line(out, depth, "apply");
                 input.explain(next, out);
                 for plan in items.iter().filter_map(|item| item.plan()) {
-                    plan.explain(next, out);
+                    plan.explain_correlated(next, out);
                 }
             }
         }
@@ -283,8 +350,8 @@ fn explain_slots(slots: &[SlotPlan], depth: usize, out: &mut Output<'_>) {
 impl StatementPlan {
     /// Returns the lines of the EXPLAIN output.
     pub(crate) fn explain(&self, profile: Option<&Profile>) -> Vec<String> {
-        let mut out =
-            Output { lines: vec!["distribution: local".to_owned(), String::new()], profile };
+        let lines = vec!["distribution: local".to_owned(), String::new()];
+        let mut out = Output { lines, profile, parent: ParentWork::Nothing, is_correlated: false };
         self.explain_at(0, &mut out);
         out.lines
     }

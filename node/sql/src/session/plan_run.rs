@@ -40,8 +40,10 @@ pub(super) enum PlanResult {
     Partial(ExecResult, Box<OpenResult>),
 }
 
-fn explain_result(lines: &[String]) -> ExecResult {
-    let rows = lines.iter().map(|line| vec![Datum::text(line.as_str())]).collect();
+fn explain_result(info: &SessionInfo, lines: &[String]) -> ExecResult {
+    let shown =
+        lines.iter().filter(|line| info.pushes_down() || !crate::plan::describes_pushdown(line));
+    let rows = shown.map(|line| vec![Datum::text(line.as_str())]).collect();
     ExecResult { rows, tag: "EXPLAIN".to_owned(), ..ExecResult::default() }
 }
 
@@ -56,7 +58,7 @@ impl PlanRun<'_> {
     ) -> Result<PlanResult> {
         let result = match &plan.statement {
             StatementPlan::Query(query) => return self.query(plan, query, kv_slot).await,
-            StatementPlan::Explain(lines) => explain_result(lines),
+            StatementPlan::Explain(lines) => explain_result(self.info, lines),
             StatementPlan::ExplainAnalyze(plan) => {
                 Box::pin(self.explain_analyze(plan, kv_slot, deferred)).await?
             }
@@ -170,7 +172,7 @@ impl PlanRun<'_> {
             Duration::from_nanos(self.info.node.clock.wall_nanos().saturating_sub(started));
         let mut lines = plan.explain(ctx.profile.as_ref());
         lines.insert(0, format!("execution time: {:.3} ms", elapsed.as_secs_f64() * 1e3));
-        Ok(ExecResult { committed, ..explain_result(&lines) })
+        Ok(ExecResult { committed, ..explain_result(self.info, &lines) })
     }
 
     fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::hlc::{Clock, ManualClock};
-use crdb_keys::{NodeId, layout};
+use crdb_keys::{Key, NodeId, Span, layout};
 use crdb_kv::local::LocalSender;
 use crdb_kv::{SendError, Sender, TxnClient, TxnClientConfig};
 use crdb_liveness::LivenessRecord;
@@ -91,6 +91,14 @@ impl Sender for YieldingSender {
             response
         }
         .boxed()
+    }
+
+    fn range_boundary<'a>(
+        &'a self,
+        span: &'a Span,
+        reverse: bool,
+    ) -> BoxFuture<'a, Result<Option<Key>, SendError>> {
+        self.0.range_boundary(span, reverse)
     }
 }
 
@@ -342,7 +350,7 @@ impl Cluster {
         };
         let destinations = DESTINATIONS.with(Destinations::clone);
         let txns: Vec<TxnClient> = (1..=gateways).map(client).collect();
-        let nodes = (1..=gateways)
+        let nodes: Vec<_> = (1..=gateways)
             .zip(&txns)
             .map(|(id, txns)| {
                 SqlNode::new(SqlNodeConfig {
@@ -362,6 +370,7 @@ impl Cluster {
                 })
             })
             .collect();
+        local.store().install_scan_interpreter(nodes[0].scan_interpreter());
         let down = (0..gateways).map(|_| AtomicBool::new(false)).collect();
         let cluster =
             Arc::new(Self { nodes, txns, down, local, stores: OnceLock::new(), wall, clock });

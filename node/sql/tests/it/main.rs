@@ -26,6 +26,7 @@ mod order;
 mod partitions;
 mod prepared;
 mod privilege_table;
+mod pushdown;
 mod ranges;
 mod reference;
 mod rekey_race;

@@ -34,6 +34,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "indexes",
     "named_objects_and_ddl",
     "privileges",
+    "pushdown",
     "reflection",
     "rewrites",
     "roles",
@@ -118,5 +119,5 @@ scripts! {
     show_elements splits sqlstates subqueries subquery_plans system_functions texts time_zones times types upsert
     windows zone_errors zones
     collations cursors grouping_sets named_objects_and_ddl named_statements row_assignments
-    writes_in_with
+    writes_in_with pushdown
 }

@@ -310,6 +310,7 @@ fn sql_layer(
         settings: Arc::clone(&process.settings),
         destinations: destinations(process),
     });
+    store.install_scan_interpreter(sql.scan_interpreter());
     sql.register_migrations(crate::node::migrations::all());
     let job_tasks =
         Arc::new(JobTasks::new(&sql, process.tasks.clone(), process.limits().job_tasks));

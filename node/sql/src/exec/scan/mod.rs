@@ -1,5 +1,5 @@
 //! Scans of a table. Those that look up the rows for the entries of a secondary index continue in
-//! `index_join`.
+//! `index_join`, and those that push work down to the replicas in `pushdown`.
 //!
 //! A locking scan locks while it reads if it returns every row that it reads: point lookups, and
 //! spans without a filter. Otherwise it reads first and then locks by key the rows that pass the
@@ -10,16 +10,20 @@
 //! the next page or set of keys, so that a remote node can work on it in the meantime.
 
 mod index_join;
+mod parallel;
+mod pushdown;
+mod pushed;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::Span;
-use crdb_proto::kv::KeyValue;
+use crdb_proto::kv::{KeyValue, ScanRequest, request};
 use crdb_value::{Result, Row, SqlState};
 
 use self::index_join::IndexJoin;
+use self::pushed::{Consumer, PushedScan};
 use super::ExecCtx;
 use super::batch::{retain_matching, row_count};
 use super::context::{LookupSizer, row_memory};
@@ -50,10 +54,11 @@ pub(super) struct ScanOp<'p> {
     prefetched_keys: Option<usize>,
     /// Rows that were read and not decoded yet.
     page: std::vec::IntoIter<KeyValue>,
-    /// Whether the consumer is faster with small batches.
-    pub(super) small_batches: bool,
     /// Cleared rows whose allocations are reused, at most one small batch of them.
     spare: Vec<Row>,
+    consumer: Consumer<'p>,
+    /// The program that finds the rows for a locking scan to lock, or empty.
+    lock_filter: Bytes,
 }
 
 enum State {
@@ -62,6 +67,7 @@ enum State {
     Spans(Vec<Span>, Option<u64>),
     /// The cached rows of the same spans, and the position of the next one.
     Cached(Arc<Vec<Row>>, usize),
+    Pushed(Box<PushedScan>),
     Done,
 }
 
@@ -84,8 +90,9 @@ impl<'p> ScanOp<'p> {
             lookups: LookupSizer::default(),
             prefetched_keys: None,
             page: Vec::new().into_iter(),
-            small_batches: false,
             spare: Vec::new(),
+            consumer: Consumer::Rows(None),
+            lock_filter: Bytes::new(),
         }
     }
 
@@ -155,6 +162,7 @@ impl<'p> ScanOp<'p> {
                 }
                 batch
             }
+            State::Pushed(_) => return Box::pin(self.next_pushed(ctx)).await,
             State::Start | State::Done => return Ok(None),
         };
         if let Some(filter) = &self.scan.filter {
@@ -221,7 +229,8 @@ impl<'p> ScanOp<'p> {
 
     /// Decodes the next rows of the page and returns those that pass the filter.
     async fn decode_page(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
-        let most = if self.small_batches { ctx.limits.aggregate_batch_rows } else { usize::MAX };
+        let most =
+            if self.feeds_aggregate() { ctx.limits.aggregate_batch_rows } else { usize::MAX };
         let mut rows = Vec::with_capacity(self.page.len().min(most));
         while rows.len() < most
             && let Some(pair) = self.page.next()
@@ -248,7 +257,11 @@ impl<'p> ScanOp<'p> {
     pub(super) async fn count(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<u64>> {
         ctx.cancel.check()?;
         if matches!(self.state, State::Start) {
+            self.consumer = Consumer::Count;
             self.start(ctx).await?;
+        }
+        if let State::Pushed(pushed) = &mut self.state {
+            return Box::pin(pushed.count(ctx)).await;
         }
         if let State::Spans(spans, None) = &mut self.state
             && let Some(span) = spans.pop_if(|span| !span.is_point())
@@ -284,6 +297,7 @@ impl<'p> ScanOp<'p> {
         let limit = row_count(ctx, self.scan.limit.as_ref(), SqlState::INVALID_LIMIT, "LIMIT")?;
         spans.reverse();
         if ctx.outer.is_empty() {
+            let Some(mut spans) = self.start_pushed(ctx, spans) else { return Ok(()) };
             self.defer_remote_keys(&mut spans);
             self.state = State::Spans(spans, limit);
             return Ok(());
@@ -472,7 +486,15 @@ impl<'p> ScanOp<'p> {
     ) -> Result<Vec<Row>> {
         let Some(span) = spans.pop() else { return Ok(Vec::new()) };
         let mut batch = Batch::new();
-        batch.scan(&span, self.page_rows(ctx), ctx.limits.scan_bytes, self.scan.reverse);
+        batch.push(request::Kind::Scan(ScanRequest {
+            start: span.start,
+            end: span.end,
+            max_rows: self.page_rows(ctx),
+            max_bytes: ctx.limits.scan_bytes,
+            reverse: self.scan.reverse,
+            program: self.lock_filter.clone(),
+            ..ScanRequest::default()
+        }));
         // NOWAIT and SKIP LOCKED do not wait for intents either.
         let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
         let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
