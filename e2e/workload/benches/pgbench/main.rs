@@ -11,6 +11,7 @@
 mod count;
 mod instructions;
 mod load;
+mod scans;
 mod server;
 
 use anyhow::{Context as _, Result};
@@ -54,6 +55,9 @@ struct Args {
     /// With --instructions, leave out PostgreSQL
     #[arg(long, requires = "instructions")]
     no_postgres: bool,
+    /// Only load and scan a table of 100,000 rows for each unit of the scale
+    #[arg(long)]
+    scans: bool,
     /// Also write the results to this file as JSON
     #[arg(long)]
     json: Option<std::path::PathBuf>,
@@ -69,6 +73,9 @@ async fn main() -> Result<()> {
         return instructions::report(!args.no_postgres).await;
     }
     let ours = Servers::crdb(&[]).await?;
+    if args.scans {
+        return scans::all(&ours, &Servers::postgres(&[]).await?, args.scale * 100_000).await;
+    }
     println!("crdb: fill tables of scale {} ...", args.scale);
     ours.fill(args.scale).await.context("fill the tables of crdb")?;
     ours.gather_leases().await.context("gather the leases")?;

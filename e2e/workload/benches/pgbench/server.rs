@@ -134,8 +134,14 @@ impl Servers {
         Ok(())
     }
 
-    /// Moves the leases of all tables to the first node.
+    /// Moves the leases of the tables of `pgbench` to the first node.
     pub(crate) async fn gather_leases(&self) -> Result<()> {
+        let tables = ["branches", "tellers", "accounts", "history"];
+        self.gather_leases_of(&tables.map(|table| format!("pgbench_{table}"))).await
+    }
+
+    /// Moves the leases of `tables` to the first node.
+    pub(crate) async fn gather_leases_of(&self, tables: &[String]) -> Result<()> {
         let Some(cluster) = self.cluster() else { return Ok(()) };
         let node = cluster.nodes.first().context("no nodes")?;
         let status = node.status().await?;
@@ -144,8 +150,8 @@ impl Servers {
         let id = ids.filter(|d| d.address.ends_with(&own)).map(|d| d.node_id).next();
         let id = id.context("the first node is not in the status")?;
         let (client, _tasks) = self.first().await?;
-        for table in ["branches", "tellers", "accounts", "history"] {
-            let sql = format!("SHOW RANGES FROM TABLE pgbench_{table}");
+        for table in tables {
+            let sql = format!("SHOW RANGES FROM TABLE {table}");
             let mut ranges = Vec::new();
             for message in client.simple_query(&sql).await.context("SHOW RANGES")? {
                 if let SimpleQueryMessage::Row(row) = message {
