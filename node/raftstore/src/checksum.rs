@@ -26,15 +26,15 @@ use crdb_storage::{Engine, Error, Family, FamilySpan, Reader as _};
 use prost::Message as _;
 use sha2::{Digest as _, Sha256};
 
-use crate::frozen::FrozenRange;
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::limits::Limits;
+use crate::pinned::PinnedRange;
 use crate::snapshot::data_spans;
 use crate::verdict::Inconsistency;
 
 /// A scan that hashes a replica. It reads an engine snapshot, so a worker can run it at any pace.
 pub struct RangeChecksum<E: Engine> {
-    frozen: FrozenRange<E::Snapshot>,
+    pinned: PinnedRange<E::Snapshot>,
     replica: Arc<ReplicaHandle>,
     /// The spans that remain to be read, in reverse order.
     rest: Vec<FamilySpan>,
@@ -44,7 +44,7 @@ pub struct RangeChecksum<E: Engine> {
 
 impl<E: Engine> std::fmt::Debug for RangeChecksum<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "checksum of {} at {}", self.replica.range_id, self.frozen.index)
+        write!(f, "checksum of {} at {}", self.replica.range_id, self.pinned.index)
     }
 }
 
@@ -54,12 +54,12 @@ impl<E: Engine> StoreHandle<E> {
     #[must_use]
     pub fn take_checksum(&self, query: &ChecksumQuery) -> Option<RangeChecksum<E>> {
         let (range, limits) = (RangeId(query.range_id), &self.config().limits);
-        let frozen = self.shared.frozen.claim(range, query.id)?;
-        let mut rest = data_spans(&frozen.descriptor);
+        let pinned = self.shared.pinned.claim(range, query.id)?;
+        let mut rest = data_spans(&pinned.descriptor);
         rest.reverse();
-        let hasher = EntryHasher::new(hash_state(&frozen), query, limits);
+        let hasher = EntryHasher::new(hash_state(&pinned), query, limits);
         let (replica, page_bytes) = (self.find(range)?, limits.checksum_page_bytes);
-        Some(RangeChecksum { frozen, replica, rest, hasher, page_bytes })
+        Some(RangeChecksum { pinned, replica, rest, hasher, page_bytes })
     }
 }
 
@@ -67,25 +67,25 @@ impl<E: Engine> RangeChecksum<E> {
     /// The log index of the checksum command.
     #[must_use]
     pub fn index(&self) -> u64 {
-        self.frozen.index
+        self.pinned.index
     }
 
     /// The range's descriptor at that index.
     #[must_use]
     pub fn descriptor(&self) -> &RangeDescriptor {
-        &self.frozen.descriptor
+        &self.pinned.descriptor
     }
 
     /// The findings of earlier checks that were not repaired at that index.
     #[must_use]
     pub fn inconsistency(&self) -> &Inconsistency {
-        &self.frozen.inconsistency
+        &self.pinned.inconsistency
     }
 
     /// Hashes the next page, and continues with its size in bytes. Breaks with the checksum after
     /// the last page or at corrupt data. Other errors say nothing about the replica.
     pub fn advance(&mut self) -> Result<ControlFlow<ReplicaChecksum, usize>, Error> {
-        let replica_id = self.frozen.replica_id.get();
+        let replica_id = self.pinned.replica_id.get();
         let Some(span) = self.rest.pop() else {
             self.replica.health.clear_suspicion();
             return Ok(ControlFlow::Break(ReplicaChecksum { replica_id, ..self.hasher.finish() }));
@@ -104,7 +104,7 @@ impl<E: Engine> RangeChecksum<E> {
     fn hash_page(&mut self, span: FamilySpan) -> Result<usize, Error> {
         let (mut bytes, mut resume) = (0, None);
         let (hasher, limit) = (&mut self.hasher, self.page_bytes);
-        self.frozen.snapshot.scan(span.family, &span.start, &span.end, &mut |key, value| {
+        self.pinned.snapshot.scan(span.family, &span.start, &span.end, &mut |key, value| {
             if bytes >= limit {
                 resume = Some(Bytes::copy_from_slice(key));
                 return Ok(ControlFlow::Break(()));
@@ -119,14 +119,14 @@ impl<E: Engine> RangeChecksum<E> {
 }
 
 /// Begins the digest with the replicated state other than the data.
-fn hash_state<S>(frozen: &FrozenRange<S>) -> Sha256 {
-    let (mut digest, range) = (Sha256::new(), &frozen.descriptor);
+fn hash_state<S>(pinned: &PinnedRange<S>) -> Sha256 {
+    let (mut digest, range) = (Sha256::new(), &pinned.descriptor);
     let replicas = range
         .replicas
         .iter()
         .flat_map(|it| [it.replica_id, it.store_id.into(), it.r#type.cast_unsigned().into()]);
-    let numbers = [frozen.index, range.generation, range.next_replica_id];
-    for number in numbers.into_iter().chain(frozen.state.iter().copied()).chain(replicas) {
+    let numbers = [pinned.index, range.generation, range.next_replica_id];
+    for number in numbers.into_iter().chain(pinned.state.iter().copied()).chain(replicas) {
         digest.update(number.to_le_bytes());
     }
     for bound in [&range.start_key, &range.end_key] {

@@ -64,7 +64,7 @@ pub(crate) enum Kind {
     /// [`Version::RANGE_STATS`](crdb_settings::Version).
     #[prost(message, tag = "13")]
     Recount(Recount),
-    /// Makes each replica freeze its state for the checksum with this id; since
+    /// Makes each replica pin its state for the checksum with this id; since
     /// [`Version::BACKUPS`](crdb_settings::Version).
     #[prost(uint64, tag = "14")]
     Checksum(u64),

@@ -29,12 +29,12 @@ use parking_lot::{Mutex, RwLock};
 use crate::byte_counter::ByteCounter;
 use crate::closed::ClosedTimestamps;
 use crate::config::{Mono, PlantedBug, StoreConfig};
-use crate::frozen::FrozenRanges;
 use crate::handover::{Handover, ReceivedHandover};
 use crate::health::ReplicaHealth;
 use crate::lease::{ActiveLease, LeaseCell};
 use crate::limits::Limits;
 use crate::observed_timestamps::ObservedTimestamps;
+use crate::pinned::PinnedRanges;
 use crate::status::{LeaseView, RangeStatus, StoreCounts};
 
 /// A replica's view of the raft leadership of its range.
@@ -293,7 +293,7 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) next_files: AtomicU64,
     /// Cloned by each running recount, so that its reference count limits their number.
     pub(crate) counts: Arc<()>,
-    pub(crate) frozen: FrozenRanges<E::Snapshot>,
+    pub(crate) pinned: PinnedRanges<E::Snapshot>,
     ranges: RwLock<Ranges>,
     stopped: AtomicBool,
     interpreter: OnceLock<Arc<dyn ScanInterpreter>>,
@@ -329,7 +329,7 @@ impl<E: Engine> StoreHandle<E> {
             next_files: AtomicU64::new(0),
             interpreter: OnceLock::new(),
             counts: Arc::default(),
-            frozen: FrozenRanges::default(),
+            pinned: PinnedRanges::default(),
             ranges: RwLock::default(),
             stopped: AtomicBool::new(false),
         };

@@ -311,7 +311,7 @@ impl<E: Engine> Store<E> {
     /// Ticks every replica that is not quiescent, and finds those that have become idle or unused.
     fn tick(&mut self, now: Mono, tick: Tick) {
         self.pending_messages.expire(now);
-        self.handle.shared.frozen.expire(now);
+        self.handle.shared.pinned.expire(now);
         let memory = self.config().limits.stalled_store_memory;
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
         self.tick_quiescent(now);

@@ -43,7 +43,7 @@ const RAFTSTORE: Layers = &[
         "verdict",
     ],
     &["config"],
-    &["frozen", "handover", "leader_support", "lease", "pending_messages", "status"],
+    &["handover", "leader_support", "lease", "pending_messages", "pinned", "status"],
     &["command", "handle", "outbox", "record", "store_heartbeat"],
     &["error", "follower", "gc", "guards", "log", "snapshot"],
     &["proposal"],

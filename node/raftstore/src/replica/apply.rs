@@ -277,7 +277,7 @@ impl<E: Engine> Replica<E> {
                 .extend(descriptor.map(|descriptor| DescriptorChange { descriptor, leader: true }));
         }
         if let Some(id) = effects.checksum {
-            self.freeze(ctx, id);
+            self.pin(ctx, id);
         }
         if effects.has_verdict {
             self.on_verdict(ctx);

@@ -1,4 +1,4 @@
-//! A replica's part in consistency checks: freezing its state for a checksum, and the quarantine
+//! A replica's part in consistency checks: pinning its state for a checksum, and the quarantine
 //! and replacement of bad replicas. See [`checksum`](crate::checksum) for the flow.
 //!
 //! A quarantine is part of the applied state, so it survives restarts, leader changes and splits.
@@ -23,7 +23,7 @@ use crdb_storage::{Engine, MvccStats};
 use super::{Ctx, Replica};
 use crate::command::Kind;
 use crate::config::Mono;
-use crate::frozen::FrozenRange;
+use crate::pinned::PinnedRange;
 use crate::verdict::{Inconsistency, Verdict};
 
 impl<E: Engine> Replica<E> {
@@ -42,11 +42,11 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Keeps the state for the checksum `id`, whose command is the last that the engine has.
-    pub(super) fn freeze(&self, ctx: &Ctx<'_, E>, id: u64) {
+    pub(super) fn pin(&self, ctx: &Ctx<'_, E>, id: u64) {
         let Some(descriptor) = &self.descriptor else { return };
         let (applied, limits) = (&self.applied, &ctx.config.limits);
         let threshold = applied.gc_threshold();
-        ctx.handle.shared.frozen.insert(limits.checksums_max, |permit| FrozenRange {
+        ctx.handle.shared.pinned.insert(limits.checksums_max, |permit| PinnedRange {
             id,
             replica_id: self.replica_id,
             index: applied.index,

@@ -144,7 +144,7 @@ fn a_listing_is_limited() {
 }
 
 #[test]
-fn frozen_states_are_limited_in_number_and_in_time() {
+fn pinned_states_are_limited_in_number_and_in_time() {
     let mut cluster = Cluster::three(|config| {
         config.limits.checksums_max = 3;
         config.limits.checksum_claim_timeout = Duration::from_secs(5);

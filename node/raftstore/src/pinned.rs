@@ -14,7 +14,7 @@ use crate::config::Mono;
 use crate::verdict::Inconsistency;
 
 /// The state of a replica right after a checksum command.
-pub(crate) struct FrozenRange<S> {
+pub(crate) struct PinnedRange<S> {
     pub(crate) id: u64,
     pub(crate) replica_id: ReplicaId,
     pub(crate) index: u64,
@@ -28,21 +28,21 @@ pub(crate) struct FrozenRange<S> {
     pub(crate) _permit: Arc<()>,
 }
 
-/// The unclaimed [`FrozenRange`]s of a store, oldest first.
-pub(crate) struct FrozenRanges<S> {
-    unclaimed: Mutex<VecDeque<FrozenRange<S>>>,
+/// The unclaimed [`PinnedRange`]s of a store, oldest first.
+pub(crate) struct PinnedRanges<S> {
+    unclaimed: Mutex<VecDeque<PinnedRange<S>>>,
     permits: Arc<()>,
 }
 
-impl<S> Default for FrozenRanges<S> {
+impl<S> Default for PinnedRanges<S> {
     fn default() -> Self {
         Self { unclaimed: Mutex::default(), permits: Arc::default() }
     }
 }
 
-impl<S> FrozenRanges<S> {
-    /// Adds the range that `freeze` builds from its permit, unless `max` are being hashed.
-    pub(crate) fn insert(&self, max: usize, freeze: impl FnOnce(Arc<()>) -> FrozenRange<S>) {
+impl<S> PinnedRanges<S> {
+    /// Adds the range that `pin` builds from its permit, unless `max` are being hashed.
+    pub(crate) fn insert(&self, max: usize, pin: impl FnOnce(Arc<()>) -> PinnedRange<S>) {
         let mut unclaimed = self.unclaimed.lock();
         // One of the references is our own.
         let is_full = || Arc::strong_count(&self.permits) > max;
@@ -50,18 +50,18 @@ impl<S> FrozenRanges<S> {
             unclaimed.pop_front();
         }
         if !is_full() {
-            unclaimed.push_back(freeze(Arc::clone(&self.permits)));
+            unclaimed.push_back(pin(Arc::clone(&self.permits)));
         }
     }
 
-    pub(crate) fn claim(&self, range: RangeId, id: u64) -> Option<FrozenRange<S>> {
+    pub(crate) fn claim(&self, range: RangeId, id: u64) -> Option<PinnedRange<S>> {
         let mut unclaimed = self.unclaimed.lock();
-        let is_it = |it: &FrozenRange<S>| it.id == id && it.descriptor.range_id == range.get();
+        let is_it = |it: &PinnedRange<S>| it.id == id && it.descriptor.range_id == range.get();
         let position = unclaimed.iter().position(is_it)?;
         unclaimed.remove(position)
     }
 
     pub(crate) fn expire(&self, now: Mono) {
-        self.unclaimed.lock().retain(|frozen| now < frozen.expires);
+        self.unclaimed.lock().retain(|pinned| now < pinned.expires);
     }
 }
