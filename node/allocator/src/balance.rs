@@ -4,6 +4,9 @@
 //! diversity, or balances the stores. A move begins by adding a learner on the new store. No state
 //! is kept: the next call finds the learner and decides which replica to drop. If the move is no
 //! longer worthwhile, that is the learner itself.
+//!
+//! Load is charged to the leaseholder, so an overloaded store sheds leases. If no voter has room
+//! for the load, a follower first moves to a store that has, and then the lease follows.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -26,8 +29,8 @@ const SLACK_PERCENT: u64 = 5;
 /// and store statistics are a second old.
 const SLACK_MIN: u64 = 2;
 
-/// The lease count up to which a store gives none away. The first ranges of a small cluster thus
-/// stay together, and transactions across them stay on one node.
+/// The lease count up to which a store gives none away to balance counts. The first ranges of a
+/// small cluster thus stay together, and transactions across them stay on one node.
 const LEASES_KEPT_MIN: u64 = 4;
 
 /// Plans the moves of a range whose voters need no repair, or cannot get one.
@@ -87,15 +90,18 @@ impl<'a> Rebalancer<'a> {
             (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
         let lightens =
             |old| distribution.should_move_load(old, new, bytes, bytes.saturating_mul(3) / 2);
+        let takes_load = self.takes_load(new, 3);
         let replaced = self.voters.iter().copied().filter(|old| {
             let (with, without) = (self.score_with(old, new), self.score(&self.voters));
             let relief = old.replicas.saturating_sub(new.replicas);
-            let balances =
-                lightens(old) || (relief > slack && !distribution.would_overload(new, bytes, 1));
+            let balances = lightens(old)
+                || (takes_load && old.store_id != self.state.leaseholder)
+                || (relief > slack && !distribution.would_overload(new, bytes, 1));
             with > without || (with == without && balances && self.voters.len() > 1)
         });
         let replaced = replaced.max_by_key(|old| {
-            (self.score_with(old, new), lightens(old), old.replicas, Reverse(old.store_id))
+            let follows = takes_load && old.store_id != self.state.leaseholder;
+            (self.score_with(old, new), follows, lightens(old), old.replicas, Reverse(old.store_id))
         });
         let Some(old) = replaced else { return Action::RemoveLearner(new.store_id) };
         if !self.state.caught_up.contains(&new.store_id) {
@@ -127,7 +133,7 @@ impl<'a> Rebalancer<'a> {
     /// Transfers the lease to a live voter that the lease preferences rank higher, if there is one.
     pub(crate) fn prefer_lease(&self) -> Option<Action> {
         let rank = |voter| self.config.lease_rank(voter);
-        let own = self.voters.iter().find(|it| it.store_id == self.state.leaseholder)?;
+        let own = self.leaseholder()?;
         let stays = |it: &StoreInfo| {
             !it.draining && !it.needs_replacement() && self.config.allows_voter(it)
         };
@@ -154,14 +160,23 @@ impl<'a> Rebalancer<'a> {
         let (now, slack) = (self.score(&self.voters), self.replica_slack());
         let (distribution, bytes) =
             (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
+        // Light ranges balance the counts. A hot one could lose the replica that its load needs.
+        let is_hot = WeightDistribution::of_load(self.stores).is_hot(self.state.weight.load);
         let is_worthwhile = |score, old: &StoreInfo, new: &StoreInfo| {
             // The thresholds are higher than in `finish`, by the bytes that the learner will add.
             let lightens = distribution.should_move_load(old, new, bytes, bytes.saturating_mul(3));
-            let fewer = old.replicas.saturating_sub(new.replicas) > slack;
+            let fewer = !is_hot && old.replicas.saturating_sub(new.replicas) > slack;
             let balances = (lightens || fewer) && !distribution.would_overload(new, bytes, 2);
             score > now || (score == now && balances)
         };
-        self.move_replica(is_worthwhile).or_else(|| self.move_lease()).unwrap_or(Action::None)
+        let makes_room = |score, old: &StoreInfo, new: &StoreInfo| {
+            is_hot
+                && score == now
+                && old.store_id != self.state.leaseholder
+                && self.takes_load(new, 4)
+        };
+        let action = self.move_replica(is_worthwhile).or_else(|| self.move_lease());
+        action.or_else(|| self.move_replica(makes_room)).unwrap_or(Action::None)
     }
 
     /// Whether [`Self::start`] has a move to make for diversity, now or once all voters are live.
@@ -199,19 +214,40 @@ impl<'a> Rebalancer<'a> {
     /// Transfers the lease to a store with less load, or else to one with fewer leases.
     fn move_lease(&self) -> Option<Action> {
         let slack = balance_tolerance(self.stores.iter().map(|store| store.leases));
-        let own = self.voters.iter().find(|it| it.store_id == self.state.leaseholder)?;
+        let own = self.leaseholder()?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
         let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
         let (distribution, load) =
             (WeightDistribution::of_load(self.stores), self.state.weight.load);
         let coolest = others.clone().min_by_key(|voter| (voter.weight.load, voter.store_id));
-        let by_load = coolest
-            .filter(|to| distribution.should_move_load(own, to, load, load.saturating_mul(3) / 2));
+        let by_load = coolest.filter(|to| self.has_room_for_load(to, 3));
         let with_room = others.filter(|voter| !distribution.would_overload(voter, load, 1));
         let least = with_room.min_by_key(|voter| (voter.leases, voter.store_id));
         let by_count = least.filter(|to| own.leases > to.leases.saturating_add(slack));
-        let to = by_load.or(by_count).filter(|_| own.leases > LEASES_KEPT_MIN)?;
+        let to = by_load.or(by_count.filter(|_| own.leases > LEASES_KEPT_MIN))?;
         Some(Action::TransferLease(to.store_id))
+    }
+
+    /// Whether the lease should move to `to` for its load. The loads of the two stores must differ
+    /// by `gap_halves` halves of the range's load.
+    fn has_room_for_load(&self, to: &StoreInfo, gap_halves: u64) -> bool {
+        let (distribution, load) =
+            (WeightDistribution::of_load(self.stores), self.state.weight.load);
+        self.leaseholder().is_some_and(|own| {
+            self.config.lease_rank(to) <= self.config.lease_rank(own)
+                && distribution.should_move_load(own, to, load, load.saturating_mul(gap_halves) / 2)
+        })
+    }
+
+    /// Whether the range is hot, and the store `new` has room for its load while no voter has.
+    fn takes_load(&self, new: &StoreInfo, gap_halves: u64) -> bool {
+        WeightDistribution::of_load(self.stores).is_hot(self.state.weight.load)
+            && self.has_room_for_load(new, gap_halves)
+            && !self.voters.iter().any(|voter| self.has_room_for_load(voter, 3))
+    }
+
+    fn leaseholder(&self) -> Option<&'a StoreInfo> {
+        self.voters.iter().copied().find(|it| it.store_id == self.state.leaseholder)
     }
 
     fn may_lead(&self, voter: &StoreInfo) -> bool {

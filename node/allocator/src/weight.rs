@@ -39,6 +39,8 @@ pub(crate) struct WeightDistribution {
     limit: u64,
     /// The weight of the cluster's average range.
     average: u64,
+    /// The weight below which differences are noise.
+    excess_min: u64,
 }
 
 impl WeightDistribution {
@@ -62,7 +64,12 @@ impl WeightDistribution {
         }
         let mean = total / members.max(1);
         let limit = mean.saturating_add((mean / 100 * EXCESS_PERCENT).max(excess_min));
-        Self { of, limit, average: total / ranges.max(1) }
+        Self { of, limit, average: total / ranges.max(1), excess_min }
+    }
+
+    /// Whether a range of `weight` is above the average range, and above the noise.
+    pub(crate) fn is_hot(&self, weight: u64) -> bool {
+        weight > self.average && weight >= self.excess_min
     }
 
     /// Rule 1: whether a range of `weight` should move from one store to the other. The stores must
