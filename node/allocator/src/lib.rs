@@ -9,6 +9,9 @@
 //! are promoted together, so that a range does not end up with an even number of voters unless
 //! configured to.
 //!
+//! The crate also chooses the key of a load-based split ([`load_split_key`]), and decides which
+//! ranges may merge ([`check_boundary`], [`Alignment`]).
+//!
 //! Invariants:
 //! 1. The leaseholder's own replica is never demoted or removed; the lease moves first.
 //! 2. A voter is demoted only when enough healthy voters remain.
@@ -22,6 +25,8 @@ mod action;
 mod balance;
 mod conformance;
 mod diversity;
+mod load_split;
+mod merge;
 mod mixed_range;
 mod non_voters;
 mod plan;
@@ -35,6 +40,8 @@ mod weight;
 pub use action::{Action, RangeState, WaitReason};
 pub use balance::imbalance;
 pub use conformance::{Conformance, unsatisfiable_reason};
+pub use load_split::{NoSplitKey, SampledBatch, load_split_key};
+pub use merge::{Alignment, check_boundary};
 pub use plan::next_action;
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
