@@ -123,6 +123,7 @@ impl BatchSplitter {
                 | Kind::Export(_)
                 | Kind::Split(_)
                 | Kind::Unsplit(_)
+                | Kind::Merge(_)
                 | Kind::TransferLease(_)
                 | Kind::Enqueue(_)
                 | Kind::RangeStatus(_),

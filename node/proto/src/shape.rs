@@ -75,6 +75,7 @@ impl Kind {
             Self::Gc(r) => (WritesRange, RoutingKeys::Span(&r.start, &r.end)),
             Self::Split(r) => (WritesRange, RoutingKeys::Point(&r.key)),
             Self::Unsplit(r) => (WritesRange, RoutingKeys::Point(&r.key)),
+            Self::Merge(r) => (WritesRange, RoutingKeys::Point(&r.key)),
             Self::TransferLease(r) => (WritesRange, RoutingKeys::Point(&r.key)),
         }
     }

@@ -1,4 +1,4 @@
-//! Evaluation of admin requests: split, unsplit, lease transfer, enqueue and range status.
+//! Evaluation of admin requests: split, unsplit, merge, lease transfer, enqueue and range status.
 //!
 //! An admin request is alone in its batch and is evaluated like any other request, under the lease
 //! and its latches. A split or unsplit latches the whole range, so nothing is served between the
@@ -24,7 +24,7 @@ use crate::command::{Kind as CommandKind, Split};
 use crate::config::{Mono, PlantedBug};
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::limits::Limits;
-use crate::proposal::{Effect, EnqueueOptions};
+use crate::proposal::{Effect, EnqueueOptions, MergeSides};
 use crate::range_stats::{self, SplitStats};
 use crate::record::RecordError;
 use crate::recount;
@@ -46,6 +46,7 @@ pub(crate) fn of(batch: &BatchRequest) -> Option<&Kind> {
             kind,
             Kind::Split(_)
                 | Kind::Unsplit(_)
+                | Kind::Merge(_)
                 | Kind::TransferLease(_)
                 | Kind::Enqueue(_)
                 | Kind::RangeStatus(_)
@@ -83,6 +84,7 @@ pub(crate) fn evaluate<E: Engine>(
         }
         Kind::Split(request) => split(store, replica, snapshot, request, (at, now)),
         Kind::Unsplit(request) => unsplit(&descriptor, request),
+        Kind::Merge(request) => merge(store, &descriptor, request),
         Kind::TransferLease(request) => transfer(store, &descriptor, request),
         Kind::Enqueue(request) => {
             let nodes = |it: kv::ReplicaMove| (NodeId(it.from_node), NodeId(it.to_node));
@@ -117,7 +119,13 @@ fn split<E: Engine>(
         return AdminOutcome::Reply(Err(error));
     }
     let generation = descriptor.generation + 1;
-    let left = RangeDescriptor { generation, end_key: request.key.clone(), ..descriptor.clone() };
+    let left = RangeDescriptor {
+        generation,
+        end_key: request.key.clone(),
+        // Only a range that has merged can recreate a boundary. Older versions never see the field.
+        end_generation: if descriptor.end_generation > 0 { generation } else { 0 },
+        ..descriptor.clone()
+    };
     let right = RangeDescriptor {
         range_id: request.new_range_id,
         generation,
@@ -201,6 +209,26 @@ fn unsplit(descriptor: &RangeDescriptor, request: &kv::UnsplitRequest) -> AdminO
         ..descriptor.clone()
     };
     AdminOutcome::Propose(command(CommandKind::Describe(next)), response)
+}
+
+/// Finds the two ranges of a merge. The scheduler checks all other conditions.
+fn merge<E: Engine>(
+    store: &StoreHandle<E>,
+    right: &RangeDescriptor,
+    request: &kv::MergeRequest,
+) -> AdminOutcome {
+    let is_expected = |left: &RangeDescriptor| {
+        (left.generation, right.generation) == (request.left_generation, request.right_generation)
+    };
+    let left = store.descriptor_before(&request.key).filter(|left| is_expected(left));
+    let Some(left) = left.filter(|_| request.key == right.start_key) else {
+        let key = Pretty(&request.key);
+        let message =
+            format!("the ranges around {key} have changed, or are not on the same stores");
+        return AdminOutcome::Reply(Err(invalid(message)));
+    };
+    let sides = Box::new(MergeSides { left: (*left).clone(), right: right.clone() });
+    AdminOutcome::Propose(Effect::Freeze(sides), Box::new(Response::Merge(kv::MergeResponse {})))
 }
 
 fn transfer<E: Engine>(
@@ -291,6 +319,7 @@ fn status<E: Engine>(
         gc_threshold: Some(replica.closed_timestamps.threshold().into()),
         lease_sequence,
         waits_for,
+        load: store.range(replica.range_id).and_then(|it| it.has_load.then_some(it.load)),
         waiting_nanos: waiting.map_or(0, nanos),
         live_voters: u32::try_from(live_voters).unwrap_or(u32::MAX),
     })

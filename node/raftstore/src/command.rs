@@ -8,6 +8,7 @@ use prost::Message;
 
 use crate::handover::Handover;
 use crate::lease::Bound;
+use crate::merge::{Freeze, Merge};
 use crate::range_stats::{Recount, SplitStats};
 use crate::verdict::Verdict;
 
@@ -23,7 +24,7 @@ pub(crate) struct Command {
     pub(crate) lease_sequence: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) lease_index: u64,
-    #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7, 8, 9, 11, 13, 14, 15")]
+    #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7, 8, 9, 11, 13, 14, 15, 16, 17, 18")]
     pub(crate) kind: Option<Kind>,
     /// The closed timestamp: no later command writes at or below it.
     #[prost(message, optional, tag = "10")]
@@ -72,18 +73,39 @@ pub(crate) enum Kind {
     /// [`Version::BACKUPS`](crdb_settings::Version).
     #[prost(message, tag = "15")]
     Verdict(Verdict),
+    /// Freezes the range for a merge into its left neighbour; since
+    /// [`Version::SCALE`](crdb_settings::Version).
+    #[prost(message, boxed, tag = "16")]
+    Freeze(Box<Freeze>),
+    /// Takes over the frozen right neighbour; since [`Version::SCALE`](crdb_settings::Version).
+    #[prost(message, boxed, tag = "17")]
+    Merge(Box<Merge>),
+    /// Ends a freeze whose merge was aborted, with the next descriptor; since
+    /// [`Version::SCALE`](crdb_settings::Version).
+    #[prost(message, tag = "18")]
+    Thaw(kv::RangeDescriptor),
 }
 
 impl CheckKnown for Command {
     fn check_known(&self) -> Result<(), UnknownValue> {
         match &self.kind {
-            Some(Kind::ChangeReplicas(descriptor) | Kind::Describe(descriptor)) => {
-                descriptor.check_known()
-            }
+            Some(
+                Kind::ChangeReplicas(descriptor)
+                | Kind::Describe(descriptor)
+                | Kind::Thaw(descriptor),
+            ) => descriptor.check_known(),
             Some(Kind::Split(split)) => {
                 split.left.check_known()?;
                 split.right.check_known()?;
                 split.handover.locks.check_known()
+            }
+            Some(Kind::Freeze(freeze)) => {
+                freeze.left.check_known()?;
+                freeze.locks.check_known()
+            }
+            Some(Kind::Merge(merge)) => {
+                merge.merged.check_known()?;
+                merge.freeze.locks.check_known()
             }
             Some(Kind::EndLease(end)) => end.handover.locks.check_known(),
             Some(

@@ -191,11 +191,21 @@ pub enum PlantedBug {
     QuiescenceForgetsSupport,
     /// A write to a quiescent range ignores the shared closed timestamp.
     QuiescenceIgnoresClosed,
+    /// The left range of a merge lets transactions write below the reads of the right range.
+    MergeForgetsReads,
+    /// A merge is proposed although one store has not reported the freeze.
+    MergesWithoutAllReports,
+    /// A frozen range serves under its lease.
+    ServesWhileFrozen,
+    /// A frozen range thaws after a timeout, without proof that the merge was aborted.
+    ThawsOnTimeout,
+    /// The replica of a merged range is destroyed before its store has applied the merge.
+    DestroysFrozenEarly,
 }
 
 impl PlantedBug {
     /// Every bug that can be planted.
-    pub const ALL: [Self; 26] = [
+    pub const ALL: [Self; 31] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -222,6 +232,11 @@ impl PlantedBug {
         Self::QuiescenceIgnoresRefusal,
         Self::QuiescenceForgetsSupport,
         Self::QuiescenceIgnoresClosed,
+        Self::MergeForgetsReads,
+        Self::MergesWithoutAllReports,
+        Self::ServesWhileFrozen,
+        Self::ThawsOnTimeout,
+        Self::DestroysFrozenEarly,
     ];
 }
 
@@ -254,6 +269,11 @@ impl fmt::Display for PlantedBug {
             Self::QuiescenceIgnoresRefusal => "quiescence-ignores-refusal",
             Self::QuiescenceForgetsSupport => "quiescence-forgets-support",
             Self::QuiescenceIgnoresClosed => "quiescence-ignores-closed",
+            Self::MergeForgetsReads => "merge-forgets-reads",
+            Self::MergesWithoutAllReports => "merges-without-all-reports",
+            Self::ServesWhileFrozen => "serves-while-frozen",
+            Self::ThawsOnTimeout => "thaws-on-timeout",
+            Self::DestroysFrozenEarly => "destroys-frozen-early",
         })
     }
 }

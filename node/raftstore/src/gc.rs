@@ -56,6 +56,13 @@ pub(crate) fn check(replica: &ReplicaHandle, batch: &BatchRequest) -> Option<Box
     if gc.start < descriptor.start_key || gc.end > descriptor.end_key {
         return invalid("a garbage collection request must not span ranges");
     }
+    // The threshold applies to the whole range, but was chosen without the keys of a later merge.
+    let known = batch.header.as_ref().map_or(0, |header| header.range_generation);
+    if descriptor.end_generation > 0 && (1..descriptor.generation).contains(&known) {
+        let mismatch = kv::RangeMismatch { descriptors: vec![(*descriptor).clone()] };
+        let message = "the range has changed since its GC threshold was chosen";
+        return Some(Box::new(kv_error(ErrorKind::RangeMismatch(mismatch), message)));
+    }
     let Some(threshold) = gc.threshold.map(crdb_keys::Timestamp::from) else {
         return invalid("garbage collection needs a threshold");
     };

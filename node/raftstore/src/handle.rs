@@ -33,6 +33,7 @@ use crate::handover::{Handover, ReceivedHandover};
 use crate::health::ReplicaHealth;
 use crate::lease::{ActiveLease, LeaseCell};
 use crate::limits::Limits;
+use crate::load_sample::{LoadSample, LoadSampler};
 use crate::observed_timestamps::ObservedTimestamps;
 use crate::pinned::PinnedRanges;
 use crate::status::{LeaseView, RangeStatus, StoreCounts};
@@ -73,8 +74,9 @@ pub(crate) struct ReplicaHandle {
     /// The closed timestamp and the GC threshold.
     pub(crate) closed_timestamps: ClosedTimestamps,
     pub(crate) health: ReplicaHealth,
-    /// The number of batches whose evaluation began under a lease of this replica.
+    /// The load of the batches whose evaluation began under a lease of this replica.
     pub(crate) served: AtomicU64,
+    pub(crate) sampler: LoadSampler,
     /// The sequence of the lease that `locks` and `reads` belong to.
     lease_begun: AtomicU64,
     /// Whether [`PlantedBug::LeaseForgetsReads`] is planted.
@@ -104,6 +106,7 @@ impl ReplicaHandle {
             closed_timestamps: ClosedTimestamps::default(),
             health: ReplicaHealth::default(),
             served: AtomicU64::new(0),
+            sampler: LoadSampler::default(),
             lease_begun: AtomicU64::new(0),
             forgets_reads: config.has(PlantedBug::LeaseForgetsReads),
             lease_waiters: Mutex::default(),
@@ -409,6 +412,7 @@ impl<E: Engine> StoreHandle<E> {
             counts.replicas += 1;
             counts.leaders += u64::from(status.is_leader);
             counts.leases += u64::from(status.is_leaseholder || status.transferring);
+            counts.frozen += u64::from(status.is_leader && status.frozen);
             counts.under_replicated += u64::from(status.under_replicated);
             counts.over_replicated += u64::from(status.over_replicated);
             counts.violating += u64::from(status.violates_constraints);
@@ -495,15 +499,35 @@ impl<E: Engine> StoreHandle<E> {
         inside.then(|| Arc::clone(replica))
     }
 
-    /// Returns another range on this store whose span overlaps that of `descriptor`.
-    pub(crate) fn overlapping(&self, descriptor: &RangeDescriptor) -> Option<RangeId> {
+    /// The descriptor of the range here that ends at `key`.
+    pub(crate) fn descriptor_before(&self, key: &bytes::Bytes) -> Option<Arc<RangeDescriptor>> {
         let ranges = self.shared.ranges.read();
-        let mut others = ranges.by_id.values().filter(|r| r.range_id.get() != descriptor.range_id);
-        let overlaps = |other: &&Arc<ReplicaHandle>| {
-            let own = other.descriptor.read();
-            own.start_key < descriptor.end_key && descriptor.start_key < own.end_key
-        };
-        others.find(overlaps).map(|other| other.range_id)
+        let (_, replica) = ranges.by_start.range::<bytes::Bytes, _>(..key).next_back()?;
+        Some(replica.descriptor()).filter(|descriptor| descriptor.end_key == *key)
+    }
+
+    /// Returns the other ranges on this store whose spans overlap that of `range`, in key order.
+    pub(crate) fn overlapping(&self, range: &RangeDescriptor) -> Vec<Arc<RangeDescriptor>> {
+        let ranges = self.shared.ranges.read();
+        let before_end = ranges.by_start.range::<bytes::Bytes, _>(..&range.end_key).rev();
+        let mut others: Vec<_> = before_end
+            .map(|(_, replica)| replica.descriptor())
+            .take_while(|other| range.start_key < other.end_key)
+            .filter(|other| other.range_id != range.range_id)
+            .collect();
+        others.reverse();
+        others
+    }
+
+    /// Starts to sample the batches that `range` serves here.
+    pub fn start_load_sample(&self, range: RangeId, now: Mono) {
+        self.find(range).inspect(|replica| replica.sampler.start(range, self.config(), now));
+    }
+
+    /// Ends the sample of `range` and returns it, if one was started.
+    #[must_use]
+    pub fn finish_load_sample(&self, range: RangeId, now: Mono) -> Option<LoadSample> {
+        self.find(range)?.sampler.finish(now)
     }
 
     pub(crate) fn insert(&self, replica: Arc<ReplicaHandle>) {

@@ -4,14 +4,14 @@
 //! destroyed when it applies its own removal, or when a newer descriptor proves the removal. That
 //! descriptor comes from a peer or, if no known peer has the range any more, from a lookup through
 //! the meta range. A tombstone keeps a late message from recreating the replica. Replica ids are
-//! never reused, so a removed replica cannot vote again.
+//! never reused, so a removed replica cannot vote again. For merged ranges, see `merged`.
 
 use crdb_keys::layout::RangeLocal;
 use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp};
 use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::{LeaseAck, RaftBatch, RaftMessage, ReplicaGone, ReplicaProbe};
-use crdb_storage::{Engine, Family};
+use crdb_storage::Engine;
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 
@@ -75,12 +75,7 @@ impl<E: Engine> Store<E> {
             Input::ChangeReplicas { range_id, change } => {
                 self.on_range(now, range_id, |replica, ctx| replica.change_replicas(ctx, &change));
             }
-            Input::Descriptor(descriptor) => {
-                let range = RangeId(descriptor.range_id);
-                if descriptor.check_known().is_ok() && self.proves_removal(range, &descriptor) {
-                    self.destroy(range);
-                }
-            }
+            Input::Descriptor(descriptor) => self.handle_descriptor(now, &descriptor),
             Input::Counted { range_id, began, base } => {
                 self.on_range(now, range_id, |replica, ctx| {
                     replica.finish_recount(ctx, began, base)
@@ -98,6 +93,21 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
+    /// Handles the result of a lookup.
+    fn handle_descriptor(&mut self, now: Mono, descriptor: &RangeDescriptor) {
+        if descriptor.check_known().is_err() {
+            return;
+        }
+        let range = RangeId(descriptor.range_id);
+        if self.proves_removal(range, descriptor) {
+            self.destroy(range);
+        }
+        self.destroy_merged(descriptor);
+        for right in self.frozen_ranges() {
+            self.learn_merge_outcome(now, right, descriptor);
+        }
+    }
+
     fn handle_proposal(&mut self, now: Mono, proposal: Proposal) {
         let range = proposal.range_id;
         self.dirty.insert(range);
@@ -113,7 +123,7 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    fn on_range(
+    pub(crate) fn on_range(
         &mut self,
         now: Mono,
         range: RangeId,
@@ -173,6 +183,9 @@ impl<E: Engine> Store<E> {
         }
         for probe in &batch.probes {
             self.handle_probe(from, probe);
+        }
+        for report in &batch.freezes {
+            self.handle_freeze_report(now, from, report);
         }
         for closed in &batch.closed {
             let range = RangeId(closed.range_id);
@@ -297,7 +310,8 @@ impl<E: Engine> Store<E> {
             }
             self.destroy(range);
         }
-        if self.overlaps_other_range(range, &descriptor) {
+        self.destroy_merged(&descriptor);
+        if self.overlaps_other_range(range, &descriptor, &[]) {
             // The split that created the range is not applied here yet.
             return Ok(false);
         }
@@ -391,16 +405,22 @@ impl<E: Engine> Store<E> {
         let ReceivedSnapshot { from, incoming } = received;
         let range = RangeId(incoming.descriptor.range_id);
         let to = ReplicaId(incoming.message.to);
+        let subsumed = self.subsumed_by_snapshot(&incoming.descriptor);
+        let files = incoming.files;
         let mut unused = Some(incoming);
         if let Some(incoming) = &unused
             && (incoming.message.term == 0
-                || self.overlaps_other_range(range, &incoming.descriptor))
+                || self.overlaps_other_range(range, &incoming.descriptor, &subsumed))
         {
             tracing::warn!(%range, %from, "rejected a snapshot that overlaps another range");
         } else if self.admit(range, to, unused.as_ref().map(|new| new.descriptor.clone()))? {
             self.on_range(now, range, |replica, ctx| {
                 unused = unused.take().and_then(|new| replica.receive_snapshot(ctx, from, new));
             });
+        }
+        // The deletions and the accepted snapshot go into the same log batch.
+        if unused.as_ref().is_none_or(|unused| unused.files != files) {
+            subsumed.into_iter().for_each(|other| self.destroy(other));
         }
         if let Some(unused) = unused {
             self.remove_files(unused.files);
@@ -427,13 +447,19 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
-    /// Whether a range other than `range` here holds keys of `descriptor`.
-    fn overlaps_other_range(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
+    /// Whether a range here holds keys of `descriptor`, other than `range` and the `subsumed` ones.
+    fn overlaps_other_range(
+        &self,
+        range: RangeId,
+        descriptor: &RangeDescriptor,
+        subsumed: &[RangeId],
+    ) -> bool {
+        let is_other = |id: RangeId| id != range && !subsumed.contains(&id);
         // Fast path for the usual case, a split that is not applied here yet.
-        if self.handle.find_by_key(&descriptor.start_key).is_some_and(|it| it.range_id != range) {
+        if self.handle.find_by_key(&descriptor.start_key).is_some_and(|it| is_other(it.range_id)) {
             return true;
         }
-        let mut others = self.replicas.iter().filter(|(id, _)| **id != range);
+        let mut others = self.replicas.iter().filter(|(id, _)| is_other(**id));
         others.any(|(_, replica)| replica.overlaps(descriptor))
     }
 
@@ -526,25 +552,26 @@ impl<E: Engine> Store<E> {
         Some(replica)
     }
 
-    /// Deletes a replica and all its data, and writes a tombstone.
-    fn destroy(&mut self, range: RangeId) {
-        let Some(mut replica) = self.remove(range) else { return };
-        tracing::info!(%range, replica = %replica.replica_id, "destroying a replica");
+    /// Stops a replica whose records are being deleted, and returns it.
+    pub(crate) fn evict(&mut self, range: RangeId) -> Option<Box<Replica<E>>> {
+        let mut replica = self.remove(range)?;
         replica.shut_down();
         self.handle.remove(range);
         self.dirty.remove(&range);
         self.moving.remove(&range);
         self.throttled.retain(|(_, waiting)| *waiting != range);
-        let batch = &mut self.log_batch;
+        Some(replica)
+    }
+
+    /// Deletes a replica and all its data, and writes a tombstone.
+    pub(crate) fn destroy(&mut self, range: RangeId) {
+        let Some(replica) = self.evict(range) else { return };
+        tracing::info!(%range, replica = %replica.replica_id, "destroying a replica");
         if let Some(descriptor) = replica.descriptor() {
-            snapshot::clear_data(batch, descriptor);
-        }
-        let all = crdb_keys::layout::range_local_span(range);
-        for family in [Family::Raft, Family::Local] {
-            batch.delete_range(family, all.start.clone(), all.end.clone());
+            snapshot::clear_data(&mut self.log_batch, descriptor);
         }
         let next_replica_id = replica.replica_id.get() + 1;
-        record::write(batch, range, RangeLocal::Tombstone, &Tombstone { next_replica_id });
+        record::replace_by_tombstone(&mut self.log_batch, range, next_replica_id);
         self.sync_needed = true;
         self.tombstoned.insert(range, next_replica_id);
     }

@@ -22,10 +22,10 @@
 //!
 //! The leaseholder of a range is its raft leader. The lease rules are in `lease` and
 //! `leader_support`, and the state that a transfer passes on is in `handover`. A split is a
-//! replicated command (`admin`, `replica::split`). Old timestamps are closed (`closed`), so that
-//! any replica can serve reads at them (`follower`), and expired versions are removed (`gc`).
-//! Replicas are compared (`checksum`, `verdict`), and replaced if they differ. Only this crate
-//! depends on the raft library, and it exposes none of its types.
+//! replicated command (`admin`, `replica::split`), and a merge takes two (`merge`). Old timestamps
+//! are closed (`closed`), so that any replica can serve reads at them (`follower`), and expired
+//! versions are removed (`gc`). Replicas are compared (`checksum`, `verdict`), and replaced if they
+//! differ. Only this crate depends on the raft library, and it exposes none of its types.
 //!
 //! Invariants:
 //! 1. An acknowledged write is in the synced logs of a majority.
@@ -37,6 +37,7 @@
 //! 5. The same inputs, clock readings and seed produce the same outputs.
 
 mod admin;
+mod apply;
 mod byte_counter;
 mod checksum;
 mod closed;
@@ -57,8 +58,11 @@ mod leader_support;
 mod lease;
 mod lease_ack;
 mod limits;
+mod load_sample;
 mod log;
 mod logger;
+mod merge;
+mod merged;
 mod observed_timestamps;
 mod open;
 mod outbox;
@@ -89,6 +93,7 @@ pub use evaluate::{Evaluation, Progress, YieldPoint};
 pub use handle::StoreHandle;
 pub use input::{Input, ReplicaChange};
 pub use limits::Limits;
+pub use load_sample::LoadSample;
 pub use output::{DescriptorChange, Lookup, Outputs};
 pub use proposal::Proposal;
 pub use recount::{RangeCount, check_stats};

@@ -114,6 +114,15 @@ crdb_settings::limits! {
         pub balance_interval: Duration = Duration::from_secs(2), min Duration::from_millis(100);
         /// Interval between two samples of a range's load.
         pub load_sample_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        /// Bytes that a batch reads or writes for each further unit of load.
+        pub load_unit_bytes: usize = 16 << 10, min 1 << 10;
+        /// Requests in a batch for each further unit of load.
+        pub load_unit_requests: usize = 16, min 1;
+        /// Number of batches in the sample from which a load-based split key is chosen.
+        pub load_samples_max: usize = 256, min 64;
+        /// Timeout for all stores to report a freeze. The merge is then aborted, and the frozen
+        /// range serves again.
+        pub merge_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Time after which a leader forgets a manual relocation request.
         pub relocation_timeout: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Ticks without a leader after which a replica asks its peers whether it was removed; also

@@ -181,6 +181,7 @@ fn first_descriptor(
         }],
         generation: 1,
         sticky_until: None,
+        end_generation: 0,
         next_replica_id: 2,
     }
 }

@@ -33,8 +33,8 @@ use std::time::Duration;
 
 use crdb_keys::{RangeId, StoreId, nanos};
 use crdb_proto::peer::{
-    ClosedTimestamp, LeaseAck, RaftBatch, RaftMessage, RangeHeartbeat, ReplicaGone, ReplicaProbe,
-    StoreHeartbeat, StoreHeartbeatResponse,
+    ClosedTimestamp, FreezeReport, LeaseAck, RaftBatch, RaftMessage, RangeHeartbeat, ReplicaGone,
+    ReplicaProbe, StoreHeartbeat, StoreHeartbeatResponse,
 };
 use prost::Message as _;
 
@@ -205,6 +205,10 @@ impl Outbox {
     pub(crate) fn probe(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
         let probe = ReplicaProbe { range_id: range.get(), replica_id };
         self.batch_for_signal(to).probes.push(probe);
+    }
+
+    pub(crate) fn freeze_report(&mut self, to: StoreId, report: FreezeReport) {
+        self.batch_for_signal(to).freezes.push(report);
     }
 
     pub(crate) fn gone(&mut self, to: StoreId, gone: ReplicaGone) {

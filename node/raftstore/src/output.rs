@@ -10,17 +10,17 @@ use crate::recount::RangeCount;
 use crate::snapshot::SnapshotRequest;
 use crate::snapshot_work::SnapshotWork;
 
-/// A request to look up the descriptor of a range whose replica here may have been removed.
+/// A request to look up the descriptor that decides the fate of a replica here.
 ///
-/// The replica has had no leader for a long time, and none of its known peers has reported its
-/// removal; the range may have moved away from all of them. The driver asks the range that holds
-/// `key` and passes the result in as `Input::Descriptor`. Without a result, the store repeats the
-/// request.
+/// Either the replica has had no leader for a long time, and its range may have merged or moved
+/// away from all its known peers. Or it is frozen, and its left neighbour has left this store. The
+/// driver asks the range that holds `key` and passes the result in as `Input::Descriptor`. Without
+/// a result, the store repeats the request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// The range.
     pub range_id: RangeId,
-    /// The range's start key, which no split changes.
+    /// The range's start key, or for a frozen range a key before it.
     pub key: Key,
 }
 

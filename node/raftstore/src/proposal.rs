@@ -1,6 +1,7 @@
 //! The proposal by which an evaluation hands its effect to the scheduler.
 
 use crdb_keys::{NodeId, RangeId, StoreId};
+use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::MvccStats;
 
 use crate::command::Kind;
@@ -33,7 +34,10 @@ impl Proposal {
         match &self.effect {
             Effect::Command(Kind::Write(batch), _) => batch.len(),
             Effect::Command(Kind::Gc(gc), _) => gc.batch.len(),
-            Effect::Command(..) | Effect::TransferLease(_) | Effect::Enqueue(_) => 0,
+            Effect::Command(..)
+            | Effect::TransferLease(_)
+            | Effect::Enqueue(_)
+            | Effect::Freeze(_) => 0,
         }
     }
 }
@@ -47,6 +51,15 @@ pub(crate) enum Effect {
     TransferLease(StoreId),
     /// Run the replicate queue on the range at once.
     Enqueue(EnqueueOptions),
+    /// Freeze the range for a merge.
+    Freeze(Box<MergeSides>),
+}
+
+/// The two ranges of a requested merge.
+#[derive(Debug)]
+pub(crate) struct MergeSides {
+    pub(crate) left: RangeDescriptor,
+    pub(crate) right: RangeDescriptor,
 }
 
 /// The options of a manual run of the replicate queue.

@@ -82,6 +82,12 @@ impl AppliedStats {
         *self = Self { sums: left, exact: exact.0, ..Self::default() };
         Self { sums: right, exact: exact.1, ..Self::default() }
     }
+
+    /// Adds the statistics of a merged range. A running recount is cancelled.
+    pub(crate) fn merge(&mut self, right: &Self) {
+        let exact = self.exact && right.exact;
+        *self = Self { sums: self.sums + right.sums, exact, ..Self::default() };
+    }
 }
 
 /// The command that begins or ends a recount.

@@ -13,7 +13,7 @@
 //! | wall stamp | local | every 0.3 s with the log | a reading of the clock |
 
 use bytes::Bytes;
-use crdb_keys::layout::{RangeLocal, range_local_key, store_wall_stamp_key};
+use crdb_keys::layout::{RangeLocal, range_local_key, range_local_span, store_wall_stamp_key};
 use crdb_keys::{Key, RangeId, Timestamp};
 use crdb_proto::kv;
 use crdb_storage::{Family, Reader, WriteBatch};
@@ -22,6 +22,7 @@ use raft::eraftpb;
 
 use crate::handover::Handover;
 use crate::lease::Lease;
+use crate::merge::Freeze;
 use crate::range_stats::AppliedStats;
 use crate::verdict::Inconsistency;
 
@@ -108,6 +109,13 @@ pub(crate) struct AppliedState {
     /// [`Version::BACKUPS`](crdb_settings::Version).
     #[prost(message, optional, tag = "10")]
     pub(crate) inconsistency: Option<Inconsistency>,
+    /// Set while the range is frozen for a merge; since [`Version::SCALE`](crdb_settings::Version).
+    #[prost(message, optional, boxed, tag = "11")]
+    pub(crate) freeze: Option<Box<Freeze>>,
+    /// The highest id of a range that was merged into this one or an ancestor; since
+    /// [`Version::SCALE`](crdb_settings::Version).
+    #[prost(uint64, tag = "12")]
+    pub(crate) merged_id_max: u64,
 }
 
 impl AppliedState {
@@ -271,6 +279,15 @@ pub(crate) fn write(
 /// Removes the record `what` of `range`.
 pub(crate) fn remove(batch: &mut WriteBatch, range: RangeId, what: RangeLocal) {
     batch.delete(family(what), range_local_key(range, what));
+}
+
+/// Removes the log and all records of a replica of `range`, and writes its tombstone.
+pub(crate) fn replace_by_tombstone(batch: &mut WriteBatch, range: RangeId, next_replica_id: u64) {
+    let all = range_local_span(range);
+    for family in [Family::Raft, Family::Local] {
+        batch.delete_range(family, all.start.clone(), all.end.clone());
+    }
+    write(batch, range, RangeLocal::Tombstone, &Tombstone { next_replica_id });
 }
 
 /// Family and key of a log entry.

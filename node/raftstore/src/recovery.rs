@@ -12,7 +12,8 @@
 //! Invariants:
 //! 1. Each step can be repeated after a crash, and a finished replacement changes nothing.
 //! 2. The tail is applied by the code of a running replica. Its splits and replica changes have no
-//!    effect, so the keys that [`survey_store`] reported stay in the replica.
+//!    effect, so the keys that [`survey_store`] reported stay in the replica. A merge in it is
+//!    completed beforehand if the successors need the keys of the right range.
 //! 3. A new replica has no lease and no handover. Like any replica that once had peers, it starts
 //!    its lease above the bound that the store derives at its next start.
 
@@ -35,6 +36,7 @@ use crate::error::{StoreError, fatal};
 use crate::handle::StoreHandle;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
+use crate::merge::merged_descriptor;
 use crate::range_stats::AppliedStats;
 use crate::record::{
     self, AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
@@ -59,7 +61,8 @@ pub struct StoreSurvey {
 pub struct ReplicaSurvey {
     /// The applied descriptor.
     pub descriptor: RangeDescriptor,
-    /// The descriptors in the log tail, including the right sides of splits.
+    /// The descriptors in the log tail, including the right sides of splits. That of a merge is
+    /// listed only if this store can apply it, and then comes first.
     pub pending: Vec<RangeDescriptor>,
     /// The index of the last applied entry.
     pub applied_index: u64,
@@ -125,12 +128,30 @@ fn survey_replica(
         let is_normal = entry.get_entry_type() == EntryType::EntryNormal;
         let command = Command::decode(if is_normal { entry.data } else { entry.context });
         match command.map_err(|error| corrupt_entry(range, survey.last_index, &error))?.kind {
-            Some(Kind::ChangeReplicas(next) | Kind::Describe(next)) => survey.pending.push(next),
+            Some(Kind::ChangeReplicas(next) | Kind::Describe(next) | Kind::Thaw(next)) => {
+                survey.pending.push(next);
+            }
+            Some(Kind::Merge(merge)) if survey.pending.is_empty() => {
+                let right =
+                    frozen_right(reader, &survey.descriptor, RangeId(merge.right.range_id))?;
+                survey.pending.extend(right.map(|_| merge.merged));
+            }
             Some(Kind::Split(split)) => survey.pending.extend([split.left, split.right]),
             _ => {}
         }
     }
     Ok(Some(survey))
+}
+
+/// Reads the state of the range `right`, if it is frozen for a merge into `left`.
+fn frozen_right(
+    reader: &impl Reader,
+    left: &RangeDescriptor,
+    right: RangeId,
+) -> Result<Option<(RangeDescriptor, AppliedState)>, RecordError> {
+    let is_frozen =
+        |applied: &AppliedState| applied.freeze.as_ref().is_some_and(|it| it.is_for(left));
+    Ok(read_state(reader, right)?.filter(|(_, applied)| is_frozen(applied)))
 }
 
 /// Reads the descriptor and the applied state of `range`; `None` if it has no initialized replica.
@@ -179,8 +200,8 @@ impl<E: Engine> ReplicaRewriter<E> {
     /// Replaces the store's replica of `range`, if it has one, by `successors`, and rejects the
     /// range's old replica ids from then on.
     ///
-    /// The successors are sorted, lie within the replica's span and inherit its data there. The
-    /// rest of its data is deleted.
+    /// The successors are sorted, lie within the replica's span or that of its pending merge, and
+    /// inherit its data there. The rest of its data is deleted.
     pub fn replace(
         &self,
         range: RangeId,
@@ -190,6 +211,7 @@ impl<E: Engine> ReplicaRewriter<E> {
             return Ok(());
         }
         if let Some(first) = successors.first() {
+            self.checked(self.complete_merge(range, successors))?;
             self.checked(self.check_covers(range, successors))?;
             self.checked(self.finish_ingestion(range))?;
             self.apply_tail(range, first.generation)?;
@@ -208,6 +230,51 @@ impl<E: Engine> ReplicaRewriter<E> {
         snapshot::clear_data(&mut batch, descriptor);
         self.write_sole_voter(&mut batch, descriptor, &AppliedState::default(), false);
         self.checked(self.write(&batch))
+    }
+
+    /// Removes the replicas of ranges that were merged away: those that are not `listed` in the
+    /// plan, and that no remaining replica has yet to merge.
+    pub fn remove_merged(&self, listed: impl Fn(RangeId) -> bool) -> Result<(), StoreError> {
+        for range in self.checked(min_replica_ids(self.engine()))?.into_keys().map(RangeId) {
+            let Some((_, applied)) = self.checked(read_state(self.engine(), range))? else {
+                continue;
+            };
+            let left = applied.freeze.as_ref().map_or(0, |freeze| freeze.left.range_id);
+            let left = self.checked(read_state(self.engine(), RangeId(left)))?;
+            let is_needed =
+                applied.freeze.zip(left).is_some_and(|(it, (left, _))| it.is_for(&left));
+            if !listed(range) && !is_needed {
+                self.replace(range, &[])?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Gives `range` the data of its frozen right neighbour, if a successor reaches into that.
+    fn complete_merge(
+        &self,
+        range: RangeId,
+        successors: &[RangeDescriptor],
+    ) -> Result<(), RecordError> {
+        let engine = self.engine();
+        let Some((left, mut applied)) = read_state(engine, range)? else { return Ok(()) };
+        if successors.iter().all(|next| next.end_key <= left.end_key) {
+            return Ok(());
+        }
+        for id in min_replica_ids(engine)?.into_keys().map(RangeId) {
+            let Some((right, frozen)) = frozen_right(engine, &left, id)? else { continue };
+            self.finish_ingestion(id)?;
+            let threshold = applied.gc_threshold().max(frozen.gc_threshold());
+            applied.gc_threshold = Some(threshold.into());
+            applied.stats.get_or_insert_default().merge(&frozen.stats.unwrap_or_default());
+            let mut batch = WriteBatch::new();
+            record::write(&mut batch, range, RangeLocal::AppliedState, &applied);
+            let merged = merged_descriptor(&left, &right);
+            record::write(&mut batch, range, RangeLocal::Descriptor, &merged);
+            record::replace_by_tombstone(&mut batch, id, self.replica_id.saturating_add(1));
+            return self.write(&batch);
+        }
+        Ok(())
     }
 
     fn check_covers(
@@ -249,6 +316,9 @@ impl<E: Engine> ReplicaRewriter<E> {
         // A change of the descriptor takes effect only on the generation that it was based on.
         let (mut batch, raised) = (WriteBatch::new(), RangeDescriptor { generation, ..old });
         record::write(&mut batch, range, RangeLocal::Descriptor, &raised);
+        // So a thaw has no effect either, and the writes after it must not be skipped.
+        let applied = AppliedState { freeze: None, ..applied };
+        record::write(&mut batch, range, RangeLocal::AppliedState, &applied);
         self.checked(self.write(&batch))?;
         let id = ReplicaId(self.checked(min_replica_id(self.engine(), range))?);
         let mut replica = Replica::load(&self.handle, range, id, |_, _| LeaderSupport::default())?;

@@ -46,8 +46,12 @@ pub struct RangeStatus {
     pub unavailable: bool,
     /// At the leader: the number of voters that responded recently.
     pub live_voters: usize,
-    /// At the leader: batches served per second.
+    /// At the leader: batches served per second, of which large ones count several times.
     pub load: u64,
+    /// Whether `load` is measured, which takes a new leader a moment.
+    pub has_load: bool,
+    /// Whether the range is frozen for a merge, and so serves nothing.
+    pub frozen: bool,
     /// The range's MVCC statistics.
     pub stats: MvccStats,
     /// Whether `stats` is an estimate that awaits a recount.
@@ -84,6 +88,8 @@ pub struct StoreCounts {
     pub leaders: u64,
     /// Ranges whose lease is here, including those that are being transferred away.
     pub leases: u64,
+    /// Ranges led from here that are frozen for a merge.
+    pub frozen: u64,
     /// Batches per second served under these leases.
     pub load: u64,
     /// Ranges led from here that miss a voter.

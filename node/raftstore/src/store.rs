@@ -275,8 +275,12 @@ impl<E: Engine> Store<E> {
         if now >= self.next_tick {
             let tick = self.count_tick(now);
             self.tick(now, tick);
+            self.frozen_ranges().into_iter().for_each(|range| self.advance_frozen(now, range));
         }
-        self.for_each_watched(now, Replica::advance_transfer);
+        self.for_each_watched(now, |replica, ctx| {
+            replica.advance_transfer(ctx);
+            replica.advance_merge(ctx);
+        });
         self.collect(now)?;
         let mut early = self.take_outputs();
         // Otherwise the messages wait for the new stamp, which the second half makes durable.
@@ -412,34 +416,13 @@ impl<E: Engine> Store<E> {
         for (to, response) in self.responses.drain(..) {
             self.outbox.heartbeat_response(to, response);
         }
-        let mut batch = WriteBatch::new();
-        let mut applied = Vec::new();
         let dirty = std::mem::take(&mut self.dirty);
-        for range in &dirty {
-            let advanced = self.with(now, *range, |replica, ctx| {
-                let committed = replica.advance(ctx)?;
-                replica.apply(committed, &mut batch)
-            });
-            if let Some(effects) = advanced.transpose()?.flatten() {
-                applied.push((*range, effects));
-            }
-        }
-        if !batch.is_empty() {
-            // Sync descriptor changes: a former sole voter that lost one in a crash would elect
-            // itself at once.
-            let voters = applied.iter().any(|(_, effects)| effects.changes_descriptor());
-            self.write(&batch, if voters { Durability::Synced } else { Durability::Buffered })?;
-        }
-        for (range, mut effects) in applied {
-            for right in std::mem::take(&mut effects.created) {
-                self.create_right_replica(now, range, &right)?;
-            }
-            self.with(now, range, |replica, ctx| replica.on_applied(ctx, effects));
-        }
+        self.apply_committed(now, &dirty)?;
         for range in dirty {
             let more = self.with(now, range, |replica, ctx| {
                 replica.advance_transfer(ctx);
                 replica.renew(ctx);
+                replica.advance_merge(ctx);
                 replica.has_ready() || replica.is_removed()
             });
             if more == Some(true) {
@@ -487,7 +470,7 @@ impl<E: Engine> Store<E> {
         self.outputs.work.push(work);
     }
 
-    fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), StoreError> {
+    pub(crate) fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), StoreError> {
         let shared = &self.handle.shared;
         shared
             .engine

@@ -17,6 +17,7 @@ pub(super) fn range(range: RangeReport) -> RangeReport {
         generation: descriptor.generation,
         next_replica_id: descriptor.next_replica_id,
         sticky_until: descriptor.sticky_until,
+        end_generation: descriptor.end_generation,
         ..RangeDescriptor::default()
     });
     RangeReport {

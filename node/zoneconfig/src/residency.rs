@@ -13,7 +13,7 @@
 //! Checks are samples, but they also cover the time between them. A range assigns replica ids
 //! without holes, and both sides of a split inherit the counter. If every id assigned since the
 //! last check is still in the descriptor, no replica was added and removed unobserved, however long
-//! ago that check was.
+//! ago that check was. Confined ranges merge only if they have the same ids and the same counter.
 //!
 //! Invariants:
 //! 1. A copy counts as outside the constraints until its node itself reports that it is gone.

@@ -43,7 +43,16 @@ const RAFTSTORE: Layers = &[
         "verdict",
     ],
     &["config"],
-    &["handover", "leader_support", "lease", "pending_messages", "pinned", "status"],
+    &[
+        "handover",
+        "leader_support",
+        "lease",
+        "load_sample",
+        "merge",
+        "pending_messages",
+        "pinned",
+        "status",
+    ],
     &["command", "handle", "outbox", "record", "store_heartbeat"],
     &["error", "follower", "gc", "guards", "log", "snapshot"],
     &["proposal"],
@@ -53,7 +62,7 @@ const RAFTSTORE: Layers = &[
     &["evaluate", "replica"],
     &["store"],
     &["quiescence"],
-    &["intake", "open", "recovery"],
+    &["apply", "intake", "merged", "open", "recovery"],
 ];
 
 const SERVER: Layers = &[

@@ -105,6 +105,7 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
             | Kind::Gc(_)
             | Kind::Split(_)
             | Kind::Unsplit(_)
+            | Kind::Merge(_)
             | Kind::TransferLease(_)
             | Kind::RangeStatus(_)
             | Kind::Enqueue(_)

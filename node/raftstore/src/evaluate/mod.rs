@@ -61,6 +61,7 @@
 //!    has cancelled.
 
 mod classify;
+mod load;
 mod lock_queries;
 mod locking;
 mod progress;
@@ -515,6 +516,7 @@ impl<E: Engine> Evaluation<E> {
             return self.handle_missing_lease(replica, now, waker);
         }
         self.record_reads(replica, &evaluated.reads);
+        self.record_load(replica, &evaluated);
         if let Some(moved) = evaluated.moved {
             let clock = &self.store.shared.clock;
             replica.observed_timestamps.record_commit(moved, chosen.lease_sequence, clock);

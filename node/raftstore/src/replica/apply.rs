@@ -24,6 +24,7 @@ use crate::command::{Command, Kind};
 use crate::completion::ProposalResult;
 use crate::error::{StoreError, fatal};
 use crate::handover::{Handover, ReceivedHandover};
+use crate::merge::Merge;
 use crate::output::DescriptorChange;
 use crate::record::{self, ConfState, RecordError};
 
@@ -34,6 +35,10 @@ pub(crate) struct ApplyEffects {
     pub(super) descriptor: Option<RangeDescriptor>,
     /// The right sides of splits, whose replicas the store has to create.
     pub(crate) created: Vec<RangeDescriptor>,
+    /// A merge, which is the last entry that was applied.
+    pub(super) merge: Option<Box<Merge>>,
+    /// Whether the range was frozen.
+    pub(crate) has_freeze: bool,
     pub(super) lease_changed: bool,
     /// The handover for the lease that has just begun.
     handover: Option<Handover>,
@@ -45,9 +50,15 @@ pub(crate) struct ApplyEffects {
 }
 
 impl ApplyEffects {
-    /// Whether the span or the replicas of the range changed.
-    pub(crate) fn changes_descriptor(&self) -> bool {
-        self.descriptor.is_some()
+    /// Whether the apply batch must be synced. A former sole voter that lost a descriptor change in
+    /// a crash would elect itself at once, and a merge relies on the freezes that were reported.
+    pub(crate) fn needs_sync(&self) -> bool {
+        self.descriptor.is_some() || self.has_freeze
+    }
+
+    /// The range that was merged into this one, whose replica the store has to delete.
+    pub(crate) fn merged(&self) -> Option<&RangeDescriptor> {
+        self.merge.as_ref().map(|merge| &merge.right)
     }
 }
 
@@ -71,11 +82,16 @@ impl<E: Engine> Replica<E> {
             let outcome = self
                 .apply_entry(entry, batch, &mut effects)
                 .map_err(|error| fatal(self.store_id, error))?;
+            if self.ingestion.is_blocked {
+                self.ingestion.deferred_index = self.ingestion.deferred_index.max(last);
+                break;
+            }
             self.applied.index = index;
             self.applied.term = term;
             effects.decided.extend(self.take_decided(index, term, outcome));
-            // All replicas must hash the same state, so later entries wait for the next step.
-            if effects.checksum.is_some() && index < last {
+            // Later entries wait for the next step: all replicas must hash the same state, and a
+            // merged range serves follower reads until the store has deleted its replica.
+            if (effects.checksum.is_some() || effects.merge.is_some()) && index < last {
                 self.ingestion.deferred_index = self.ingestion.deferred_index.max(last);
                 break;
             }
@@ -117,11 +133,14 @@ impl<E: Engine> Replica<E> {
         Ok(command)
     }
 
-    /// Whether `command` must be skipped, because it was not evaluated under the current lease or
-    /// is a duplicate.
+    /// Whether `command` must be skipped, because it was not evaluated under the current lease, is
+    /// a duplicate, or would change a frozen range.
     fn is_fenced_off(&self, entry: &Entry, command: &Command) -> bool {
         let lease = &self.applied.lease;
-        command.lease_sequence != lease.sequence
+        let passes_freeze =
+            matches!(command.kind, Some(Kind::Thaw(_) | Kind::EndLease(_) | Kind::Truncate(_)));
+        (self.freeze().is_some() && !passes_freeze)
+            || command.lease_sequence != lease.sequence
             || entry.term != lease.term
             || lease.end().is_some()
             || command.lease_index <= self.applied.lease_index
@@ -156,8 +175,25 @@ impl<E: Engine> Replica<E> {
             );
             return Ok(ProposalResult::NotLeaseholder);
         }
+        if let Some(Kind::Merge(merge)) = &command.kind
+            && self.must_defer_merge(merge)?
+        {
+            self.ingestion.is_blocked = true;
+            return Ok(ProposalResult::Refused);
+        }
         self.applied.lease_index = command.lease_index;
         self.applied.closed = max_timestamp(self.applied.closed, command.closed);
+        self.apply_kind(entry, command, batch, effects)
+    }
+
+    /// Applies a command that has passed the checks against the lease.
+    fn apply_kind(
+        &mut self,
+        entry: &Entry,
+        command: Command,
+        batch: &mut WriteBatch,
+        effects: &mut ApplyEffects,
+    ) -> Result<ProposalResult, RecordError> {
         let stats = self.applied.stats.get_or_insert_default();
         match command.kind {
             Some(Kind::Write(effect)) => {
@@ -178,6 +214,9 @@ impl<E: Engine> Replica<E> {
                 self.raw.mut_store().truncate(index, batch)?;
             }
             Some(Kind::Split(split)) => return self.apply_split(*split, batch, effects),
+            Some(Kind::Freeze(freeze)) => return Ok(self.apply_freeze(freeze, effects)),
+            Some(Kind::Merge(merge)) => return self.apply_merge(merge, batch, effects),
+            Some(Kind::Thaw(next)) => return Ok(self.apply_thaw(next, batch, effects)),
             Some(Kind::Gc(gc)) => {
                 self.applied.gc_threshold =
                     max_timestamp(self.applied.gc_threshold, Some(gc.threshold));
@@ -252,8 +291,11 @@ impl<E: Engine> Replica<E> {
         }
         // Send the commit index now instead of with the next heartbeat: the right side of a split
         // cannot serve until the followers have created their replicas.
-        if self.is_leader() && (effects.lease_changed || effects.changes_descriptor()) {
+        if self.is_leader() && (effects.lease_changed || effects.needs_sync()) {
             self.raw.ping();
+        }
+        if let Some(merge) = &effects.merge {
+            self.inherit_from_right(ctx, merge);
         }
         // Publish the narrower span first: the new closed timestamp does not cover keys that a
         // split gave to another range.
@@ -292,7 +334,7 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-fn max_timestamp(
+pub(super) fn max_timestamp(
     one: Option<crdb_proto::kv::Timestamp>,
     other: Option<crdb_proto::kv::Timestamp>,
 ) -> Option<crdb_proto::kv::Timestamp> {

@@ -24,6 +24,11 @@ impl<E: Engine> Replica<E> {
         self.ingestion.files.is_some()
     }
 
+    /// Whether raft has accepted a snapshot whose data is not in the engine yet.
+    pub(crate) fn is_busy_with_snapshot(&self) -> bool {
+        self.incoming.is_some() || self.is_ingesting()
+    }
+
     /// Whether the replica is ingesting the files with the id `files`.
     pub(crate) fn is_ingesting_files(&self, files: u64) -> bool {
         self.ingestion.files == Some(files)
@@ -148,6 +153,6 @@ impl<E: Engine> Replica<E> {
 
     /// Whether entries that were deferred during an ingestion can be applied now.
     pub(super) fn has_deferred_entries(&self) -> bool {
-        !self.is_ingesting() && self.ingestion.deferred_index > 0
+        !self.is_ingesting() && !self.ingestion.is_blocked && self.ingestion.deferred_index > 0
     }
 }

@@ -99,7 +99,8 @@ impl<E: Engine> Replica<E> {
                 None => led.lapsed_since.or(Some(ctx.now)),
             };
         }
-        self.handle.set_serving(serving);
+        let is_frozen = self.is_freezing() && !ctx.config.has(PlantedBug::ServesWhileFrozen);
+        self.handle.set_serving(serving.filter(|_| !is_frozen));
     }
 
     /// Whether this leader must renew its lease without an acknowledgement to trigger that: it is

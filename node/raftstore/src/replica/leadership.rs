@@ -1,11 +1,11 @@
 //! The state that a replica keeps only while it is the leader.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_concurrency::LatchGuard;
-use crdb_keys::StoreId;
+use crdb_keys::{Key, RangeId, StoreId};
 
 use super::lagging::CatchUp;
 use crate::config::Mono;
@@ -37,6 +37,10 @@ pub(crate) struct Leadership {
     pub(crate) truncation: u64,
     /// The most recently proposed recount.
     pub(super) counting: Option<RecountState>,
+    /// Index of the last freeze proposed.
+    pub(super) freeze_index: u64,
+    pub(super) freeze_wait: Option<FreezeWait>,
+    pub(super) merge: Option<MergeAttempt>,
 }
 
 impl Leadership {
@@ -54,6 +58,9 @@ impl Leadership {
             unused_since: None,
             truncation: 0,
             counting: None,
+            freeze_index: 0,
+            freeze_wait: None,
+            merge: None,
         }
     }
 
@@ -148,4 +155,38 @@ pub(super) struct RecountState {
     pub(super) since: Mono,
     /// The recount's share of the store's concurrency limit, until the scan takes it over.
     pub(super) permit: Option<Arc<()>>,
+}
+
+/// A frozen leader's wait for the outcome of the merge.
+#[derive(Debug)]
+pub(super) struct FreezeWait {
+    /// The generation at which the range is frozen.
+    pub(super) generation: u64,
+    /// The key to look up next in search of the left neighbour, and the time for that.
+    pub(super) key: Key,
+    pub(super) next_lookup: Mono,
+    /// Whether the thaw is proposed.
+    pub(super) is_thawing: bool,
+}
+
+/// A leader's attempt to merge its frozen right neighbour.
+#[derive(Debug)]
+pub(super) struct MergeAttempt {
+    pub(super) right: RangeId,
+    /// The generation of the left range that the freeze names.
+    pub(super) generation: u64,
+    /// The time of the first report.
+    pub(super) since: Mono,
+    /// The stores that can apply the merge.
+    pub(super) reported: BTreeSet<StoreId>,
+    /// The latch on the whole left range.
+    pub(super) latch: Option<LatchGuard>,
+    /// The index of the command that merges or aborts, once proposed.
+    pub(super) proposed: Option<u64>,
+}
+
+impl MergeAttempt {
+    pub(super) fn new(right: RangeId, generation: u64, since: Mono) -> Self {
+        Self { right, generation, since, reported: BTreeSet::new(), latch: None, proposed: None }
+    }
 }

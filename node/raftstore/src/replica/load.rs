@@ -1,4 +1,4 @@
-//! Measurement of a leader's load, in batches per second.
+//! Measurement of a leader's load per second; see [`load_sample`](crate::load_sample) for the unit.
 
 use std::time::Duration;
 

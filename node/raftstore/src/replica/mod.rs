@@ -14,6 +14,7 @@
 //! | `transfer` | lease transfers |
 //! | `catch_up`, `lagging` | lagging replicas and their snapshots |
 //! | `split` | application of a split |
+//! | `freeze`, `merge` | the right and the left side of a merge |
 //! | `close` | closed timestamps |
 //! | `change` | proposal of replica changes |
 //! | `queue`, `queue_state`, `load` | the replicate queue |
@@ -39,12 +40,14 @@ mod close;
 mod consistency;
 mod count;
 mod ctx;
+mod freeze;
 mod idle;
 mod ingest;
 mod lagging;
 mod lead;
 mod leadership;
 mod load;
+mod merge;
 mod pending;
 mod propose;
 mod queue;
@@ -430,12 +433,14 @@ struct Ingestion {
     /// The id of the files that are not ingested yet.
     files: Option<u64>,
     /// The index of the last committed entry whose application was deferred, by an ingestion or by
-    /// a checksum command before it; 0 if there is none.
+    /// a checksum or merge command before it; 0 if there is none.
     deferred_index: u64,
+    /// Whether the next entry is a merge that has to wait. Each tick tries it again.
+    is_blocked: bool,
 }
 
 impl Ingestion {
     fn of(files: Option<u64>) -> Self {
-        Self { files, deferred_index: 0 }
+        Self { files, deferred_index: 0, is_blocked: false }
     }
 }

@@ -39,7 +39,10 @@ impl<E: Engine> Replica<E> {
         if !self.lease_still_matches(&proposal) {
             return proposal.slot.complete(ProposalResult::NotLeaseholder);
         }
-        if matches!(proposal.effect, Effect::TransferLease(_) | Effect::Enqueue(_)) {
+        if matches!(
+            proposal.effect,
+            Effect::TransferLease(_) | Effect::Enqueue(_) | Effect::Freeze(_)
+        ) {
             return self.propose_now(ctx, proposal, LogBudget::Common);
         }
         let class = ProposalClass::of(&proposal, &ctx.config.limits);
@@ -60,6 +63,7 @@ impl<E: Engine> Replica<E> {
         let lease = &self.applied.lease;
         self.leadership.as_ref().is_some_and(|led| {
             !led.is_transferring()
+                && !self.is_freezing()
                 && lease.term == led.term
                 && lease.end().is_none()
                 && lease.sequence == proposal.lease_sequence
@@ -118,6 +122,7 @@ impl<E: Engine> Replica<E> {
             Effect::Command(kind, stats) => (kind, *stats),
             Effect::TransferLease(target) => return self.transfer_and_report(ctx, target, slot),
             Effect::Enqueue(options) => return slot.complete(self.enqueue(ctx, options)),
+            Effect::Freeze(sides) => return self.propose_freeze(ctx, &sides, slot),
         };
         if let Some(pending) = self.propose_command(ctx, lease_sequence, kind, stats) {
             let reserved = match room {

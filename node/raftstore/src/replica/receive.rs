@@ -8,7 +8,6 @@ use crdb_storage::Engine;
 use raft::eraftpb::{Message, MessageType};
 use raft::{CAMPAIGN_TRANSFER, StateRole};
 
-use super::leadership::Leadership;
 use super::{Ctx, Replica};
 use crate::error::StoreError;
 use crate::leader_support::DeferredVote;
@@ -165,7 +164,11 @@ impl<E: Engine> Replica<E> {
     pub(crate) fn is_watched(&self) -> bool {
         self.leader_support.has_deferred_votes()
             || self.removed
-            || self.leadership.as_ref().is_some_and(Leadership::is_transferring)
+            || self.freeze().is_some()
+            || self
+                .leadership
+                .as_ref()
+                .is_some_and(|led| led.is_transferring() || led.merge.is_some())
     }
 
     /// Returns the time at which deferred vote requests may be released, if there are any.

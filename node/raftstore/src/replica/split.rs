@@ -57,6 +57,12 @@ impl<E: Engine> Replica<E> {
         if !self.is_next_generation(&split.left) {
             return Ok(ProposalResult::Failed(CONCURRENT_CHANGE));
         }
+        // A late copy of a request must not bring back a range whose tombstones are everywhere.
+        if split.right.range_id <= self.applied.merged_id_max {
+            return Ok(ProposalResult::Invalid(
+                "the id of the new range may have been used before",
+            ));
+        }
         let stats = self.applied.stats.get_or_insert_default().split(split.stats.as_ref());
         if self.should_create_right(&split.right)? {
             self.write_right_replica(&split, stats, batch)?;
@@ -138,6 +144,8 @@ impl<E: Engine> Replica<E> {
             handover: Some(split.handover.clone()),
             stats: Some(stats),
             inconsistency: self.applied.inconsistency.clone(),
+            freeze: None,
+            merged_id_max: self.applied.merged_id_max,
         };
         // An uninitialized replica of the right side may already have voted.
         let voted: Option<HardState> =

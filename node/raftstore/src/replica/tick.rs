@@ -28,6 +28,7 @@ impl<E: Engine> Replica<E> {
     /// Handles one tick. Work that is added here must also keep a replica off the idle fast path.
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) {
         let due = tick.is_due;
+        self.ingestion.is_blocked = false;
         if due {
             self.raw.mut_store().expire_cache();
             let closed = self.handle.closed_timestamps.closed();
@@ -37,6 +38,7 @@ impl<E: Engine> Replica<E> {
             self.raw.tick();
             self.after_raft(ctx);
             self.tick_leader(ctx);
+            self.tick_frozen(ctx);
             self.propose_waiting(ctx);
             let served = || self.handle.served.load(Ordering::Relaxed);
             self.queue_state.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
@@ -225,9 +227,15 @@ impl<E: Engine> Replica<E> {
             over_replicated: is_leader && self.queue_state.conformance.over_replicated,
             violates_constraints: is_leader && self.queue_state.conformance.violates_constraints(),
             waits: if is_leader { self.queue_state.blocked_reason() } else { None },
-            unavailable: if is_leader { !is_leaseholder } else { raft.leader_id == 0 },
+            unavailable: if is_leader {
+                !is_leaseholder && !self.is_freezing()
+            } else {
+                raft.leader_id == 0
+            },
             live_voters: live,
             load: self.queue_state.meter.load().filter(|_| is_leader).unwrap_or_default(),
+            has_load: is_leader && self.queue_state.meter.load().is_some(),
+            frozen: self.is_freezing(),
             stats: stats.sums,
             estimated: !stats.exact,
             inconsistency,

@@ -14,6 +14,7 @@ use raft::eraftpb;
 
 use super::{SnapshotError, checksum, data_family, data_spans};
 use crate::handle::StoreHandle;
+use crate::merge::proves_merged;
 use crate::record::{self, AppliedState, ReplicaRecord, SnapshotFiles, SnapshotState};
 
 impl<E: Engine> StoreHandle<E> {
@@ -25,7 +26,9 @@ impl<E: Engine> StoreHandle<E> {
         header: SnapshotHeader,
     ) -> Result<SnapshotReceiver<E>, SnapshotError> {
         let mut incoming = IncomingSnapshot::decode(header).map_err(SnapshotError::Refused)?;
-        if let Some(other) = self.overlapping(&incoming.descriptor) {
+        let others = self.overlapping(&incoming.descriptor);
+        if let Some(other) = others.iter().find(|it| !proves_merged(&incoming.descriptor, it)) {
+            let other = RangeId(other.range_id);
             let why = format!("it overlaps {other}, which must first apply a split on this store");
             return Err(SnapshotError::Refused(why));
         }

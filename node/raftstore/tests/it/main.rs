@@ -14,6 +14,7 @@ mod idle;
 mod limits;
 mod log_length;
 mod members;
+mod merges;
 mod observed_timestamps;
 mod orphans;
 mod pitfalls;

@@ -6,8 +6,10 @@ use crdb_keys::{NodeId, RangeId, ReplicaId, StoreId, Timestamp};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_raftstore::{ReplicaRewriter, ReplicaSurvey, StoreConfig, survey_store};
 use crdb_storage::{MemoryEngine, mvcc};
+use protobuf::Message as _;
 
 use crate::cluster::{Cluster, MAX_OFFSET, key, outcome, split};
+use crate::merges;
 
 const REPLICA_ID: u64 = 1000;
 
@@ -118,4 +120,53 @@ fn a_snapshot_that_was_not_ingested_yet_is_recovered() {
     let successor = alone(survivor, &survey(&cluster, survivor).descriptor);
     rewriter(&cluster, survivor).replace(RangeId(4), &[successor]).unwrap();
     assert!(stored(&cluster, survivor, "a"));
+}
+
+#[test]
+fn a_merge_in_the_log_tail_is_completed_with_the_writes_after_it() {
+    let mut cluster = merges::two_ranges(Cluster::of_three());
+    // n3 receives the entries of the left range, but never learns that they are committed.
+    cluster.filter = Some(Box::new(|_, to, batch| {
+        batch.heartbeats.retain(|heartbeat| to != 3 || heartbeat.range_id != 4);
+        for message in batch.messages.iter_mut().filter(|it| to == 3 && it.range_id == 4) {
+            let mut raft = raft::eraftpb::Message::parse_from_bytes(&message.message).unwrap();
+            raft.commit = 0;
+            message.message = raft.write_to_bytes().unwrap().into();
+        }
+    }));
+    assert_eq!(merges::freeze(&mut cluster), "ok");
+    assert_eq!(outcome(&cluster.routed("y", &crate::cluster::put("y", "y"))), "ok");
+    (1..=3).for_each(|node| cluster.crash(node, 0));
+    let found = survey(&cluster, 3);
+    let merged = &found.pending[0];
+    assert!(found.descriptor.end_key == key("m") && merged.end_key > key("y"));
+
+    // The left replica still needs the right one.
+    let rewriter = rewriter(&cluster, 3);
+    rewriter.remove_merged(|range| range != RangeId(5)).unwrap();
+    rewriter.replace(RangeId(4), &[alone(3, merged)]).unwrap();
+    rewriter.remove_merged(|range| range != RangeId(5)).unwrap();
+    cluster.start(3);
+    for name in ["a", "x", "y"] {
+        assert_eq!(outcome(&cluster.routed(name, &crate::cluster::get(name))), name);
+    }
+    assert!(cluster.status(3, 5).is_none());
+}
+
+#[test]
+fn a_frozen_replica_is_recovered_thawed_or_removed_if_the_plan_lacks_it() {
+    let mut cluster = merges::two_ranges(Cluster::of_three());
+    cluster.filter = Some(Box::new(|_, _, batch| batch.freezes.clear()));
+    assert_eq!(merges::freeze(&mut cluster), "ok");
+    cluster.run(Duration::from_millis(200));
+    let right = cluster.status(3, 5).filter(|it| it.frozen).unwrap().descriptor;
+    (1..=3).for_each(|node| cluster.crash(node, 0));
+
+    rewriter(&cluster, 2).replace(RangeId(4), &[]).unwrap();
+    rewriter(&cluster, 2).remove_merged(|range| range != RangeId(5)).unwrap();
+    assert!(!stored(&cluster, 2, "x"));
+
+    rewriter(&cluster, 3).replace(RangeId(5), &[alone(3, &right)]).unwrap();
+    cluster.start(3);
+    assert_eq!(outcome(&cluster.routed("x", &crate::cluster::get("x"))), "x");
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crdb_keys::{RangeId, StoreId, Timestamp};
 use crdb_proto::kv::{BatchRequest, BatchResponse, response};
+use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{Input, ReplicaChange};
 use goldenscript::ArgumentConsumer as Args;
 use test_each_file::test_each_path;
@@ -66,6 +67,10 @@ impl World {
 
 fn node(text: Option<&str>) -> Result<u32, Box<dyn Error>> {
     Ok(text.and_then(|text| text.strip_prefix('n')).ok_or("nodes are written n1")?.parse()?)
+}
+
+fn range(text: Option<&str>) -> Result<u64, Box<dyn Error>> {
+    Ok(text.and_then(|text| text.strip_prefix('r')).ok_or("ranges are written r5")?.parse()?)
 }
 
 /// Returns the row name in a table key, or `first` or `last` for a bound outside of the table.
@@ -180,7 +185,24 @@ impl World {
                 let value = Some(value).filter(|value| *value != "corrupt");
                 consistency::tamper(&mut self.cluster, id, key, value);
             }
-            "heal" => self.cluster.cut.clear(),
+            // lose_reports n3: drops the freeze reports of n3
+            "lose_reports" => {
+                let id = node(args.next_pos())?;
+                let lose =
+                    move |from, _, batch: &mut RaftBatch| batch.freezes.retain(|_| from != id);
+                self.cluster.filter = Some(Box::new(lose));
+            }
+            // stall n3 r4: drops the raft messages of r4 to and from n3
+            "stall" => {
+                let (id, range) = (node(args.next_pos())?, range(args.next_pos())?);
+                self.cluster.filter = Some(Box::new(move |from, to, batch| {
+                    if [from, to].contains(&id) {
+                        batch.messages.retain(|message| message.range_id != range);
+                        batch.heartbeats.retain(|heartbeat| heartbeat.range_id != range);
+                    }
+                }));
+            }
+            "heal" => (self.cluster.cut, self.cluster.filter) = Default::default(),
             "skew" => {
                 let id = node(args.next_pos())?;
                 let millis: i64 = args.next_pos().ok_or("how many ms?")?.parse()?;
@@ -279,11 +301,10 @@ impl World {
         let request = match name {
             // on r5: later commands address that range; r0 means the range that holds the key
             "on" => {
-                let range = args.next_pos().and_then(|id| id.strip_prefix('r'));
-                self.range = range.ok_or("ranges are written r5")?.parse()?;
+                self.range = range(args.next_pos())?;
                 return Ok(true);
             }
-            "split" | "begin_split" | "unsplit" | "move_lease" | "range" => name,
+            "split" | "begin_split" | "unsplit" | "merge" | "move_lease" | "range" => name,
             _ => return Ok(false),
         };
         let id = node(args.next_pos())?;
@@ -295,6 +316,8 @@ impl World {
                 cluster::split(key, range.parse()?, sticky)
             }
             "unsplit" => cluster::unsplit(args.next_pos().ok_or("where?")?),
+            // merge n1 m: freezes the range that starts at m
+            "merge" => cluster::merge(&self.cluster, id, args.next_pos().ok_or("where?")?),
             // move_lease n1 a n3: gives the lease of the range of a to n3
             "move_lease" => {
                 let key = args.next_pos().ok_or("of which key?")?.to_owned();
@@ -354,6 +377,7 @@ impl World {
                         let (start, end) = (name_of(&range.start_key), name_of(&range.end_key));
                         let generation = range.generation;
                         write!(out, " r{}{mark} {start}..{end} g{generation}", range.range_id)?;
+                        out.push_str(if status.frozen { " frozen" } else { "" });
                     }
                     writeln!(out)?;
                 }

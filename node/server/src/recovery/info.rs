@@ -138,6 +138,8 @@ impl RangeInfo {
             generation: self.generation,
             next_replica_id: self.next_replica_id,
             sticky_until: self.sticky_until.map(|(wall, n)| Timestamp::new(wall, n).into()),
+            // A planned range begins without a history, and this copy of a kept one is only a hint.
+            end_generation: 0,
         }
     }
 

@@ -1,7 +1,7 @@
 //! Makes the plan of a recovery from the state of the surviving stores.
 //!
-//! Ranges never merge, so a range keeps its start key and only gets narrower. Of two ranges that
-//! hold a key, the one that starts later was split off the other, and has the newer state.
+//! A range keeps its start key, and each split or merge raises the generation. So of two ranges
+//! that hold a key, the one with the higher generation has the newer state.
 //!
 //! ```text
 //! n1   r4 [a ─────────────────────── z)     has not applied two splits
@@ -10,8 +10,9 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Each key comes from the range that starts last among those that hold it, and within that
-//!    range from the replica with the most up-to-date log.
+//! 1. Each key comes from the range with the highest generation among those that hold it, and
+//!    within that range from the replica with the most up-to-date log. A merge in that log counts
+//!    as applied, because the entries after it may write the keys of the right range.
 //! 2. A range is kept only if it has a quorum under every configuration that it may reach from the
 //!    logs of the survivors, and none of its replicas is needed for other keys.
 //! 3. The plan does not depend on the order of the stores.
@@ -41,6 +42,8 @@ const NODE_ID_STEP: u32 = 100;
 struct Candidate<'a> {
     node: u32,
     replica: &'a ReplicaInfo,
+    /// The applied descriptor, or that of a merge in the log which the recovery completes.
+    range: &'a RangeInfo,
 }
 
 /// Adjacent keys that come from the same replica, or from none.
@@ -113,13 +116,34 @@ impl<'a> Planner<'a> {
                 if !is_valid || known.iter().any(|it| it.replica.range.start != *start) {
                     return inconsistent(format!("r{id} on n{node} has an impossible span"));
                 }
-                known.push(Candidate { node, replica });
+                known.push(Candidate { node, replica, range: &replica.range });
             }
         }
         if version < Version::BACKUPS {
             return Err(RecoveryError::TooOld(version));
         }
+        let merging: Vec<_> =
+            planner.ranges.values().filter_map(|it| planner.merging(it)).collect();
+        for merged in merging {
+            let replicas = planner.ranges.get_mut(&merged.range.id).into_iter().flatten();
+            replicas.filter(|it| it.node == merged.node).for_each(|it| *it = merged);
+        }
         Ok(planner)
+    }
+
+    /// Returns the newest of a range's `replicas` as of the merge in its log, if it has one. A
+    /// later descriptor of the right range shows that it has thawed, so the merge was overwritten.
+    fn merging(&self, replicas: &[Candidate<'a>]) -> Option<Candidate<'a>> {
+        let left = newest(replicas)?;
+        let merged = left.replica.pending.first().filter(|it| it.id == left.range.id)?;
+        let local = self.stores.get(&left.node)?.replicas.iter().map(|it| &it.range);
+        let right =
+            local.into_iter().find(|it| it.start == left.range.end && it.end == merged.end)?;
+        let copies = self.ranges.get(&right.id)?.iter().map(|it| it.replica);
+        let mut known = copies.flat_map(|it| it.pending.iter().chain([&it.range]));
+        known
+            .all(|it| it.generation <= right.generation)
+            .then_some(Candidate { range: merged, ..left })
     }
 
     fn known_nodes(&self) -> BTreeMap<u32, KnownNode> {
@@ -170,16 +194,16 @@ impl<'a> Planner<'a> {
     /// Partitions the key space by the replica that has the newest state of each key.
     fn pieces(&self) -> Vec<Piece<'a>> {
         let mut waiting: Vec<Candidate<'a>> = self.ranges.values().flatten().copied().collect();
-        waiting.sort_by_key(|it| Reverse(it.replica.range.start.clone()));
-        let spans = waiting.iter().map(|it| it.replica.range.span());
+        waiting.sort_by_key(|it| Reverse(it.range.start.clone()));
+        let spans = waiting.iter().map(|it| it.range.span());
         let spans = spans.chain(layout::bootstrap_ranges().map(|(_, span)| span));
         let bounds: BTreeSet<Key> = spans.flat_map(|span| [span.start, span.end]).collect();
         let (mut pieces, mut covering) = (Vec::<Piece<'a>>::new(), Vec::new());
         for (start, end) in bounds.iter().zip(bounds.iter().skip(1)) {
-            while let Some(next) = waiting.pop_if(|it| it.replica.range.start <= *start) {
+            while let Some(next) = waiting.pop_if(|it| it.range.start <= *start) {
                 covering.push(next);
             }
-            covering.retain(|it| it.replica.range.end > *start);
+            covering.retain(|it| it.range.end > *start);
             let source = newest(&covering);
             let is_same = |last: &Piece<'_>| {
                 last.source.zip(source).is_some_and(|(a, b)| std::ptr::eq(a.replica, b.replica))
@@ -231,7 +255,7 @@ impl<'a> Planner<'a> {
     }
 
     fn recover(&self, piece: &Piece<'_>, reserved: &mut HighestIds) -> PlannedRange {
-        let old = piece.source.map(|source| &source.replica.range);
+        let old = piece.source.map(|source| source.range);
         let continued = old.filter(|old| old.start == piece.span.start);
         // Logs and documents know the first ranges by their ids.
         let mut first = layout::bootstrap_ranges().into_iter();
@@ -250,8 +274,8 @@ impl<'a> Planner<'a> {
             next_replica_id: reserved.replica + 1,
             sticky_until: continued.and_then(|old| old.sticky_until),
         };
-        let origin = piece.source.map_or(Origin::Empty, |Candidate { replica, .. }| {
-            let outdated = continued.is_none() || self.is_outdated(replica, &piece.span);
+        let origin = piece.source.map_or(Origin::Empty, |Candidate { replica, range, .. }| {
+            let outdated = continued.is_none() || self.is_outdated(replica, range, &piece.span);
             Origin::Replica {
                 range_id: replica.range.id,
                 tail: replica.last_index.saturating_sub(replica.applied_index),
@@ -265,8 +289,8 @@ impl<'a> Planner<'a> {
 
     /// Whether part of `span` was split off `replica`, or the meta range has a descriptor that is
     /// not even in its log.
-    fn is_outdated(&self, replica: &ReplicaInfo, span: &Span) -> bool {
-        let own = || replica.pending.iter().chain([&replica.range]);
+    fn is_outdated(&self, replica: &ReplicaInfo, range: &RangeInfo, span: &Span) -> bool {
+        let own = || replica.pending.iter().chain([range]);
         let known = own().map(|range| range.generation).max().unwrap_or_default();
         let in_meta =
             self.stores.values().filter_map(|it| it.meta_generations.get(&replica.range.id));
@@ -277,8 +301,8 @@ impl<'a> Planner<'a> {
 
 /// Returns the replica with the newest state among those that hold a key.
 fn newest<'a>(covering: &[Candidate<'a>]) -> Option<Candidate<'a>> {
-    let start = covering.iter().map(|it| &it.replica.range.start).max()?;
-    let range = || covering.iter().filter(|it| it.replica.range.start == *start);
+    let id = covering.iter().map(|it| it.range).max_by_key(|it| (it.generation, &it.start))?.id;
+    let range = || covering.iter().filter(|it| it.range.id == id);
     // A recovery restarts the log, so a replica that missed one cannot be compared by its log.
     let generation = range().map(|it| it.replica.range.generation).max()?;
     let replicas =

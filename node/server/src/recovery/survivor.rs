@@ -1,6 +1,6 @@
 //! A surviving store, locked for a recovery: collecting its state, and applying a plan to it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -124,6 +124,8 @@ impl Survivor {
         for (range, successors) in &changes.replaced {
             rewriter.replace(RangeId(*range), successors)?;
         }
+        let planned: BTreeSet<u64> = plan.ranges.iter().map(|planned| planned.range.id).collect();
+        rewriter.remove_merged(|range| planned.contains(&range.get()))?;
         for range in &changes.empty {
             rewriter.create_empty(range)?;
         }

@@ -206,6 +206,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             Request::ReleaseLocks(_)
             | Request::Split(_)
             | Request::Unsplit(_)
+            | Request::Merge(_)
             | Request::TransferLease(_)
             | Request::RangeStatus(_)
             | Request::Enqueue(_)

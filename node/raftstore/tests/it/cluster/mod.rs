@@ -440,7 +440,8 @@ impl Cluster {
             // Answer as a lookup through the meta range would.
             let up = self.nodes.values().filter_map(|node| node.store.as_ref());
             let holder = up.map(Store::handle).find(|store| {
-                store.holds_lease(lookup.range_id, self.now)
+                let range = store.descriptor_of(&lookup.key).map_or(0, |range| range.range_id);
+                store.holds_lease(RangeId(range), self.now)
                     && !self.cut.contains(&(from, id_of(store)))
             });
             if let Some(range) = holder.and_then(|store| store.descriptor_of(&lookup.key)) {

@@ -52,6 +52,14 @@ pub(crate) fn unsplit(name: &str) -> BatchRequest {
     batch(vec![request::Kind::Unsplit(kv::UnsplitRequest { key: key(name) })])
 }
 
+/// Builds a request to merge the range that starts at the row `name`, as `node` knows both ranges.
+pub(crate) fn merge(cluster: &Cluster, node: u32, name: &str) -> BatchRequest {
+    let (key, ranges) = (key(name), cluster.handle(node).spans());
+    let left_generation = ranges.iter().find(|it| it.end_key == key).unwrap().generation;
+    let right_generation = ranges.iter().find(|it| it.start_key == key).unwrap().generation;
+    batch(vec![request::Kind::Merge(kv::MergeRequest { key, left_generation, right_generation })])
+}
+
 /// Builds a request to transfer the lease of the range with the row `name` to a node.
 pub(crate) fn transfer(name: &str, to_node: u32) -> BatchRequest {
     let key = key(name);
