@@ -46,6 +46,7 @@ mod history;
 mod ids;
 mod liveness;
 mod liveness_state;
+mod merges;
 mod nemesis;
 mod network;
 mod node;

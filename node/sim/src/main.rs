@@ -170,6 +170,9 @@ fn check_coverage(total: &Stats, seeds: u64) -> Vec<String> {
     if total.quiescent_faults == 0 {
         problems.push(format!("no fault met a quiescent replica in {seeds} seeds"));
     }
+    if total.merges == 0 {
+        problems.push(format!("no range was merged in {seeds} seeds"));
+    }
     let committed = total.txns_committed;
     if committed <= COMMITS_PER_SEED_MIN.saturating_mul(seeds) {
         problems.push(format!("only {committed} transactions committed in {seeds} seeds"));
@@ -198,7 +201,8 @@ fn check_determinism(outcomes: &[Outcome], jobs: NonZeroUsize) -> Vec<String> {
 fn print_totals(total: &Stats, clock: &Stopwatch) {
     println!(
         "{} events, {} reads, {} writes, {} unknown, {} refused, {} faults, {} crashes, {} leases, \
-         {} snapshots, {} follower reads; transactions: {} committed, {} failed, {} unknown; {:.1} s",
+         {} snapshots, {} merges, {} follower reads; transactions: {} committed, {} failed, {} \
+         unknown; {:.1} s",
         total.events,
         total.reads,
         total.writes,
@@ -208,6 +212,7 @@ fn print_totals(total: &Stats, clock: &Stopwatch) {
         total.crashes,
         total.leases,
         total.snapshots,
+        total.merges,
         total.follower_reads,
         total.txns_committed,
         total.txns_failed,
@@ -227,6 +232,7 @@ fn add(total: &mut Stats, stats: &Stats) {
     total.crashes += stats.crashes;
     total.leases += stats.leases;
     total.snapshots += stats.snapshots;
+    total.merges += stats.merges;
     total.follower_reads += stats.follower_reads;
     total.txns_committed += stats.txns_committed;
     total.txns_failed += stats.txns_failed;

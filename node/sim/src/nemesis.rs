@@ -233,7 +233,7 @@ impl World {
     }
 
     /// Sends an admin request through a random gateway.
-    fn send_admin_request(&mut self, kind: request::Kind) {
+    pub(crate) fn send_admin_request(&mut self, kind: request::Kind) {
         let Some(gateway) = self.pick_gateway(None) else { return };
         self.trace(|| format!("s{} asks for {kind:?}", gateway + 1));
         let of = self.node(gateway).gateway.as_ref().expect("the node is up");
@@ -244,7 +244,7 @@ impl World {
     }
 
     /// Picks a key that clients use, or its immediate successor.
-    fn random_key(&mut self) -> Option<Key> {
+    pub(crate) fn random_key(&mut self) -> Option<Key> {
         let keys: Vec<Key> = self.keys.iter().chain(&self.txn_keys.all).cloned().collect();
         let key = self.rng.pick(&keys)?;
         Some(if self.rng.chance(30) { crdb_keys::encoding::next_key(&key).into() } else { key })

@@ -118,6 +118,11 @@ impl World {
                 self.plan.distance = Distance { round_trip, ..far(first) };
                 vec![(OutageStep::DemandLease(first), 0)]
             }
+            Scenario::InterruptedMerge => vec![
+                (OutageStep::SplitForMerge, away),
+                (OutageStep::Merge, self.time_within_merge()),
+                (fail(other), 0),
+            ],
         }
     }
 
@@ -151,6 +156,8 @@ impl World {
             }
             OutageStep::Fill(node, disk) => self.node(node).disk = disk,
             OutageStep::Split => self.split_range(),
+            OutageStep::SplitForMerge => self.split_for_merge(Bytes::from_static(b"\x05b")),
+            OutageStep::Merge => drop(self.request_merge()),
             OutageStep::MoveLease(node) => self.move_busy_lease(node),
             OutageStep::DemandLease(node) => self.liveness.lease_wanted_at = Some(node),
         }

@@ -34,6 +34,8 @@ pub struct Stats {
     pub leases: u64,
     /// Snapshots sent after the cluster had formed.
     pub snapshots: u64,
+    /// Ranges that were merged away.
+    pub merges: u64,
     /// Reads served without a lease.
     pub follower_reads: u64,
     /// Faults that met a quiescent replica.

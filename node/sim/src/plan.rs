@@ -275,6 +275,15 @@ impl Plan {
         Self { distance, snapshot_time: rng.within(0..3_000 * MS), ..self }
     }
 
+    /// Adapts the plan to a run with merges.
+    pub(crate) fn with_merges(self, rng: &mut Rng) -> Self {
+        // A merge needs all replicas, so some runs have few faults besides those aimed at merges.
+        let fault_gap = if rng.chance(50) { self.fault_gap * 4 } else { self.fault_gap };
+        // A timeout below that of an election ends while a proposed merge is still undecided.
+        let merge_timeout = Duration::from_millis(rng.pick(&[100, 300, 1_000]).unwrap_or_default());
+        Self { fault_gap, limits: Limits { merge_timeout, ..self.limits }, ..self }
+    }
+
     /// Draws the storage and gateway limits at random, often so small that a run with short values
     /// reaches them.
     fn draw_limits(self, rng: &mut Rng) -> Self {

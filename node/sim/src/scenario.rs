@@ -23,10 +23,12 @@ pub(crate) enum Scenario {
     DistantSpare,
     /// The lease is transferred to a distant voter.
     DistantLease,
+    /// A voter fails during a merge, which needs every replica.
+    InterruptedMerge,
 }
 
 impl Scenario {
-    const ALL: [Self; 7] = [
+    const ALL: [Self; 8] = [
         Self::SecondFailure,
         Self::LeaseBounce,
         Self::DecommissionAfterFailure,
@@ -34,6 +36,7 @@ impl Scenario {
         Self::FullVoter,
         Self::DistantSpare,
         Self::DistantLease,
+        Self::InterruptedMerge,
     ];
 }
 
@@ -45,6 +48,9 @@ pub(crate) enum OutageStep {
     Decommission(usize),
     Fill(usize, Disk),
     Split,
+    /// Splits the busy range, for a later merge.
+    SplitForMerge,
+    Merge,
     /// Requests one transfer of the busy range's lease to a node.
     MoveLease(usize),
     /// Repeats the transfer request until the node has the lease.

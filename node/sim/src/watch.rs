@@ -23,6 +23,7 @@ impl World {
             self.queue_input(index, Input::Stores(stores.clone()));
         }
         self.reconfigure();
+        self.churn_ranges();
         self.gossip();
         // Comparing replicas reads all their data, which is expensive under the load of an outage.
         if !self.is_in_outage() || self.rng.chance(5) {

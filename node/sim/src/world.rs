@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
 use crdb_keys::{Key, RangeId, Timestamp, layout};
+use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::{DescriptorChange, Input, Outputs, RangeCount, Store};
 use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
@@ -73,8 +74,12 @@ pub(crate) struct World {
     pub(crate) phase: Phase,
     pub(crate) phase_started: u64,
     pub(crate) nodes: Vec<Node>,
-    /// Every range created in the run.
+    /// Every range created in the run that was not merged away.
     pub(crate) ranges: BTreeSet<RangeId>,
+    /// Whether ranges are merged during random faults.
+    pub(crate) has_merges: bool,
+    /// The last descriptors of the ranges that were merged away, oldest first.
+    pub(crate) merged: Vec<RangeDescriptor>,
     pub(crate) network: Network,
     pub(crate) clients: Vec<Client>,
     pub(crate) keys: Vec<Key>,
@@ -133,6 +138,10 @@ impl World {
         if has_quiescence(seed) {
             plan = plan.with_quiescence(&mut rng);
         }
+        let has_merges = seed % 2 == 1;
+        if has_merges {
+            plan = plan.with_merges(&mut rng);
+        }
         let mut keys = Vec::new();
         for at in 0..plan.keys_per_range {
             for prefix in ["\x03zz", "\x04zz", "\x05zz"] {
@@ -152,6 +161,8 @@ impl World {
             phase_started: 0,
             nodes: (0..plan.stores).map(Node::new).collect(),
             ranges: layout::bootstrap_ranges().map(|(range, _)| range).into(),
+            has_merges,
+            merged: Vec::new(),
             network: Network::default(),
             clients: (0..plan.clients).map(|_| Client::new()).collect(),
             histories: vec![Vec::new(); keys.len()],
@@ -510,6 +521,7 @@ impl World {
         self.node(index).wake_at = now + delay;
         self.schedule_after(delay, Event::Step { node: index });
         self.dispatch_outputs(index, outputs)?;
+        self.check_merged()?;
         self.check_leases()
     }
 
@@ -537,7 +549,7 @@ impl World {
             self.count_range(from, count);
         }
         for DescriptorChange { descriptor, leader } in outputs.descriptors {
-            self.ranges.insert(RangeId(descriptor.range_id));
+            self.record_range(&descriptor)?;
             self.check_new_voters(&descriptor)?;
             self.check_new_quorum(&descriptor)?;
             if let Some(gateway) = &self.node(from).gateway {
