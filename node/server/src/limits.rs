@@ -221,6 +221,20 @@ crdb_settings::limits! {
         pub split_retry_min: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Maximum backoff after a failed split of a range.
         pub split_retry_max: Duration = Duration::from_secs(600), min Duration::from_secs(1);
+        /// Time for which the batches of a hot range are sampled before it is split by load.
+        pub load_split_window: Duration = Duration::from_secs(5), min Duration::from_millis(500);
+        /// Interval between checks for ranges to merge.
+        pub merge_check_interval: Duration = Duration::from_secs(2), min Duration::from_millis(50);
+        /// Ranges that one round checks for a merge, one at a time. The others wait their turn.
+        pub merge_checks_max: usize = 32, min 1;
+        /// Time for which two ranges must have had little load before they are merged.
+        pub merge_cold_period: Duration = Duration::from_secs(20), min Duration::from_millis(100);
+        /// Timeout for the check of one range, including its merge, which goes on regardless.
+        pub merge_check_timeout: Duration = Duration::from_secs(10), min Duration::from_secs(2);
+        /// Interval between checks whether a requested merge is decided.
+        pub merge_poll_interval: Duration = Duration::from_millis(10), min Duration::from_millis(1);
+        /// Delay of the next check of a range whose merge failed or was ruled out by its neighbour.
+        pub merge_retry_delay: Duration = Duration::from_secs(30), min Duration::from_millis(200);
         /// Delay before a failed liveness heartbeat is retried.
         pub liveness_retry: Duration = Duration::from_millis(200), min Duration::from_millis(20);
         /// Timeout of one liveness heartbeat.

@@ -140,6 +140,37 @@ settings! {
         "3s",
         "the target lag of closed timestamps; followers can serve reads that are older than this",
     );
+    /// Whether small ranges without load are merged.
+    RANGE_MERGE_ENABLED: bool = public(
+        "kv.range_merge.queue.enabled",
+        Kind::Bool,
+        "true",
+        "merge adjacent ranges that are small and have little load",
+    );
+    /// Whether ranges are split by load.
+    LOAD_SPLIT_ENABLED: bool = with_alias(
+        public(
+            "kv.range_split.by_load.enabled",
+            Kind::Bool,
+            "true",
+            "split ranges whose load exceeds kv.range_split.load_qps_threshold",
+        ),
+        "kv.range_split.by_load_enabled",
+    );
+    /// The time for which a load-based split is not undone.
+    LOAD_SPLIT_MERGE_DELAY: Duration = public(
+        "kv.range_split.by_load_merge_delay",
+        Kind::Duration { min: Duration::from_secs(1) },
+        "5m0s",
+        "the time for which the two sides of a load-based split are not merged again",
+    );
+    /// The load above which a range is split.
+    LOAD_SPLIT_THRESHOLD: i64 = public(
+        "kv.range_split.load_qps_threshold",
+        Kind::Int { min: 10, max: 1_000_000_000 },
+        "2500",
+        "the load (batches/sec, large ones counting several times) above which a range is split",
+    );
     /// The rate limit for all snapshots that a node sends, in bytes per second.
     SNAPSHOT_MAX_RATE: ByteSize = public(
         "kv.snapshot_rebalance.max_rate",

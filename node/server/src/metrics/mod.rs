@@ -1,6 +1,7 @@
 //! The node's Prometheus metrics, under the names that tools for CockroachDB expect.
 
 mod encoders;
+mod queues;
 #[cfg(test)]
 mod reference;
 mod values;
@@ -17,6 +18,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use self::encoders::{CriticalLocalities, LockWaits, StatementLatencies};
+pub(crate) use self::queues::QueueCounters;
 pub use self::values::{CertificateMetrics, ConsistencyCounts, MetricValues};
 use crate::backup_gauges::BackupGauges;
 
@@ -50,6 +52,7 @@ pub struct Metrics {
     pub(crate) sql_connections_refused: Counter,
     pub(crate) logins_failed: Counter,
     pub(crate) backups: BackupGauges,
+    pub(crate) queues: QueueCounters,
 }
 
 impl Default for Metrics {
@@ -67,6 +70,7 @@ impl Default for Metrics {
             sql_connections_refused: Counter::default(),
             logins_failed: Counter::default(),
             backups: BackupGauges::default(),
+            queues: QueueCounters::default(),
         };
         metrics.registry.register_collector(Box::new(metrics.backups.clone()));
         let sent = metrics.batches_sent.clone();
@@ -92,6 +96,7 @@ impl Default for Metrics {
         );
         metrics.add_activity();
         metrics.add_ranges();
+        metrics.queues.register(&mut metrics.registry);
         metrics.add_consistency();
         metrics.add_resources();
         metrics.add_temp_storage();
@@ -169,6 +174,11 @@ impl Metrics {
             "Number of ranges led by this store that violate a constraint of their zone",
             |r| r.ranges_violating,
         );
+        self.add(
+            "ranges_frozen",
+            "Number of ranges led by this store that wait for a merge",
+            |r| r.ranges_frozen,
+        );
         self.registry.register(
             "critical_locality_ranges",
             "Number of ranges led by this store that would lose quorum if this locality failed",
@@ -186,7 +196,8 @@ impl Metrics {
         );
         self.add(
             "rebalancing_queriespersecond",
-            "Key-value batches per second served by this store's leaseholders",
+            "Key-value batches per second served by this store's leaseholders; large ones count \
+             several times",
             |r| r.load,
         );
         self.add("replicas", "Number of replicas on this store", |r| r.replicas);

@@ -31,6 +31,8 @@ pub struct MetricValues {
     pub ranges_overreplicated: u64,
     /// Ranges led by this store that violate a constraint.
     pub ranges_violating: u64,
+    /// Ranges led by this store that are frozen for a merge.
+    pub ranges_frozen: u64,
     /// Ranges that this store knows to have a replica that differs or is damaged.
     pub ranges_inconsistent: u64,
     /// 1 if the store has a damaged file.

@@ -1,12 +1,16 @@
 //! A builder for the small non-transactional batches that the server sends on its own behalf.
 
 use bytes::Bytes;
-use crdb_keys::Span;
+use crdb_keys::{NodeId, RangeId, Span, Timestamp, layout};
 use crdb_kv::{SendError, Sender};
 use crdb_proto::kv::{
-    BatchHeader, BatchRequest, ConditionalPutRequest, DeleteRequest, EnqueueRequest, GetRequest,
-    IncrementRequest, KeyValue, PutRequest, Request, ScanRequest, SplitRequest, request, response,
+    BatchHeader, BatchRequest, ConditionalPutRequest, DeleteRequest, EnqueueRequest, Event,
+    GetRequest, IncrementRequest, KeyValue, MergeRequest, PutRequest, RangeDescriptor,
+    RangeStatusRequest, RangeStatusResponse, ReplicaMove, Request, ScanRequest, SplitRequest,
+    request, response,
 };
+use prost::Message as _;
+use serde_json::Value;
 
 /// A non-transactional batch under construction.
 #[derive(Default)]
@@ -44,9 +48,47 @@ impl OwnBatch {
         self.with(request::Kind::Increment(IncrementRequest { key, delta }))
     }
 
-    /// Splits a range at `key`. The right-hand side gets the id `new_range_id`.
-    pub(crate) fn split(self, key: Bytes, new_range_id: u64) -> Self {
-        self.with(request::Kind::Split(SplitRequest { key, new_range_id, sticky_until: None }))
+    /// Splits a range at `key`. The right-hand side gets the id `new_range`.
+    pub(crate) fn split(self, key: Bytes, new_range: RangeId, sticky: Option<Timestamp>) -> Self {
+        let (new_range_id, sticky_until) = (new_range.get(), sticky.map(Into::into));
+        self.with(request::Kind::Split(SplitRequest { key, new_range_id, sticky_until }))
+    }
+
+    /// Begins the merge of two adjacent ranges, unless one of them has changed.
+    pub(crate) fn merge(self, left: &RangeDescriptor, right: &RangeDescriptor) -> Self {
+        self.with(request::Kind::Merge(MergeRequest {
+            key: right.start_key.clone(),
+            left_generation: left.generation,
+            right_generation: right.generation,
+        }))
+    }
+
+    /// Requests the status and the statistics of the range that contains `key`.
+    pub(crate) fn range_status(self, key: Bytes) -> Self {
+        let status = RangeStatusRequest { key, with_stats: true, ..RangeStatusRequest::default() };
+        self.with(request::Kind::RangeStatus(status))
+    }
+
+    /// Requests the move of a voter of the range that contains `key`.
+    pub(crate) fn relocate(self, key: Bytes, voter: ReplicaMove) -> Self {
+        self.with(request::Kind::Enqueue(EnqueueRequest { key, r#move: Some(voter), level: false }))
+    }
+
+    /// Adds an event to the event log. `info` is a JSON object, and gets the type and the time.
+    pub(crate) fn event(self, kind: &str, node: NodeId, at: Timestamp, mut info: Value) -> Self {
+        if let Some(fields) = info.as_object_mut() {
+            fields.insert("EventType".to_owned(), kind.into());
+            fields.insert("Timestamp".to_owned(), at.wall_nanos.into());
+        }
+        let id: u64 = rand::random();
+        let event = Event {
+            at: Some(at.into()),
+            r#type: kind.to_owned(),
+            reporting_node: node.get(),
+            info: info.to_string(),
+            id: id.to_be_bytes().to_vec().into(),
+        };
+        self.put(layout::event_key(at.wall_nanos, id), event.encode_to_vec())
     }
 
     /// Adds the range that contains `key` to its leaseholder's replicate queue.
@@ -114,6 +156,14 @@ impl OwnResponses {
         match self.take(index) {
             Some(response::Kind::Scan(scan)) => scan.rows,
             _ => Vec::new(),
+        }
+    }
+
+    /// Takes the response to a range status request.
+    pub(crate) fn range_status(&mut self, index: usize) -> Option<RangeStatusResponse> {
+        match self.take(index)? {
+            response::Kind::RangeStatus(status) => Some(status),
+            _ => None,
         }
     }
 

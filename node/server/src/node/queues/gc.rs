@@ -201,6 +201,8 @@ impl GcQueue {
         concurrent_turns: u32,
     ) -> Result<(), String> {
         let limits = &self.limits;
+        let (range_id, range_generation) = (range.get(), turn.generation);
+        let header = &BatchHeader { range_id, range_generation, ..BatchHeader::default() };
         for _ in 0..limits.gc_commands {
             let Some(span) = turn.remaining.clone() else { break };
             let began = elapsed();
@@ -209,11 +211,11 @@ impl GcQueue {
             let base = kv::GcRequest { start, end, threshold, ..kv::GcRequest::default() };
             let max_versions = if turn.is_behind { limits.gc_catch_up_versions } else { 0 };
             let scan = kv::GcRequest { max_versions, bare, ..base.clone() };
-            let mut collected = self.collect(range, scan).await?;
+            let mut collected = self.collect(header, scan).await?;
             turn.removed_bytes += collected.removed_bytes;
             if !collected.dead.is_empty() {
                 let clear = kv::GcRequest { clear: std::mem::take(&mut collected.dead), ..base };
-                turn.removed_bytes += self.collect(range, clear).await?.removed_bytes;
+                turn.removed_bytes += self.collect(header, clear).await?.removed_bytes;
             }
             let took = elapsed().saturating_sub(began);
             let removed = self.clean_up(&collected.abandoned).await;
@@ -252,9 +254,13 @@ impl GcQueue {
 
     /// Evaluates one command on the local store. It reads for tens of milliseconds, so it runs on a
     /// blocking thread and not on one that serves statements.
-    async fn collect(&self, range: RangeId, gc: kv::GcRequest) -> Result<kv::GcResponse, String> {
+    async fn collect(
+        &self,
+        header: &BatchHeader,
+        gc: kv::GcRequest,
+    ) -> Result<kv::GcResponse, String> {
         let batch = BatchRequest {
-            header: Some(BatchHeader { range_id: range.get(), ..BatchHeader::default() }),
+            header: Some(header.clone()),
             requests: vec![kv::Request { kind: Some(request::Kind::Gc(gc)) }],
         };
         let (evaluator, tasks) = (Arc::clone(&self.evaluator), self.tasks.clone());

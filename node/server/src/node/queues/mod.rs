@@ -10,4 +10,7 @@
 pub(super) mod compaction;
 pub(super) mod gc;
 pub(super) mod intents;
+pub(super) mod load_split;
+pub(super) mod merge;
+pub(super) mod range_changes;
 pub(super) mod split;

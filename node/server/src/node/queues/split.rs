@@ -8,7 +8,7 @@
 //! ```
 //!
 //! The new range starts with the replicas of the old one, and the replicate queue moves them if
-//! needed. Ranges are never merged.
+//! needed. Splits by load are in [`load_split`](super::load_split).
 //!
 //! Invariants:
 //! 1. Only table ranges are split: system keys that are written atomically stay in one range.
@@ -23,18 +23,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_allocator::SpanConfigs;
-use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, RangeId, Span, layout};
-use crdb_kv::DistSender;
 use crdb_raftstore::RangeStatus;
 use crdb_storage::{Engine as _, SplitPoint};
 use futures::{FutureExt as _, StreamExt as _, stream};
-use tracing::{debug, info};
+use tracing::debug;
 
+use super::range_changes::RangeChanges;
 use crate::clock::elapsed;
 use crate::limits::Limits;
 use crate::node::drain_state::DrainState;
-use crate::node::own_batch::OwnBatch;
 use crate::node::span_configs::LatestSpanConfigs;
 use crate::node::store::engine::DiskStore;
 use crate::node::tasks::Tasks;
@@ -117,7 +115,7 @@ fn span(range: &RangeStatus) -> Span {
 /// The queue that splits ranges. It pauses while the node drains.
 pub(crate) struct SplitQueue {
     pub(crate) store: DiskStore,
-    pub(crate) sender: Arc<DistSender>,
+    pub(crate) changes: RangeChanges,
     pub(crate) span_configs: LatestSpanConfigs,
     pub(crate) drain: Arc<DrainState>,
     pub(crate) tasks: Tasks,
@@ -206,22 +204,8 @@ impl SplitQueue {
             }
         };
         for key in keys {
-            self.split_at(RangeId(descriptor.range_id), key).await?;
+            self.changes.split(RangeId(descriptor.range_id), key, None).await?;
         }
-        Ok(())
-    }
-
-    /// Splits `range` at `key`.
-    async fn split_at(&self, range: RangeId, key: Key) -> Result<(), String> {
-        let sender = self.sender.as_ref();
-        let counter =
-            OwnBatch::default().increment(layout::range_id_counter(), 1).send(sender).await;
-        let counter = counter.map_err(|error| error.to_string())?.counter(0);
-        let new_range =
-            counter.and_then(|id| u64::try_from(id).ok()).ok_or("cannot allocate a range id")?;
-        let split = OwnBatch::default().split(key.clone(), new_range).send(sender).await;
-        split.map_err(|error| error.to_string())?;
-        info!(%range, new_range = %RangeId(new_range), key = %Pretty(&key), "split a range");
         Ok(())
     }
 

@@ -86,6 +86,7 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
         ranges_underreplicated: stats.ranges_underreplicated,
         ranges_overreplicated: stats.ranges_overreplicated,
         ranges_violating: stats.ranges_violating,
+        ranges_frozen: counts.frozen,
         ranges_inconsistent: stats.ranges_inconsistent,
         store_damaged: stats.damaged.into(),
         consistency: *member.checker.counts.lock(),

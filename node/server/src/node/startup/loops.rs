@@ -29,6 +29,9 @@ use crate::node::member::Member;
 use crate::node::queues::compaction::CompactionQueue;
 use crate::node::queues::gc::GcQueue;
 use crate::node::queues::intents::IntentQueue;
+use crate::node::queues::load_split::LoadSplitQueue;
+use crate::node::queues::merge::MergeQueue;
+use crate::node::queues::range_changes::RangeChanges;
 use crate::node::queues::split::SplitQueue;
 use crate::node::store::disk_health::{DirectoryCheck, StallReporter};
 use crate::node::store::disk_usage::DiskUsageLoop;
@@ -103,6 +106,7 @@ pub(super) fn spawn_store_thread(
 /// Spawns the queues and the jobs, which allocate ids and so must wait for the end of a recovery.
 pub(super) fn spawn_maintenance_loops(member: &Member) {
     spawn_queues(member);
+    spawn_boundary_queues(member);
     spawn_jobs(member);
 }
 
@@ -224,18 +228,48 @@ fn spawn_queues(member: &Member) {
         limits: *process.limits(),
     };
     process.tasks.spawn_critical("compaction queue", compaction.run());
+    let checks =
+        ConsistencyQueue { checker: Arc::clone(&member.checker), limits: *process.limits() };
+    process.tasks.spawn_critical("consistency queue", checks.run());
+}
+
+/// Spawns the queues that split and merge ranges.
+fn spawn_boundary_queues(member: &Member) {
+    let process = &member.process;
+    let changes = RangeChanges {
+        node: member.node_id(),
+        sender: Arc::clone(&member.sender),
+        clock: process.clock.clone(),
+        counters: process.metrics.queues.clone(),
+    };
     let splits = SplitQueue {
         store: member.store.clone(),
-        sender: Arc::clone(&member.sender),
+        changes: changes.clone(),
         span_configs: member.span_configs.clone(),
         drain: Arc::clone(&process.drain),
         tasks: process.tasks.clone(),
         limits: *process.limits(),
     };
     process.tasks.spawn_critical("split queue", splits.run());
-    let checks =
-        ConsistencyQueue { checker: Arc::clone(&member.checker), limits: *process.limits() };
-    process.tasks.spawn_critical("consistency queue", checks.run());
+    let load_splits = LoadSplitQueue {
+        store: member.store.clone(),
+        changes: changes.clone(),
+        settings: Arc::clone(&process.settings),
+        drain: Arc::clone(&process.drain),
+        tasks: process.tasks.clone(),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("load split queue", load_splits.run());
+    let merges = MergeQueue {
+        store: member.store.clone(),
+        changes,
+        sql: Arc::clone(&member.sql),
+        settings: Arc::clone(&process.settings),
+        span_configs: member.span_configs.clone(),
+        drain: Arc::clone(&process.drain),
+        limits: *process.limits(),
+    };
+    process.tasks.spawn_critical("merge queue", merges.run());
 }
 
 fn spawn_jobs(member: &Member) {

@@ -38,6 +38,8 @@ pub(super) struct Sweep {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Turn {
     pub(super) threshold: Timestamp,
+    /// The generation of the descriptor for whose keys the threshold is allowed.
+    pub(super) generation: u64,
     /// Whether the writers of the range outrun a paced sweep.
     pub(super) is_behind: bool,
     /// The next command; `None` when the sweep is done.
@@ -86,7 +88,14 @@ impl Sweep {
         let written = (garbage + self.removed_bytes).saturating_sub(self.garbage_at_start);
         let is_behind = much && written > self.removed_bytes / 2;
         let remaining = self.remaining.clone();
-        Some(Turn { threshold: self.threshold, is_behind, remaining, ..Turn::default() })
+        let generation = range.descriptor.generation;
+        Some(Turn {
+            threshold: self.threshold,
+            generation,
+            is_behind,
+            remaining,
+            ..Turn::default()
+        })
     }
 
     /// Records the progress of the turn that [`Self::next_turn`] returned last.
