@@ -123,6 +123,12 @@ pub async fn freeze(compat: &Path, is_released: impl Fn(&str) -> bool) -> Result
             .await
             .with_context(|| statement.to_owned())?;
     }
+    let has_merged = async || {
+        let merges = "SELECT count(*) FROM system.eventlog WHERE \"eventType\" = 'range_merge'";
+        ensure!(answer(&client, merges).await? != "0", "no merge yet");
+        Ok(())
+    };
+    Timeout::Short.poll("the unsplit range has merged").until_async(has_merged).await?;
     let backup = |into| format!("BACKUP {into} 'file:///{COLLECTION}' WITH revision_history");
     answer(&client, &backup("INTO")).await?;
     // A restart flushes the write-ahead log to SST files, so that the archive has both.
