@@ -20,6 +20,7 @@ mod disk_full;
 mod durability;
 mod files;
 mod garbage;
+mod hot_table;
 mod jobs;
 mod large;
 mod leftovers;

@@ -22,6 +22,7 @@ pub mod cluster;
 pub mod driver;
 pub mod frozen_store;
 pub mod history;
+pub mod hot_table;
 pub mod linearizable;
 pub mod links;
 pub mod nemesis;

@@ -10,6 +10,7 @@ mod backup;
 mod data;
 mod garbage;
 mod growth;
+mod hot_table;
 mod idle;
 mod index;
 mod large;
@@ -92,6 +93,8 @@ enum Suite {
     Tpcc,
     /// The CPU time per read and write with more nodes, and with more data than the cache holds
     Growth,
+    /// Three nodes: one hot table splits by load and spreads, and merges after the load has ended
+    HotTable,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -114,5 +117,6 @@ async fn main() -> Result<()> {
         Suite::StatementStats => statement_stats::run().await,
         Suite::Tpcc => tpcc::run(&args.loadgen, &args.tpcc).await,
         Suite::Growth => growth::run(&args.loadgen, &args.growth).await,
+        Suite::HotTable => hot_table::run().await,
     }
 }
