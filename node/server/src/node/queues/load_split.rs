@@ -65,7 +65,8 @@ pub(crate) struct LoadSplitQueue {
 impl LoadSplitQueue {
     pub(crate) async fn run(self) {
         loop {
-            tokio::time::sleep(self.limits.split_check_interval).await;
+            let scan_interval = self.limits.scan_interval(self.store.range_count());
+            tokio::time::sleep(self.limits.split_check_interval.max(scan_interval)).await;
             for (range, sample) in self.sample_hot_ranges().await {
                 if let Err(reason) = self.split(&range, &sample).await {
                     let (range, load) = (RangeId(range.range_id), sample.load);

@@ -139,7 +139,8 @@ impl MergeQueue {
         let limits = &self.limits;
         let mut candidates: BTreeMap<RangeId, Candidate> = BTreeMap::new();
         loop {
-            tokio::time::sleep(limits.merge_check_interval).await;
+            let scan_interval = limits.scan_interval(self.store.range_count());
+            tokio::time::sleep(limits.merge_check_interval.max(scan_interval)).await;
             let known = std::mem::take(&mut candidates);
             let Some(policy) = self.policy() else { continue };
             for range in self.store.ranges().iter().filter(|it| self.may_merge(it, &policy)) {
