@@ -31,7 +31,11 @@ impl Servers {
     /// Starts three nodes, each under the command `launcher` unless that is empty.
     pub(crate) async fn crdb(launcher: &[String]) -> Result<Servers> {
         let cluster = TestCluster::start_configured(3, |node| {
-            node.set_launcher(launcher.to_vec());
+            if !launcher.is_empty() {
+                node.set_launcher(launcher.to_vec());
+                // The first sweep of a filled table costs more than thousands of transactions.
+                node.push_env("CRDB_LIMITS", "server.gc_pause_min=3600000".to_owned());
+            }
             Ok(())
         })
         .await?;
