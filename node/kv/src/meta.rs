@@ -9,6 +9,7 @@ use crdb_proto::kv::{
 };
 use prost::Message as _;
 
+use crate::resume_span::ResumeSpan;
 use crate::{SendError, Sender};
 
 /// Writes the meta entry of a range and deletes those of the boundaries that merges have removed
@@ -63,11 +64,12 @@ async fn read_entries(
         let scan = ScanRequest { start, end: span.end.clone(), max_rows: 1, ..<_>::default() };
         let mut found = sender.send(batch(request::Kind::Scan(scan))).await?;
         since = since.or(found.read_timestamp);
-        let Some(response::Kind::Scan(page)) = found.responses.pop().and_then(|it| it.kind) else {
+        let Some(response::Kind::Scan(mut page)) = found.responses.pop().and_then(|it| it.kind)
+        else {
             return Err(SendError::Invalid { message: "the response has no meta entries".into() });
         };
         entries.extend(page.rows);
-        let Some(rest) = page.resume else { break };
+        let ResumeSpan::Remaining(rest) = ResumeSpan::take(&mut page.resume) else { break };
         start = rest.start;
     }
     Ok((span, since, entries))

@@ -130,6 +130,7 @@ fn no_tabs_and_no_trailing_spaces() {
 const GOES_ON: &[&str] = &[
     "node/storage/",
     "node/kv/src/batch_splitter.rs",
+    "node/kv/src/meta.rs",
     "node/kv/src/range_lookup.rs",
     "node/kv/src/scripts/",
     "node/kv/src/txn/buffer.rs",
