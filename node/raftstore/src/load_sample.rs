@@ -41,7 +41,11 @@ pub(crate) fn load_of(request: &BatchRequest, evaluated: &Evaluated, limits: &Li
     // The bytes of an export are left out: a backup must not split ranges or move leases.
     let read = evaluated.responses.iter().map(|response| match &response.kind {
         Some(response::Kind::Get(get)) => get.encoded_len(),
-        Some(response::Kind::Scan(scan)) => scan.encoded_len(),
+        Some(response::Kind::Scan(scan)) => {
+            // A program returns little, however much it has read.
+            let scanned = scan.program.as_ref().map_or(0, |program| program.bytes_read);
+            scan.encoded_len().max(usize::try_from(scanned).unwrap_or(usize::MAX))
+        }
         _ => 0,
     });
     let bytes = read.sum::<usize>() + if writes { request.encoded_len() } else { 0 };
@@ -134,5 +138,25 @@ impl Reservoir {
                 *slot = (self.total, batch);
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_proto::kv::{ProgramResult, Request, Response, ScanRequest, ScanResponse, request};
+
+    use super::*;
+
+    #[test]
+    fn a_scan_with_a_program_counts_the_bytes_that_it_read() {
+        let limits = Limits::default();
+        let scan = Request { kind: Some(request::Kind::Scan(ScanRequest::default())) };
+        let request = BatchRequest { header: None, requests: vec![scan] };
+        let bytes_read = 7 * limits.load_unit_bytes as u64;
+        let program = Some(ProgramResult { bytes_read, ..ProgramResult::default() });
+        let scan = response::Kind::Scan(ScanResponse { program, ..ScanResponse::default() });
+        let evaluated =
+            Evaluated { responses: vec![Response { kind: Some(scan) }], ..Evaluated::default() };
+        assert_eq!(load_of(&request, &evaluated, &limits), 8);
     }
 }
