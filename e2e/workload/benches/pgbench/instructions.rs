@@ -29,6 +29,7 @@ const SHORT_RUN: u32 = 20;
 const IDLE_TIME: Duration = Duration::from_secs(5);
 /// The time for PostgreSQL's backend to exit and write its profile.
 const EXIT_TIME: Duration = Duration::from_secs(1);
+const VGDB_TIMEOUT: Duration = Duration::from_secs(60);
 /// The functions whose calls count as allocations. C++'s `new` calls `malloc`, and the last four
 /// are PostgreSQL's.
 const ALLOCATORS: [&str; 8] = [
@@ -111,7 +112,11 @@ impl Counter {
 async fn control(servers: &Servers, command: &[&str]) -> Result<()> {
     for pid in servers.processes()? {
         let mut vgdb = Command::new("vgdb");
-        let output = vgdb.arg(format!("--pid={pid}")).args(command).output().await;
+        let output = vgdb.arg(format!("--pid={pid}")).args(command).kill_on_drop(true).output();
+        let output = tokio::time::timeout(VGDB_TIMEOUT, output).await;
+        let output = output.with_context(|| {
+            format!("vgdb {command:?} for {pid} timed out; for PostgreSQL, pass --no-postgres")
+        })?;
         let output = output.context("run vgdb: apt-get install valgrind")?;
         let has_exited = !Path::new(&format!("/proc/{pid}")).exists();
         let said = String::from_utf8_lossy(&output.stderr);
