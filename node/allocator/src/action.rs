@@ -21,6 +21,8 @@ pub struct RangeState {
     pub relocation: Option<Relocation>,
     /// The load and the bytes of the range.
     pub weight: Weight,
+    /// The part of that load which comes from sessions on the leaseholder's own node.
+    pub local_load: u64,
 }
 
 /// One step towards the replicas a range should have.

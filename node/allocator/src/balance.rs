@@ -6,7 +6,8 @@
 //! longer worthwhile, that is the learner itself.
 //!
 //! Load is charged to the leaseholder, so an overloaded store sheds leases. If no voter has room
-//! for the load, a follower first moves to a store that has, and then the lease follows.
+//! for the load, a follower first moves to a store that has, and then the lease follows. A lease
+//! that serves mostly its own node's sessions stays.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -16,7 +17,7 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
 use crate::span_config::ConstraintViolations;
 use crate::store::holders;
-use crate::weight::WeightDistribution;
+use crate::weight::{WeightDistribution, is_load_local};
 use crate::{
     Action, RangeState, Relocation, SpanConfig, StoreInfo, StoreStatus, WaitReason, diversity,
 };
@@ -214,7 +215,7 @@ impl<'a> Rebalancer<'a> {
     /// Transfers the lease to a store with less load, or else to one with fewer leases.
     fn move_lease(&self) -> Option<Action> {
         let slack = balance_tolerance(self.stores.iter().map(|store| store.leases));
-        let own = self.leaseholder()?;
+        let own = self.leaseholder().filter(|_| !self.serves_own_node())?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
         let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
         let (distribution, load) =
@@ -242,8 +243,13 @@ impl<'a> Rebalancer<'a> {
     /// Whether the range is hot, and the store `new` has room for its load while no voter has.
     fn takes_load(&self, new: &StoreInfo, gap_halves: u64) -> bool {
         WeightDistribution::of_load(self.stores).is_hot(self.state.weight.load)
+            && !self.serves_own_node()
             && self.has_room_for_load(new, gap_halves)
             && !self.voters.iter().any(|voter| self.has_room_for_load(voter, 3))
+    }
+
+    fn serves_own_node(&self) -> bool {
+        is_load_local(self.state.weight.load, self.state.local_load)
     }
 
     fn leaseholder(&self) -> Option<&'a StoreInfo> {

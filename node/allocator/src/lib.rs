@@ -48,4 +48,4 @@ pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
 pub use store::{StoreInfo, StoreStatus};
 pub use survival::critical_localities;
 pub use target::{RECOVERY_GENERATION_STEP, live_voters_min, replica_target, voter_target};
-pub use weight::Weight;
+pub use weight::{Weight, is_load_local};

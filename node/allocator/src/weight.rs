@@ -31,6 +31,15 @@ pub struct Weight {
     pub bytes: u64,
 }
 
+/// Whether a range has noticeable `load`, of which at least three quarters are `local_load`.
+///
+/// Such a range is neither split by load nor rebalanced. A remote request costs its gateway more
+/// than a local one, so moving the lease would add load to both nodes.
+#[must_use]
+pub fn is_load_local(load: u64, local_load: u64) -> bool {
+    load >= LOAD_EXCESS_MIN && local_load >= load / 4 * 3
+}
+
 /// The distribution of one metric, load or bytes, over the stores of a cluster.
 pub(crate) struct WeightDistribution {
     /// Returns a store's weight and the number of ranges that contribute to it.

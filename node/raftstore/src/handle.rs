@@ -76,6 +76,8 @@ pub(crate) struct ReplicaHandle {
     pub(crate) health: ReplicaHealth,
     /// The load of the batches whose evaluation began under a lease of this replica.
     pub(crate) served: AtomicU64,
+    /// The part of `served` that came from this node, and would cost it more if it were remote.
+    pub(crate) served_locally: AtomicU64,
     pub(crate) sampler: LoadSampler,
     /// The sequence of the lease that `locks` and `reads` belong to.
     lease_begun: AtomicU64,
@@ -106,6 +108,7 @@ impl ReplicaHandle {
             closed_timestamps: ClosedTimestamps::default(),
             health: ReplicaHealth::default(),
             served: AtomicU64::new(0),
+            served_locally: AtomicU64::new(0),
             sampler: LoadSampler::default(),
             lease_begun: AtomicU64::new(0),
             forgets_reads: config.has(PlantedBug::LeaseForgetsReads),

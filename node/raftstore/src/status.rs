@@ -48,6 +48,8 @@ pub struct RangeStatus {
     pub live_voters: usize,
     /// At the leader: batches served per second, of which large ones count several times.
     pub load: u64,
+    /// The part of `load` that comes from this node's own sessions.
+    pub local_load: u64,
     /// Whether `load` is measured, which takes a new leader a moment.
     pub has_load: bool,
     /// Whether the range is frozen for a merge, and so serves nothing.

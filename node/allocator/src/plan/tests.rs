@@ -44,8 +44,9 @@ impl World {
         args: &mut goldenscript::ArgumentConsumer<'_>,
     ) -> Result<(), Box<dyn Error>> {
         let leaseholder = parse_store(args.take_key("lease").unwrap_or("s1"))?;
-        self.state =
-            RangeState { leaseholder, weight: parse_weight(args)?, ..RangeState::default() };
+        let local_load = args.take_key("local").map_or(Ok(0), str::parse)?;
+        let weight = parse_weight(args)?;
+        self.state = RangeState { leaseholder, weight, local_load, ..RangeState::default() };
         let mut others = Vec::new();
         for (key, kind) in [
             ("learner", ReplicaType::Learner),

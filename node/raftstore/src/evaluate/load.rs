@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use crdb_proto::kv::response::Kind;
 use crdb_storage::Engine;
 use crdb_storage::evaluate::Evaluated;
 
@@ -17,6 +18,17 @@ impl<E: Engine> Evaluation<E> {
         if load > 1 {
             replica.served.fetch_add(load - 1, Ordering::Relaxed);
         }
+        let config = self.store.config();
+        let is_local = self.header().is_some_and(|it| it.gateway_node_id == config.node_id.get());
+        if is_local && !runs_program(evaluated) {
+            replica.served_locally.fetch_add(load.max(1), Ordering::Relaxed);
+        }
         replica.sampler.record(load, &self.spans, evaluated);
     }
+}
+
+/// Whether a scan was pushed down. Its work moves with the lease, and little of it is sent back.
+fn runs_program(evaluated: &Evaluated) -> bool {
+    let mut kinds = evaluated.responses.iter().map(|response| &response.kind);
+    kinds.any(|kind| matches!(kind, Some(Kind::Scan(scan)) if scan.program.is_some()))
 }

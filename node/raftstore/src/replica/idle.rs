@@ -475,7 +475,7 @@ impl IdleLeader {
         // Reads bypass the scheduler, but they change the load and fill the timestamp cache, which
         // has to be expired.
         let served = || common.handle.served.load(Ordering::Relaxed);
-        self.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
+        self.meter.sample(ctx.now, &common.handle, ctx.config.limits.load_sample_interval);
         let responsiveness_changed =
             |peer: &IdlePeer| peer.heard.is_some_and(|at| is_recent(ctx, at)) != peer.is_responsive;
         ctx.draining

@@ -189,8 +189,15 @@ impl<E: Engine> Replica<E> {
         let load = self.queue_state.meter.load();
         let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
         let weight = Weight { load: load.unwrap_or_default(), bytes };
-        let mut progress =
-            RangeState { leaseholder, caught_up, may_balance: false, relocation, weight };
+        let local_load = self.queue_state.meter.local_load();
+        let mut progress = RangeState {
+            leaseholder,
+            caught_up,
+            may_balance: false,
+            relocation,
+            weight,
+            local_load,
+        };
         let limits = &ctx.config.limits;
         let mut action = crdb_allocator::next_action(descriptor, &progress, stores, config);
         // Prefer stores on which no replica has stalled recently. Otherwise several bad stores

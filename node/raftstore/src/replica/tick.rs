@@ -1,7 +1,5 @@
 //! A replica's periodic work: raft ticks, log truncation, removal probes and status updates.
 
-use std::sync::atomic::Ordering;
-
 use crdb_keys::StoreId;
 use crdb_storage::{Engine, MvccStats};
 use raft::{Progress, StateRole};
@@ -40,8 +38,8 @@ impl<E: Engine> Replica<E> {
             self.tick_leader(ctx);
             self.tick_frozen(ctx);
             self.propose_waiting(ctx);
-            let served = || self.handle.served.load(Ordering::Relaxed);
-            self.queue_state.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
+            let interval = ctx.config.limits.load_sample_interval;
+            self.queue_state.meter.sample(ctx.now, &self.handle, interval);
             if self.is_leader() && (due || self.is_log_long(ctx)) {
                 self.maybe_truncate(ctx);
             }
@@ -234,6 +232,7 @@ impl<E: Engine> Replica<E> {
             },
             live_voters: live,
             load: self.queue_state.meter.load().filter(|_| is_leader).unwrap_or_default(),
+            local_load: if is_leader { self.queue_state.meter.local_load() } else { 0 },
             has_load: is_leader && self.queue_state.meter.load().is_some(),
             frozen: self.is_freezing(),
             stats: stats.sums,

@@ -19,8 +19,11 @@ use crate::store_heartbeat::{HeartbeatReceiver, HeartbeatSender};
 impl<E: Engine> Replica<E> {
     /// Does the periodic work of a quiescent leader, which is that of a tick without raft's.
     pub(crate) fn check_while_quiescent(&mut self, ctx: &mut Ctx<'_, E>) {
-        let served = || self.handle.served.load(Ordering::Relaxed);
-        self.queue_state.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
+        self.queue_state.meter.sample(
+            ctx.now,
+            &self.handle,
+            ctx.config.limits.load_sample_interval,
+        );
         if self.is_queue_check_due(ctx, true) {
             self.run_replicate_queue(ctx);
         }

@@ -11,7 +11,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crdb_allocator::load_split_key;
+use crdb_allocator::{is_load_local, load_split_key};
 use crdb_keys::{Key, RangeId, Span, layout, nanos};
 use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::{LoadSample, RangeStatus};
@@ -38,6 +38,7 @@ pub(super) fn split_threshold(settings: &Settings) -> u64 {
 fn is_hot(range: &RangeStatus, threshold: u64) -> bool {
     range.is_leaseholder
         && range.load > threshold
+        && !is_load_local(range.load, range.local_load)
         && range.descriptor.start_key >= layout::tables_span().start
         && range.descriptor.replicas.len() > 1
 }
@@ -136,6 +137,16 @@ mod tests {
     use crdb_storage::{Durability, MemoryEngine, WriteBatch};
 
     use super::*;
+
+    #[test]
+    fn a_range_that_serves_its_own_node_is_not_split() {
+        let (start_key, replicas) = (layout::tables_span().start, vec![Default::default(); 3]);
+        let descriptor = Arc::new(RangeDescriptor { start_key, replicas, ..Default::default() });
+        let hot =
+            RangeStatus { descriptor, is_leaseholder: true, load: 9_000, ..Default::default() };
+        assert!(is_hot(&RangeStatus { local_load: 3_000, ..hot.clone() }, 2_500));
+        assert!(!is_hot(&RangeStatus { local_load: 8_000, ..hot }, 2_500));
+    }
 
     #[test]
     fn a_key_inside_a_row_or_between_rows_moves_to_the_start_of_a_row() {
