@@ -34,6 +34,9 @@ const SLACK_MIN: u64 = 2;
 /// small cluster thus stay together, and transactions across them stay on one node.
 const LEASES_KEPT_MIN: u64 = 4;
 
+/// The inverse of the share of the excess leases that all stores together transfer per interval.
+const LEASE_SHARE_DIVISOR: u64 = 2;
+
 /// Plans the moves of a range whose voters need no repair, or cannot get one.
 pub(crate) struct Rebalancer<'a> {
     state: &'a RangeState,
@@ -284,21 +287,24 @@ struct CandidateScore {
     spread: u64,
 }
 
-/// Returns the imbalance that `action` reduces, as a multiple of the tolerated difference and at
-/// least 1. The larger it is, the less stale statistics matter, so the faster moves may follow each
-/// other.
+/// Returns the number of moves like `action` that a store may make on one set of statistics, at
+/// least 1. The larger the imbalance is, the less stale statistics matter.
 #[must_use]
-pub fn imbalance(action: &Action, stores: &[StoreInfo]) -> u32 {
-    let load = |store: &StoreInfo| match action {
-        Action::TransferLease(_) => store.leases,
-        _ => store.replicas,
-    };
+pub fn moves_per_interval(action: &Action, stores: &[StoreInfo]) -> u32 {
+    let is_transfer = matches!(action, Action::TransferLease(_));
+    let count = |store: &StoreInfo| if is_transfer { store.leases } else { store.replicas };
     // Ignore dead and decommissioned stores, which would make the cluster look imbalanced forever.
-    let loads: Vec<u64> =
-        stores.iter().filter(|store| !store.needs_replacement()).map(load).collect();
-    let most = loads.iter().max().copied().unwrap_or_default();
-    let apart = most - loads.iter().min().copied().unwrap_or_default();
-    u32::try_from(apart / balance_tolerance(loads.iter().copied())).unwrap_or(u32::MAX).max(1)
+    let counts: Vec<u64> =
+        stores.iter().filter(|store| !store.needs_replacement()).map(count).collect();
+    let most = counts.iter().max().copied().unwrap_or_default();
+    let apart = most - counts.iter().min().copied().unwrap_or_default();
+    let tolerance = balance_tolerance(counts.iter().copied());
+    // A transfer copies no data, so a fixed share of the excess can go at once. All stores may
+    // choose the same target, so they divide that share.
+    let share =
+        apart.saturating_sub(tolerance) / (LEASE_SHARE_DIVISOR * counts.len().max(1) as u64);
+    let moves = (apart / tolerance).max(if is_transfer { share } else { 0 });
+    u32::try_from(moves).unwrap_or(u32::MAX).max(1)
 }
 
 /// Returns the difference in counts up to which stores are considered balanced.
@@ -306,4 +312,28 @@ fn balance_tolerance(loads: impl ExactSizeIterator<Item = u64>) -> u64 {
     let stores = u64::try_from(loads.len()).unwrap_or(u64::MAX).max(1);
     let mean = loads.sum::<u64>() / stores;
     (mean * SLACK_PERCENT / 100).max(SLACK_MIN)
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_keys::NodeId;
+
+    use super::*;
+
+    #[test]
+    fn leases_move_in_proportion_to_their_excess_and_replicas_to_the_tolerance() {
+        let moves = |action: Action, counts: [u64; 3]| {
+            let store = |(node, count)| StoreInfo {
+                leases: count,
+                replicas: count,
+                ..StoreInfo::empty(NodeId(node))
+            };
+            moves_per_interval(&action, &Vec::from_iter((1..).zip(counts).map(store)))
+        };
+        let (transfer, add) = (Action::TransferLease(StoreId(2)), Action::AddLearner(StoreId(2)));
+        assert_eq!(moves(transfer.clone(), [11, 10, 9]), 1);
+        assert_eq!(moves(transfer.clone(), [6_000, 0, 0]), 983);
+        assert_eq!(moves(transfer, [2_200, 1_900, 1_900]), 33);
+        assert_eq!(moves(add, [6_000, 0, 0]), 60);
+    }
 }

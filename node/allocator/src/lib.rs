@@ -38,7 +38,7 @@ mod target;
 mod weight;
 
 pub use action::{Action, RangeState, WaitReason};
-pub use balance::imbalance;
+pub use balance::moves_per_interval;
 pub use conformance::{Conformance, unsatisfiable_reason};
 pub use load_split::{NoSplitKey, SampledBatch, load_split_key};
 pub use merge::{Alignment, check_boundary};

@@ -112,6 +112,9 @@ crdb_settings::limits! {
         /// Interval between a store's rebalancing moves in a nearly balanced cluster, so that each
         /// move is based on fresh store statistics. It shrinks as the imbalance grows.
         pub balance_interval: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        /// Maximum rebalancing moves of a store per `balance_interval`, however large the
+        /// imbalance.
+        pub balance_moves_per_interval_max: u32 = 400, min 20;
         /// Interval between two samples of a range's load.
         pub load_sample_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Bytes that a batch reads or writes for each further unit of load.

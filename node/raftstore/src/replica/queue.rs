@@ -32,7 +32,7 @@ use crdb_allocator::{
     Action, Conformance, Priority, RangeState, Relocation, SpanConfigs, StoreInfo, StoreStatus,
     WaitReason, Weight,
 };
-use crdb_keys::{NodeId, Span, StoreId};
+use crdb_keys::{NodeId, Span, StoreId, nanos};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
 use raft::ProgressState;
@@ -233,8 +233,7 @@ impl<E: Engine> Replica<E> {
                 let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
                 if action != Action::None {
                     tracing::info!(range = %self.range_id, %action, "rebalancing");
-                    let imbalance = crdb_allocator::imbalance(&action, ctx.stores);
-                    *ctx.balance_at = ctx.now.after(limits.balance_interval / imbalance);
+                    delay_next_rebalancing(ctx, &action);
                 }
                 (action, None)
             }
@@ -301,6 +300,17 @@ impl<E: Engine> Replica<E> {
         let replicas = self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas);
         replicas.filter(caught_up).map(|replica| StoreId(replica.store_id)).collect()
     }
+}
+
+/// Sets the time of the store's next rebalancing move, after it has started `action`.
+fn delay_next_rebalancing<E: Engine>(ctx: &mut Ctx<'_, E>, action: &Action) {
+    let (limits, tick) = (&ctx.config.limits, ctx.config.timing.tick);
+    let moves = crdb_allocator::moves_per_interval(action, ctx.stores);
+    let pause = limits.balance_interval / moves.min(limits.balance_moves_per_interval_max);
+    // Ranges are checked on ticks, so a shorter pause counts from the last one.
+    let last_tick = Mono(ctx.now.0.saturating_sub(nanos(tick)));
+    let from = if pause < tick { last_tick.max(*ctx.balance_at) } else { ctx.now };
+    *ctx.balance_at = from.after(pause);
 }
 
 /// Returns the stores as the allocator should see them for one range. A store with an `unusable`
