@@ -372,8 +372,15 @@ impl<E: Engine> StoreHandle<E> {
     /// Returns the status of each range as of the last tick, ordered by id.
     #[must_use]
     pub fn ranges(&self) -> Vec<RangeStatus> {
+        self.ranges_where(|_| true)
+    }
+
+    /// Returns the entries of [`Self::ranges`] that are `wanted`, which must not use the store.
+    #[must_use]
+    pub fn ranges_where(&self, wanted: impl Fn(&RangeStatus) -> bool) -> Vec<RangeStatus> {
         let ranges = self.shared.ranges.read();
-        ranges.by_id.values().map(|replica| replica.status.lock().clone()).collect()
+        let statuses = ranges.by_id.values().map(|replica| replica.status.lock());
+        statuses.filter(|status| wanted(status)).map(|status| status.clone()).collect()
     }
 
     /// The length of [`Self::ranges`].

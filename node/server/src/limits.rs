@@ -138,7 +138,7 @@ crdb_settings::limits! {
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
         /// The ranges per second that one loop over all local ranges visits at most. With more
         /// ranges than that, the loop runs less often.
-        pub ranges_scanned_per_second: u32 = 5_000, min 1_000;
+        pub ranges_scanned_per_second: u32 = 2_500, min 1_000;
         /// Interval between counts of the ranges without a quorum. A count reads all meta entries,
         /// but only while a node is down.
         pub quorum_check_interval: Duration =

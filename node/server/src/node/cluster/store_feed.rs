@@ -68,8 +68,9 @@ impl StoreFeed {
     }
 
     fn find_critical_localities(&self, now: Duration) {
-        let (ranges, stores) = (self.store.ranges(), self.view.stores(self.clock.now(), now));
-        let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
+        let ranges = self.store.ranges_where(|range| range.is_leader);
+        let stores = self.view.stores(self.clock.now(), now);
+        let led = ranges.iter().map(|range| &*range.descriptor);
         let critical = crdb_allocator::critical_localities(led, &stores);
         *self.stats.critical_localities.lock() = critical;
     }

@@ -60,9 +60,9 @@ impl ConsistencyQueue {
         loop {
             tokio::time::sleep(self.limits.consistency_scan_interval).await;
             let now = checker.clock.wall_nanos();
-            for status in checker.replicas.store.ranges() {
+            for status in checker.replicas.store.ranges_where(|range| range.is_leader) {
                 let range = RangeId(status.descriptor.range_id);
-                if status.is_leader && is_due(range, since, now, self.interval()) {
+                if is_due(range, since, now, self.interval()) {
                     due.entry(range).or_default();
                 }
             }

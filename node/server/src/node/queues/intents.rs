@@ -83,10 +83,10 @@ impl IntentQueue {
         loop {
             tokio::time::sleep(self.limits.intent_scan_interval).await;
             let mut last_round = std::mem::take(&mut cursors);
-            for range in self.store.ranges() {
-                if !range.is_leaseholder || (range.stats.intent_count == 0 && !range.estimated) {
-                    continue;
-                }
+            let may_have_intents = self.store.ranges_where(|range| {
+                range.is_leaseholder && (range.stats.intent_count != 0 || range.estimated)
+            });
+            for range in may_have_intents {
                 let id = range.descriptor.range_id;
                 match self.scan_range(&range.descriptor, last_round.remove(&id)).await {
                     Ok(cursor) => cursors.extend(cursor.map(|cursor| (id, cursor))),

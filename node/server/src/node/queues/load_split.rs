@@ -86,8 +86,8 @@ impl LoadSplitQueue {
             return Vec::new();
         }
         let threshold = split_threshold(&self.settings);
-        let hot = self.store.ranges().into_iter().filter(|range| is_hot(range, threshold));
-        let hot: Vec<_> = hot.map(|range| range.descriptor).collect();
+        let hot = self.store.ranges_where(|range| is_hot(range, threshold));
+        let hot: Vec<_> = hot.into_iter().map(|range| range.descriptor).collect();
         if hot.is_empty() {
             return Vec::new();
         }

@@ -143,7 +143,8 @@ impl MergeQueue {
             tokio::time::sleep(limits.merge_check_interval.max(scan_interval)).await;
             let known = std::mem::take(&mut candidates);
             let Some(policy) = self.policy() else { continue };
-            for range in self.store.ranges().iter().filter(|it| self.may_merge(it, &policy)) {
+            let cold = self.store.ranges_where(|range| policy.is_candidate(range));
+            for range in cold.iter().filter(|it| self.may_merge(it, &policy)) {
                 let id = RangeId(range.descriptor.range_id);
                 candidates.insert(id, known.get(&id).copied().unwrap_or_default());
             }
