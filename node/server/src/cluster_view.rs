@@ -29,8 +29,8 @@ use crate::peer::{AddressBook, PeerAddress};
 use crate::recovery::Fence;
 
 /// A node that made contact within this window counts as live, even if the cached copy of its
-/// liveness record has expired.
-const RECENT_CONTACT: Duration = Duration::from_secs(3);
+/// liveness record has expired. It exceeds the longest interval between two gossip calls.
+const RECENT_CONTACT: Duration = Duration::from_secs(4);
 
 /// The cached descriptors, store statistics and liveness records of all nodes.
 #[derive(Debug, Default)]

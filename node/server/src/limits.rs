@@ -259,6 +259,10 @@ crdb_settings::limits! {
         pub adopted_jobs: usize = 8, min 2;
         /// Interval between gossip rounds.
         pub gossip_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        /// Peers in other regions that are called per gossip round. More of them take turns.
+        pub gossip_remote_peers: usize = 2, min 1;
+        /// Maximum rounds between two calls of such a peer, however many there are.
+        pub gossip_remote_rounds_max: usize = 3, min 1;
         /// Timeout of one gossip exchange.
         pub gossip_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
         /// Interval between checks for changes in the cluster's stores, which the local allocator
@@ -283,8 +287,8 @@ crdb_settings::limits! {
         pub history_interval: Duration = Duration::from_secs(10), min Duration::from_millis(500);
         /// Samples kept for each node.
         pub history_samples: usize = 360, min 1;
-        /// Gossip rounds that carry a new sample, in case one fails.
-        pub history_gossip_rounds: u32 = 2, min 2;
+        /// Gossip rounds that carry a new sample. It exceeds `gossip_remote_rounds_max`.
+        pub history_gossip_rounds: u32 = 4, min 4;
         /// Interval at which a SQL connection checks its age, and whether its proxy is still
         /// trusted.
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
