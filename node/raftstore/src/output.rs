@@ -49,6 +49,8 @@ pub struct Outputs<E: Engine> {
     pub counts: Vec<RangeCount<E>>,
     /// Descriptors that changed.
     pub descriptors: Vec<DescriptorChange>,
+    /// Whether the log was synced.
+    pub synced: bool,
     /// The latest time for the next step.
     pub next_deadline: Mono,
 }
@@ -62,6 +64,7 @@ impl<E: Engine> Default for Outputs<E> {
             lookups: Vec::new(),
             counts: Vec::new(),
             descriptors: Vec::new(),
+            synced: false,
             next_deadline: Mono::NEVER,
         }
     }

@@ -203,6 +203,7 @@ impl<E: Engine> Store<E> {
         early.lookups.extend(late.lookups);
         early.counts.extend(late.counts);
         early.descriptors.extend(late.descriptors);
+        early.synced = late.synced;
         early.next_deadline = late.next_deadline;
         Ok(early)
     }
@@ -452,6 +453,7 @@ impl<E: Engine> Store<E> {
         self.write(&batch, sync)?;
         if matches!(sync, Durability::Synced) {
             self.handle.shared.counters.log_syncs.fetch_add(1, Ordering::Relaxed);
+            self.outputs.synced = true;
         }
         self.sync_needed = false;
         self.tombstoned.clear();

@@ -87,6 +87,10 @@ crdb_settings::limits! {
         pub snapshots_received: usize = 2, min 1;
         /// Number of level-0 files above which an incoming snapshot waits for compaction.
         pub snapshot_level0_files: u64 = 40, min 16;
+        /// Latency of a log sync up to which background work never pauses.
+        pub slow_sync_min: Duration = Duration::from_millis(10), min Duration::from_millis(1);
+        /// Maximum pause of background work after a slow log sync. Zero disables the pauses.
+        pub background_pause_max: Duration = Duration::from_millis(300), min Duration::ZERO;
         /// Snapshot frames buffered between the disk and the connection.
         pub snapshot_frames: usize = 4, min 1;
         /// Timeout after which a snapshot that makes no progress fails.

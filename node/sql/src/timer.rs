@@ -11,6 +11,12 @@ pub trait Timer: Send + Sync + 'static {
     /// Returns a future that completes after `duration`.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
+    /// Returns a future that completes when a job may do its next piece of work. It pauses while
+    /// commits on this node are slow.
+    fn yield_to_foreground(&self) -> BoxFuture<'static, ()> {
+        self.yield_now()
+    }
+
     /// Returns a future that completes after other ready tasks have run. The default works on any
     /// executor; a runtime can override it to also poll its sockets and timers.
     fn yield_now(&self) -> BoxFuture<'static, ()> {

@@ -18,6 +18,7 @@ use crate::node::span_configs::LatestSpanConfigs;
 use crate::node::sql::authenticator::Authenticator;
 use crate::node::sql::connections::SqlConnections;
 use crate::node::sql::job_tasks::JobTasks;
+use crate::node::store::admission::Admission;
 use crate::node::store::disk_health::DiskHealth;
 use crate::node::store::engine::DiskStore;
 use crate::node::store::evaluator::Evaluator;
@@ -35,6 +36,7 @@ pub(crate) struct Member {
     pub(crate) evaluator: Arc<Evaluator>,
     pub(crate) snapshots: Arc<SnapshotReceiver>,
     pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) stats: Arc<StatsSource>,
     pub(crate) checker: Arc<ConsistencyChecker>,
 

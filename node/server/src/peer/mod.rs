@@ -47,7 +47,7 @@ use crdb_proto::kv::{BatchRequest, BatchResponse, ConsistencyReport};
 use crdb_proto::peer::{
     CatalogUsersQuery, ChecksumQuery, GossipMessage, InspectQuery, Inspection, JoinRequest,
     JoinResponse, ListReplicasResponse, PromiseRequest, PromiseResponse, RaftBatch,
-    ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult, SqlSession,
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::CancelTarget;
@@ -124,6 +124,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn snapshot(
         self: Arc<Self>,
         from: StoreId,
+        queue: SnapshotQueue,
         frames: mpsc::Receiver<SnapshotFrame>,
     ) -> BoxFuture<'static, SnapshotResult>;
 

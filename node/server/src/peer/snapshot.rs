@@ -141,7 +141,7 @@ pub(super) async fn receive(
     if responses.send(Ok(accepted)).await.is_err() {
         return;
     }
-    let (frames, queue) = mpsc::channel(limits.snapshot_frames);
+    let (frames, received) = mpsc::channel(limits.snapshot_frames);
     let fence = Arc::clone(&handler);
     let forward = async move {
         // The handler detects a truncated snapshot by itself.
@@ -152,7 +152,7 @@ pub(super) async fn receive(
             }
         }
     };
-    let mut taken = handler.snapshot(from, queue);
+    let mut taken = handler.snapshot(from, offer.queue(), received);
     let result = tokio::select! {
         result = &mut taken => result,
         () = forward => taken.await,

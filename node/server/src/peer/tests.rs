@@ -112,6 +112,7 @@ impl PeerHandler for RecordingHandler {
     fn snapshot(
         self: Arc<Self>,
         _: StoreId,
+        _: SnapshotQueue,
         mut frames: mpsc::Receiver<SnapshotFrame>,
     ) -> BoxFuture<'static, SnapshotResult> {
         Box::pin(async move {

@@ -75,7 +75,7 @@ impl Export<'_> {
                 let at = timestamp.map(Timestamp::from).unwrap_or_default();
                 self.writer.add(&key, at, value.as_deref()).await.map_err(backup_error)?;
             }
-            self.node.timer.yield_now().await;
+            self.node.timer.yield_to_foreground().await;
         }
         Ok(span.end)
     }

@@ -217,6 +217,7 @@ impl SqlNode {
                         * if matches!(pass, Pass::Primary | Pass::Secondary) { 2 } else { 1 };
                 }
                 job.checkpoint().await?;
+                self.timer.yield_to_foreground().await;
             }
         }
         Ok(())

@@ -52,6 +52,7 @@ use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
 use crate::node::span_configs::LatestSpanConfigs;
+use crate::node::store::admission::Admission;
 use crate::node::store::engine::DiskStore;
 use crate::node::store::evaluator::Evaluator;
 use crate::node::store::stats::StatsSource;
@@ -129,6 +130,7 @@ impl Schedule {
 pub(crate) struct GcQueue {
     pub(crate) store: DiskStore,
     pub(crate) evaluator: Arc<Evaluator>,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) sender: Arc<DistSender>,
     pub(crate) sql: Arc<SqlNode>,
     pub(crate) span_configs: LatestSpanConfigs,
@@ -225,6 +227,7 @@ impl GcQueue {
             if !turn.is_behind {
                 tokio::time::sleep(took.saturating_mul(concurrent_turns).min(limits.gc_pace_max))
                     .await;
+                self.admission.admit().await;
             }
         }
         Ok(())

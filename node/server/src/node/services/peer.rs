@@ -10,7 +10,7 @@ use crdb_proto::kv::{BatchRequest, BatchResponse, ConsistencyReport, Error, Unav
 use crdb_proto::peer::{
     CatalogUsersQuery, ChecksumQuery, GossipMessage, InspectQuery, Inspection, JoinRequest,
     JoinResponse, ListReplicasResponse, PromiseRequest, PromiseResponse, RaftBatch,
-    ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult, SqlSession,
 };
 use crdb_raftstore::Input;
 use crdb_sql::CancelTarget;
@@ -80,11 +80,12 @@ impl PeerHandler for NodePeerHandler {
     fn snapshot(
         self: Arc<Self>,
         from: StoreId,
+        queue: SnapshotQueue,
         frames: mpsc::Receiver<SnapshotFrame>,
     ) -> BoxFuture<'static, SnapshotResult> {
         Box::pin(async move {
             match self.slot.member() {
-                Some(member) => Arc::clone(&member.snapshots).receive(from, frames).await,
+                Some(member) => Arc::clone(&member.snapshots).receive(from, queue, frames).await,
                 None => SnapshotResult { accepted: false, message: STARTING.to_owned() },
             }
         })

@@ -34,6 +34,7 @@ use crate::node::sql::authenticator::Authenticator;
 use crate::node::sql::connections::SqlConnections;
 use crate::node::sql::job_tasks::JobTasks;
 use crate::node::sql::peers::NodeSqlPeers;
+use crate::node::store::admission::Admission;
 use crate::node::store::disk_health::DiskHealth;
 use crate::node::store::disk_usage::DiskUsage;
 use crate::node::store::engine::{self, DiskStore};
@@ -113,15 +114,11 @@ pub(super) fn member(
     let links = peer_links(process, &identity, &inbox);
     let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links)?;
     let inspector = inspector(process, &identity, &store);
-    let (sql, connections, job_tasks) = sql_layer(process, &identity, &store, &txns, &inspector);
+    let admission = Arc::new(Admission::new(&limits));
+    let (sql, connections, job_tasks) =
+        sql_layer(process, &identity, &store, &txns, &inspector, &admission);
     let (disk, liveness) = (Arc::<DiskHealth>::default(), Arc::<OwnLiveness>::default());
-    let snapshots = Arc::new(SnapshotReceiver {
-        store: store.clone(),
-        inbox: Arc::clone(&inbox),
-        dir: Arc::clone(&process.dir),
-        tasks: process.tasks.clone(),
-        limits,
-    });
+    let snapshots = snapshot_receiver(process, &store, &inbox, &admission);
     let stats = Arc::new(StatsSource {
         node_id,
         store: store.clone(),
@@ -165,6 +162,7 @@ pub(super) fn member(
         evaluator,
         snapshots,
         disk,
+        admission,
         stats,
         sender,
         txns,
@@ -179,6 +177,22 @@ pub(super) fn member(
         drainer,
     };
     Ok((member, links))
+}
+
+fn snapshot_receiver(
+    process: &Process,
+    store: &DiskStore,
+    inbox: &Arc<Inbox>,
+    admission: &Arc<Admission>,
+) -> Arc<SnapshotReceiver> {
+    Arc::new(SnapshotReceiver {
+        store: store.clone(),
+        inbox: Arc::clone(inbox),
+        admission: Arc::clone(admission),
+        dir: Arc::clone(&process.dir),
+        tasks: process.tasks.clone(),
+        limits: *process.limits(),
+    })
 }
 
 fn checker(
@@ -289,13 +303,14 @@ fn sql_layer(
     store: &DiskStore,
     txns: &TxnClient,
     inspector: &Arc<Inspector>,
+    admission: &Arc<Admission>,
 ) -> (Arc<SqlNode>, Arc<SqlConnections>, Arc<JobTasks>) {
     let node_id = identity.node_id;
     let sql = SqlNode::new(SqlNodeConfig {
         node_id,
         cluster_id: identity.cluster_id.clone(),
         txns: txns.clone(),
-        timer: Arc::new(TokioTimer),
+        timer: Arc::new(TokioTimer { admission: Arc::clone(admission) }),
         seed: process.incarnation,
         secret_seed: rand::random(),
         build_tag: process.config.build_tag.clone(),
@@ -364,7 +379,9 @@ fn authenticator(
 }
 
 /// The SQL layer's timer, implemented with tokio.
-struct TokioTimer;
+struct TokioTimer {
+    admission: Arc<Admission>,
+}
 
 impl Timer for TokioTimer {
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
@@ -374,5 +391,13 @@ impl Timer for TokioTimer {
     fn yield_now(&self) -> BoxFuture<'static, ()> {
         // Tokio polls its sockets and timers before it resumes a task that yielded.
         Box::pin(tokio::task::yield_now())
+    }
+
+    fn yield_to_foreground(&self) -> BoxFuture<'static, ()> {
+        let admitted = self.admission.admit();
+        Box::pin(async {
+            admitted.await;
+            tokio::task::yield_now().await;
+        })
     }
 }

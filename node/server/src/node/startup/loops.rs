@@ -97,6 +97,7 @@ pub(super) fn spawn_store_thread(
         lookups,
         range_cache: Arc::clone(&process.range_cache),
         disk: Arc::clone(&member.disk),
+        admission: Arc::clone(&member.admission),
         tasks: process.tasks.clone(),
         limits: *process.limits(),
     };
@@ -202,6 +203,7 @@ fn spawn_queues(member: &Member) {
         store: member.store.clone(),
         sql: Arc::clone(&member.sql),
         evaluator: Arc::clone(&member.evaluator),
+        admission: Arc::clone(&member.admission),
         sender: Arc::clone(&member.sender),
         span_configs: member.span_configs.clone(),
         stats: Arc::clone(&member.stats),

@@ -4,6 +4,7 @@
 //! peers, evaluator, loops ──▶ inbox ──▶ thread ──▶ raft messages, snapshot_sender, range_work
 //! ```
 
+pub(super) mod admission;
 mod ballast;
 pub(super) mod disk_health;
 pub(super) mod disk_space;

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use crdb_keys::StoreId;
-use crdb_proto::peer::{SnapshotFrame, SnapshotResult};
+use crdb_proto::peer::{SnapshotFrame, SnapshotQueue, SnapshotResult};
 use crdb_raftstore::{Input, SnapshotError};
 use prost::Message as _;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::warn;
 
+use super::admission::Admission;
 use super::disk_space::DiskSpace;
 use super::engine::DiskStore;
 use super::inbox::Inbox;
+use crate::clock::elapsed;
 use crate::limits::Limits;
 use crate::node::tasks::Tasks;
 use crate::store_file::StoreDir;
@@ -21,6 +23,7 @@ use crate::store_file::StoreDir;
 pub(crate) struct SnapshotReceiver {
     pub(crate) store: DiskStore,
     pub(crate) inbox: Arc<Inbox>,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) dir: Arc<StoreDir>,
     pub(crate) tasks: Tasks,
     pub(crate) limits: Limits,
@@ -39,11 +42,12 @@ impl SnapshotReceiver {
     pub(crate) async fn receive(
         self: Arc<Self>,
         from: StoreId,
+        queue: SnapshotQueue,
         frames: mpsc::Receiver<SnapshotFrame>,
     ) -> SnapshotResult {
         self.wait_for_compactions().await;
         let receiver = Arc::clone(&self);
-        let write = move || receiver.write(from, frames);
+        let write = move || receiver.write(from, queue, frames);
         let written = self.tasks.tracker.spawn_blocking_on(write, &self.tasks.main).await;
         let written = written.unwrap_or_else(|error| Err(error.to_string()));
         SnapshotResult { accepted: written.is_ok(), message: written.err().unwrap_or_default() }
@@ -66,6 +70,7 @@ impl SnapshotReceiver {
     fn write(
         &self,
         from: StoreId,
+        queue: SnapshotQueue,
         mut frames: mpsc::Receiver<SnapshotFrame>,
     ) -> Result<(), String> {
         let opening = frames.blocking_recv().ok_or("the snapshot has no frames")?;
@@ -77,6 +82,10 @@ impl SnapshotReceiver {
         };
         let mut receiver = self.store.receive_snapshot(from, header).map_err(refused)?;
         while let Some(frame) = frames.blocking_recv() {
+            // A range that needs the snapshot for its quorum is foreground work.
+            if queue != SnapshotQueue::Quorum {
+                std::thread::sleep(self.admission.pause(elapsed()));
+            }
             self.check_space(frame.encoded_len() as u64)?;
             if receiver.add_frame(&frame).map_err(refused)? {
                 break;

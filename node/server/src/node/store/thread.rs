@@ -6,6 +6,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_kv::RangeCache;
@@ -15,6 +16,7 @@ use crdb_raftstore::{
 use crdb_rocks::RocksEngine;
 use tracing::{debug, error, info, warn};
 
+use super::admission::Admission;
 use super::disk_health::DiskHealth;
 use super::inbox::Inbox;
 use super::range_work::{LookupBacklog, MetaBacklog};
@@ -79,6 +81,7 @@ pub(crate) struct StoreDriver {
     pub(crate) lookups: Arc<LookupBacklog>,
     pub(crate) range_cache: Arc<RangeCache>,
     pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) admission: Arc<Admission>,
     pub(crate) tasks: Tasks,
     pub(crate) limits: Limits,
 }
@@ -90,10 +93,15 @@ impl StoreDriver {
         while !self.inbox.is_stopped() {
             let mut inputs = self.inbox.take(deadline, mono());
             self.dispatch(store.begin(mono(), &mut inputs)?);
-            self.disk.begin(elapsed());
+            let began = elapsed();
+            self.disk.begin(began);
             let after_sync = store.finish(mono());
-            self.record_write_end();
+            let ended = elapsed();
+            self.record_write_end(ended);
             let after_sync = after_sync?;
+            if after_sync.synced {
+                self.admission.record_sync(ended.saturating_sub(began), ended);
+            }
             deadline = after_sync.next_deadline;
             self.dispatch(after_sync);
         }
@@ -101,8 +109,8 @@ impl StoreDriver {
     }
 
     /// Records the end of a log write, and informs the store if its disk degraded or recovered.
-    fn record_write_end(&self) {
-        let Some(degraded) = self.disk.end(elapsed(), &self.limits) else { return };
+    fn record_write_end(&self, now: Duration) {
+        let Some(degraded) = self.disk.end(now, &self.limits) else { return };
         if degraded {
             warn!("the disk stalls repeatedly: the store transfers its leases to other nodes");
         } else {
