@@ -7,6 +7,7 @@ use crdb_storage::{Error, Family, FamilySpan};
 use rocksdb::{BottommostLevelCompaction, CompactOptions, FlushOptions};
 
 use crate::engine::RocksEngine;
+use crate::options::LEVEL0_TRIGGER;
 
 impl RocksEngine {
     /// Returns the size of the SST and blob files of `family`.
@@ -35,6 +36,15 @@ impl RocksEngine {
         // The iterators of pooled snapshots would keep the old files on disk.
         self.inner.pool.invalidate();
         Ok(())
+    }
+
+    /// Defers the compaction of the state family's L0 files until there are `files` of them, or
+    /// they are as large as the next level. `None` restores the default.
+    pub fn defer_level0_compactions(&self, files: Option<u64>) -> Result<(), Error> {
+        let trigger = files.unwrap_or(0).max(LEVEL0_TRIGGER.unsigned_abs().into()).to_string();
+        let options = [("level0_file_num_compaction_trigger", trigger.as_str())];
+        let set = self.inner.db.set_options_cf(self.inner.family(Family::State), &options);
+        set.map_err(|it| self.inner.damage.read_error(it))
     }
 
     /// Makes a running [`Self::compact`] return soon. This also stops all flushes and automatic

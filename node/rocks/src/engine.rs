@@ -350,18 +350,16 @@ mod tests {
         let directory = tempfile::TempDir::new().unwrap();
         let engine = open(directory.path()).unwrap();
         // Simulate a backlog of compactions.
-        let family = engine.inner.family(Family::State);
-        engine
-            .inner
-            .db
-            .set_options_cf(family, &[("level0_file_num_compaction_trigger", "30")])
-            .unwrap();
+        engine.defer_level0_compactions(Some(30)).unwrap();
         for _ in 0..25 {
             engine.write(&one("a", "1"), Durability::Buffered).unwrap();
             engine.flush().unwrap();
         }
         assert_eq!(engine.level0_files().unwrap(), 25);
         assert_eq!(engine.sum(&["rocksdb.actual-delayed-write-rate"]).unwrap(), 0);
+        engine.defer_level0_compactions(None).unwrap();
+        engine.inner.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
+        assert_eq!(engine.level0_files().unwrap(), 0);
     }
 
     #[test]

@@ -27,6 +27,9 @@ const RANGE_DELETIONS_MAX: u32 = 2_000;
 /// throttled long before this limit.
 const LEVEL0_SLOWDOWN: i32 = 100;
 
+/// The number of L0 files in a family at which they are compacted.
+pub(crate) const LEVEL0_TRIGGER: i32 = 4;
+
 /// The configurable options of a [`RocksEngine`](crate::RocksEngine).
 #[derive(Clone, Debug)]
 pub struct RocksOptions {
@@ -94,6 +97,7 @@ pub(crate) fn family_options(family: Family, cache: &Cache) -> Options {
     // bulk load, because files had to be rewritten instead of being moved down unchanged.
     cf.set_compression_type(DBCompressionType::Lz4);
     cf.set_level_compaction_dynamic_level_bytes(true);
+    cf.set_level_zero_file_num_compaction_trigger(LEVEL0_TRIGGER);
     cf.set_level_zero_slowdown_writes_trigger(LEVEL0_SLOWDOWN);
     cf.set_level_zero_stop_writes_trigger(2 * LEVEL0_SLOWDOWN);
     match family {

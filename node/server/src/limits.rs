@@ -87,6 +87,8 @@ crdb_settings::limits! {
         pub snapshots_received: usize = 2, min 1;
         /// Number of level-0 files above which an incoming snapshot waits for compaction.
         pub snapshot_level0_files: u64 = 40, min 16;
+        /// Time without an incoming snapshot after which compactions are no longer deferred.
+        pub snapshot_burst_gap: Duration = Duration::from_secs(10), min Duration::ZERO;
         /// Latency of a log sync up to which background work never pauses.
         pub slow_sync_min: Duration = Duration::from_millis(10), min Duration::from_millis(1);
         /// Maximum pause of background work after a slow log sync. Zero disables the pauses.

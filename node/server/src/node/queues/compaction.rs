@@ -10,12 +10,14 @@
 //! | lock | the whole store, blob files included | resolution of intents |
 //! | raft | the whole store | truncation of logs |
 //!
-//! One compaction runs at a time, followed by a pause as long as it took.
+//! One compaction runs at a time, followed by a pause as long as it took. While replicas
+//! arrive or leave, the queue waits, since it would rewrite the same files for each of them.
 
 mod dead_space;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::{Span, layout};
@@ -30,6 +32,7 @@ use crate::clock::elapsed;
 use crate::limits::Limits;
 use crate::node::store::disk_space::DiskSpace;
 use crate::node::store::engine::DiskStore;
+use crate::node::store::snapshot_burst::SnapshotBurst;
 use crate::store_file::StoreDir;
 
 /// An engine key above all others.
@@ -38,6 +41,7 @@ const ENGINE_KEY_MAX: Bytes = Bytes::from_static(&[0xff; 8]);
 /// The queue that compacts deleted data.
 pub(crate) struct CompactionQueue {
     pub(crate) store: DiskStore,
+    pub(crate) burst: Arc<SnapshotBurst>,
     pub(crate) dir: Arc<StoreDir>,
     pub(crate) tracker: TaskTracker,
     pub(crate) limits: Limits,
@@ -46,8 +50,17 @@ pub(crate) struct CompactionQueue {
 impl CompactionQueue {
     pub(crate) async fn run(self) {
         let (mut sizes, mut dead) = (SizeCache::default(), DeadSpace::default());
+        let mut deferral = Deferral::default();
         loop {
             tokio::time::sleep(self.limits.compaction_scan_interval).await;
+            let burst = Arc::clone(&self.burst);
+            let receives = self.tracker.spawn_blocking(move || burst.poll(elapsed())).await;
+            let (receives, replicas) = (receives.unwrap_or_default(), self.store.range_count());
+            let space = DiskSpace::measure(&self.dir, &self.limits).unwrap_or_default();
+            let defers = deferral.update(receives, replicas, elapsed(), &self.limits);
+            if defers && space.free > 2 * space.reserve {
+                continue;
+            }
             let (store, mut cache) = (self.store.clone(), std::mem::take(&mut sizes));
             let measured =
                 self.tracker.spawn_blocking(move || (cache.measure(&store), cache)).await;
@@ -62,8 +75,7 @@ impl CompactionQueue {
                 }
                 Err(_) => continue,
             };
-            let free = DiskSpace::measure(&self.dir, &self.limits).unwrap_or_default().free;
-            for span in dead.plan(&usages, free, elapsed(), &self.limits) {
+            for span in dead.plan(&usages, space.free, elapsed(), &self.limits) {
                 let began = elapsed();
                 if let Err(error) = self.compact(span).await {
                     warn!(error, "cannot compact the files of the store");
@@ -86,6 +98,26 @@ impl CompactionQueue {
         let done = compaction.await;
         running.0.take();
         done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+    }
+}
+
+/// The deferral of the queue while replicas move.
+#[derive(Default)]
+struct Deferral {
+    /// The number of replicas at the last update.
+    replicas: usize,
+    since: Option<Duration>,
+}
+
+impl Deferral {
+    /// Returns whether the queue should wait: the store `receives` snapshots or is losing replicas,
+    /// and the queue has run within `compaction_delay_max`.
+    fn update(&mut self, receives: bool, replicas: usize, now: Duration, limits: &Limits) -> bool {
+        let loses = replicas < std::mem::replace(&mut self.replicas, replicas);
+        let since = self.since.unwrap_or(now);
+        let defers = (receives || loses) && now < since + limits.compaction_delay_max;
+        self.since = defers.then_some(since);
+        defers
     }
 }
 
@@ -171,6 +203,17 @@ mod tests {
     use crdb_storage::MvccStats;
 
     use super::*;
+
+    #[test]
+    fn the_queue_waits_while_replicas_move_but_not_forever() {
+        let (mut deferral, limits) = (Deferral::default(), Limits::default());
+        let mut at = |second, receives, replicas| {
+            deferral.update(receives, replicas, Duration::from_secs(second), &limits)
+        };
+        assert_eq!([at(0, false, 50), at(5, false, 49), at(10, false, 49)], [false, true, false]);
+        assert_eq!([at(15, true, 50), at(70, true, 60), at(75, true, 61)], [true, true, false]);
+        assert_eq!([at(80, true, 62), at(85, false, 70)], [true, false]);
+    }
 
     #[test]
     fn the_keys_of_removed_replicas_count_as_dead() {

@@ -41,6 +41,7 @@ use crate::node::store::engine::{self, DiskStore};
 use crate::node::store::evaluator::Evaluator;
 use crate::node::store::inbox::Inbox;
 use crate::node::store::inspection::StoreInspector;
+use crate::node::store::snapshot_burst::SnapshotBurst;
 use crate::node::store::snapshot_receiver::SnapshotReceiver;
 use crate::node::store::snapshot_sender::RateLimiter;
 use crate::node::store::stats::StatsSource;
@@ -189,6 +190,7 @@ fn snapshot_receiver(
         store: store.clone(),
         inbox: Arc::clone(inbox),
         admission: Arc::clone(admission),
+        burst: Arc::new(SnapshotBurst::new(store.engine().clone(), process.limits())),
         dir: Arc::clone(&process.dir),
         tasks: process.tasks.clone(),
         limits: *process.limits(),

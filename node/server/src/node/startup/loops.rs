@@ -225,6 +225,7 @@ fn spawn_queues(member: &Member) {
     process.tasks.spawn_critical("intent queue", intents.run());
     let compaction = CompactionQueue {
         store: member.store.clone(),
+        burst: Arc::clone(&member.snapshots.burst),
         dir: Arc::clone(&process.dir),
         tracker: process.tasks.tracker.clone(),
         limits: *process.limits(),

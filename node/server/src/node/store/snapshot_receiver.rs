@@ -14,6 +14,7 @@ use super::admission::Admission;
 use super::disk_space::DiskSpace;
 use super::engine::DiskStore;
 use super::inbox::Inbox;
+use super::snapshot_burst::SnapshotBurst;
 use crate::clock::elapsed;
 use crate::limits::Limits;
 use crate::node::tasks::Tasks;
@@ -24,6 +25,7 @@ pub(crate) struct SnapshotReceiver {
     pub(crate) store: DiskStore,
     pub(crate) inbox: Arc<Inbox>,
     pub(crate) admission: Arc<Admission>,
+    pub(crate) burst: Arc<SnapshotBurst>,
     pub(crate) dir: Arc<StoreDir>,
     pub(crate) tasks: Tasks,
     pub(crate) limits: Limits,
@@ -92,6 +94,7 @@ impl SnapshotReceiver {
             }
         }
         let received = receiver.finish().map_err(refused)?;
+        self.burst.extend(elapsed());
         self.inbox.push(Input::Snapshot(Box::new(received)));
         Ok(())
     }
