@@ -14,6 +14,9 @@
 //!
 //! For a batch that spans several ranges, see `multi_range` and `batch_splitter`.
 
+mod classify;
+mod lock_timeout;
+
 use std::cmp::Reverse;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -22,14 +25,15 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crdb_keys::NodeId;
-use crdb_proto::kv::error::Kind;
+use crdb_proto::kv;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request, request,
 };
-use crdb_proto::{CheckKnown as _, kv};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
 
+use self::classify::NextAction;
+use self::lock_timeout::LockTimeout;
 #[cfg(feature = "planted-bugs")]
 use crate::PlantedTxnBug;
 use crate::batch_splitter::{drop_resume_spans, is_complete};
@@ -94,72 +98,12 @@ const LEASEHOLDER_CHANGES_MAX: u32 = 10;
 type TransportResult = Result<BatchResponse, TransportError>;
 type InFlight<'a> = FuturesUnordered<BoxFuture<'a, (NodeId, TransportResult)>>;
 
-/// The sender's next action after a response.
-enum NextAction {
-    Done(Box<BatchResponse>),
-    Fail(SendError),
-    /// The batch was not proposed, so another replica can be tried.
-    Next {
-        reason: String,
-        hint: Option<NodeId>,
-        rerouted: bool,
-    },
-}
-
 /// The result of sending a batch to a single range.
 pub(crate) enum Routed {
     /// The range responded, possibly with a partial response.
     Answered(Arc<CachedRange>, Box<BatchResponse>),
     /// The batch spans several ranges. No part of it was proposed.
     MultiRange,
-}
-
-/// The lock timeout of a batch, divided into slices. A caller may wait for a lock forever, but a
-/// call that stays silent too long fails. So the range is asked to wait one slice at a time.
-struct LockTimeout {
-    /// The caller's timeout for each key's lock in milliseconds, or 0 for none.
-    allowed: u64,
-    /// Milliseconds already waited for the lock on `key`.
-    waited: u64,
-    key: Vec<u8>,
-    /// The longest slice in milliseconds. `asked` is the length of the latest slice.
-    part: u64,
-    asked: u64,
-}
-
-impl LockTimeout {
-    fn new(batch: &BatchRequest, part: Duration) -> Self {
-        let allowed = batch.header.as_ref().map_or(0, |header| header.lock_timeout_ms);
-        let part = u64::try_from(part.as_millis()).unwrap_or(u64::MAX).max(1);
-        Self { allowed, waited: 0, key: Vec::new(), part, asked: part }
-    }
-
-    /// Sets the batch's lock timeout to the next slice.
-    fn apply(&mut self, batch: &mut BatchRequest) {
-        self.asked = match self.allowed {
-            0 => self.part,
-            allowed => self.part.min(allowed - self.waited),
-        };
-        batch.header.get_or_insert_default().lock_timeout_ms = self.asked;
-    }
-
-    /// Restores the caller's timeout, for sub-batches that each track their own wait.
-    fn restore_timeout(&self, batch: &mut BatchRequest) {
-        if let Some(header) = &mut batch.header {
-            header.lock_timeout_ms = self.allowed;
-        }
-    }
-
-    /// Records a slice spent waiting for the lock on `key`, and returns whether the caller allows
-    /// another.
-    fn may_keep_waiting(&mut self, key: &[u8]) -> bool {
-        if *self.key != *key {
-            self.key = key.to_vec();
-            self.waited = 0;
-        }
-        self.waited += self.asked;
-        self.allowed == 0 || self.waited < self.allowed
-    }
 }
 
 /// An event that a write in flight waits for.
@@ -497,88 +441,6 @@ impl DistSender {
                     round.tried.clear();
                 }
                 None => {}
-            }
-        }
-    }
-
-    fn classify(
-        &self,
-        node: NodeId,
-        answer: TransportResult,
-        range: &CachedRange,
-        round: &mut RoutingState,
-        writes: bool,
-    ) -> NextAction {
-        round.tried.push(node);
-        let next = |reason: String, hint, rerouted| NextAction::Next { reason, hint, rerouted };
-        let response = match answer {
-            Ok(response) => response,
-            Err(TransportError::NotSent(why)) => {
-                return next(format!("{node}: {why}"), None, false);
-            }
-            Err(TransportError::Lost(why)) if writes => {
-                let message = format!("connection to {node} lost before it answered: {why}");
-                return NextAction::Fail(SendError::Ambiguous { message });
-            }
-            Err(TransportError::Lost(why)) => return next(format!("{node}: {why}"), None, false),
-        };
-        if let Err(unknown) = response.check_known() {
-            let message = format!("the answer of {node} cannot be read: {unknown}");
-            return NextAction::Fail(match writes {
-                true => SendError::Ambiguous { message },
-                false => SendError::Invalid { message },
-            });
-        }
-        let id = range.descriptor.range_id;
-        let start = &range.descriptor.start_key;
-        let Some(error) = response.error else {
-            if !round.nearest {
-                self.cache.set_leaseholder(id, start, Some(node));
-            }
-            return NextAction::Done(Box::new(response));
-        };
-        match error.kind {
-            Some(Kind::NotLeaseholder(e)) => {
-                if let Some(descriptor) = e.descriptor {
-                    self.cache.insert(descriptor);
-                }
-                let hint = e.leaseholder.map(|r| NodeId(r.node_id)).filter(|n| *n != node);
-                if range.leaseholder == Some(node) || hint.is_some() {
-                    self.cache.set_leaseholder(id, start, hint);
-                }
-                next(format!("{node}: {}", error.message), hint, false)
-            }
-            Some(Kind::RangeMismatch(e)) => {
-                let mut rerouted = false;
-                for descriptor in e.descriptors {
-                    rerouted |= self.cache.insert(descriptor);
-                }
-                round.moved |= !rerouted;
-                next(format!("{node}: {}", error.message), None, rerouted)
-            }
-            // An error kind from a later version does not prove that nothing was written.
-            None if writes => NextAction::Fail(SendError::Ambiguous { message: error.message }),
-            Some(Kind::Unavailable(_)) | None => {
-                next(format!("{node}: {}", error.message), None, false)
-            }
-            Some(
-                Kind::ReadUncertain(_)
-                | Kind::WriteTooOld(_)
-                | Kind::LockConflict(_)
-                | Kind::TxnRetry(_)
-                | Kind::TxnAborted(_)
-                | Kind::TooLarge(_)
-                | Kind::ReadBelowThreshold(_)
-                | Kind::ReadConflict(_)
-                | Kind::ConditionFailed(_)
-                | Kind::DeadlineExceeded(_)
-                | Kind::Ambiguous(_)
-                | Kind::Invalid(_),
-            ) => {
-                if !round.nearest {
-                    self.cache.set_leaseholder(id, start, Some(node));
-                }
-                NextAction::Fail(SendError::from_range(error))
             }
         }
     }
