@@ -61,6 +61,7 @@
 //!    has cancelled.
 
 mod classify;
+mod lease;
 mod load;
 mod lock_queries;
 mod locking;
@@ -84,12 +85,10 @@ use self::classify::WriteMode;
 pub use self::progress::{Progress, YieldPoint};
 use crate::admin;
 use crate::completion::{Completion, CompletionSlot};
-use crate::config::{Mono, PlantedBug};
-use crate::follower;
+use crate::config::Mono;
 use crate::gc;
 use crate::guards::{EvalGuards, LockChanges, ProposalGuards};
 use crate::handle::{ReplicaHandle, StoreHandle};
-use crate::lease::ActiveLease;
 use crate::proposal::{Effect, Proposal};
 
 enum EvalStage<E: Engine> {
@@ -372,75 +371,6 @@ impl<E: Engine> Evaluation<E> {
         }
         self.descriptor = Some(descriptor);
         Ok(())
-    }
-
-    fn serving(&self, replica: &ReplicaHandle) -> Option<ActiveLease> {
-        #[cfg(feature = "planted-bugs")]
-        if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
-            return *replica.served_last.lock();
-        }
-        replica.lease.get()
-    }
-
-    /// Whether the lease `serving` allows this request at the `chosen` timestamps.
-    fn lease_covers(&self, serving: &ActiveLease, now: Mono, chosen: &ChosenTimestamps) -> bool {
-        if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
-            return true;
-        }
-        // A read at a caller's timestamp may be below the start of the lease: all writes down there
-        // are applied here, and no new ones can appear.
-        let read_ok = self.read_timestamp().is_some() || serving.start < chosen.read;
-        // An intent may be below it too: the timestamp cache holds the previous leaseholder's reads
-        // or, without a handover, treats everything up to the start as read.
-        let write_ok = match self.versions {
-            _ if !self.writes => true,
-            WriteMode::AtLeast(_) => chosen.write < serving.bound,
-            WriteMode::Nothing | WriteMode::Present => serving.covers(now, chosen.write),
-        };
-        now < serving.expires && chosen.read < serving.bound && read_ok && write_ok
-    }
-
-    /// Whether the lease under which the timestamps were chosen is still valid and covers them.
-    fn lease_still_covers(
-        &self,
-        replica: &ReplicaHandle,
-        now: Mono,
-        chosen: &ChosenTimestamps,
-    ) -> bool {
-        self.serving(replica).is_some_and(|serving| {
-            serving.sequence == chosen.lease_sequence && self.lease_covers(&serving, now, chosen)
-        })
-    }
-
-    /// Handles a request at a replica without a valid lease: serves a follower read if possible,
-    /// waits if the replica is the leader, and otherwise redirects the caller.
-    fn handle_missing_lease(
-        &mut self,
-        replica: &ReplicaHandle,
-        now: Mono,
-        waker: &Waker,
-    ) -> Progress {
-        if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
-            return done(match answer {
-                Ok(responses) => {
-                    self.success(&ChosenTimestamps::follower_read_timestamps(read), responses)
-                }
-                Err(error) => BatchResponse { error: Some(*error), ..self.empty_response() },
-            });
-        }
-        let role = replica.role();
-        if !role.is_leader || role.transferring || replica.is_removed() {
-            return done(self.not_leaseholder(replica));
-        }
-        if now >= self.lease_deadline {
-            return done(self.failure(
-                format!("{} has no lease: its leader cannot reach a quorum", replica.range_id),
-                ErrorKind::Unavailable(kv::Unavailable {}),
-            ));
-        }
-        replica.wait_for_lease(waker);
-        self.stage = EvalStage::Start;
-        Progress::WaitLease
     }
 
     fn run(
