@@ -6,13 +6,14 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crdb_workload::process::{Node, TestCluster};
 use futures::future::try_join_all;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::loadgen::{self, Loadgen};
 use crate::pgbench::spread;
+use crate::settle::idle_cores;
 
 const SESSIONS_PER_CLIENT: u32 = 4;
 /// The reads that a client offers for each write, so that both loads take a similar share of CPU.
@@ -21,9 +22,6 @@ const READS_PER_WRITE: u32 = 5;
 const VALUE_BYTES: u64 = 1024;
 /// The sizes of the table in the part `cache`, in percent of the cache.
 const CACHE_PERCENTS: [u64; 2] = [25, 1000];
-/// The CPU use of a node, in cores, below which its compactions count as finished.
-const SETTLED_CORES: f64 = 0.05;
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(600);
 
 const HEADINGS: &str = "requests  operation    ops/s  remote batches/op  CPU-us/op  without idle \
                         (range)";
@@ -113,23 +111,6 @@ async fn check(client: &Loadgen, tables: &[Table<'_>]) -> Result<()> {
         client.command(&format!("check kv {}", loadgen::url(leaseholder, database))).await?;
     }
     Ok(())
-}
-
-/// Waits until background work has ended, and returns the cores that the idle cluster uses.
-async fn idle_cores(cluster: &TestCluster, window: Duration) -> Result<f64> {
-    let (started, mut was_settled) = (Instant::now(), false);
-    while started.elapsed() < SETTLE_TIMEOUT {
-        let before = cluster.cpu()?;
-        sleep(window).await;
-        let cores = (cluster.cpu()? - before).div_duration_f64(window);
-        let is_settled = cores < SETTLED_CORES * cluster.nodes.len() as f64;
-        // The first quiet window may still hold the end of a compaction.
-        if was_settled && is_settled {
-            return Ok(cores);
-        }
-        was_settled = is_settled;
-    }
-    bail!("the cluster is still busy after {SETTLE_TIMEOUT:?} without load")
 }
 
 /// One kind of operation on all tables at once.

@@ -18,6 +18,7 @@ mod loadgen;
 mod membership;
 mod neighbours;
 mod pgbench;
+mod settle;
 mod statement_stats;
 mod tables;
 mod tls;

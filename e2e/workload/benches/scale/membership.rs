@@ -16,10 +16,13 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::Client;
 
 use crate::data;
+use crate::settle::idle_cores;
 use crate::traffic::Traffic;
 
 const RANGES: i64 = 100;
 const KILLS: usize = 20;
+/// A time in which the compaction queue runs at least once.
+const SETTLE_WINDOW: Duration = Duration::from_secs(8);
 /// The time for which client latency is recorded after a node stops.
 const RECOVERY_WINDOW: Duration = Duration::from_millis(2_500);
 
@@ -106,6 +109,7 @@ impl Fixture {
         for first in (0..rows).step_by(500) {
             data::copy(&client, first..rows.min(first + 500)).await?;
         }
+        idle_cores(&cluster, SETTLE_WINDOW).await?;
         let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
         let fixture = Self { traffic: Traffic::start(&ports, rows), client, cluster, rows };
         fixture.wait_balanced().await?;
