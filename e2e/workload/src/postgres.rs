@@ -123,6 +123,14 @@ impl Postgres {
         self.servers.iter().map(|server| server.child.id()).collect()
     }
 
+    /// Makes all processes reload their configuration files.
+    pub fn reload(&self) -> Result<()> {
+        for server in &self.servers {
+            kill_process(Pid::from_child(&server.child), Signal::HUP)?;
+        }
+        Ok(())
+    }
+
     /// Returns the user and system CPU time of all servers so far, including exited children.
     ///
     /// It first waits until the backends of all clients have exited and been waited for. A child's

@@ -14,6 +14,7 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::process::Command;
@@ -80,14 +81,17 @@ impl Counter {
         Ok(Self::Callgrind(directory))
     }
 
-    /// Returns the command that the servers run under.
-    fn launcher(&self) -> Vec<String> {
+    /// Returns the command that the servers run under. `vgdb` cannot interrupt PostgreSQL, so its
+    /// processes count from their start, and write a profile whenever they reload their settings.
+    fn launcher(&self, is_postgres: bool) -> Vec<String> {
         let Self::Callgrind(directory) = self else { return Vec::new() };
         // Callgrind counts `rep movsb`, which glibc uses for large copies, once per byte.
         let fixed = "env GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=1000000000 \
-                     valgrind --quiet --tool=callgrind --instr-atstart=no";
+                     valgrind --quiet --tool=callgrind";
+        let control =
+            if is_postgres { "--dump-before=ProcessConfigFile" } else { "--instr-atstart=no" };
         let profiles = format!("--callgrind-out-file={}/%p", directory.path().display());
-        fixed.split(' ').map(str::to_owned).chain([profiles]).collect()
+        fixed.split(' ').chain([control]).map(str::to_owned).chain([profiles]).collect()
     }
 
     /// Runs `work`, and returns its counts and duration.
@@ -97,26 +101,44 @@ impl Counter {
         work: impl Future<Output = Result<()>>,
     ) -> Result<(Counts, f64)> {
         let Self::Callgrind(directory) = self else { return count_natively(servers, work).await };
-        control(servers, &["zero"]).await?;
+        // Older files would pass for the dumps that are awaited.
+        take_profiles(directory.path())?;
+        dump(servers, directory.path()).await?;
         take_profiles(directory.path())?;
         let began = Instant::now();
         work.await?;
         tokio::time::sleep(EXIT_TIME).await;
-        control(servers, &["dump"]).await?;
+        dump(servers, directory.path()).await?;
         let seconds = began.elapsed().as_secs_f64();
         Ok((take_profiles(directory.path())?, seconds))
     }
 }
 
-/// Sends a command to the callgrind of each server process.
+/// Makes each server process write its counts since the last dump to `directory`.
+async fn dump(servers: &Servers, directory: &Path) -> Result<()> {
+    let Servers::Postgres(postgres) = servers else { return control(servers, &["dump"]).await };
+    postgres.reload()?;
+    let has_dumped = async || {
+        let files = fs::read_dir(directory)?.map(|entry| Ok(entry?.path()));
+        let files = files.collect::<Result<Vec<_>>>()?;
+        for pid in servers.processes()? {
+            let prefix = directory.join(pid.to_string());
+            let mut dumps = files.iter().filter(|file| file.with_extension("") == prefix);
+            let is_whole = |file| fs::read_to_string(file).is_ok_and(|it| it.contains("\ntotals:"));
+            ensure!(dumps.any(is_whole), "process {pid} has not");
+        }
+        Ok(())
+    };
+    Ok(Timeout::Short.poll("PostgreSQL writes its profiles").until_async(has_dumped).await?)
+}
+
+/// Sends a command to the callgrind of each node.
 async fn control(servers: &Servers, command: &[&str]) -> Result<()> {
     for pid in servers.processes()? {
         let mut vgdb = Command::new("vgdb");
         let output = vgdb.arg(format!("--pid={pid}")).args(command).kill_on_drop(true).output();
         let output = tokio::time::timeout(VGDB_TIMEOUT, output).await;
-        let output = output.with_context(|| {
-            format!("vgdb {command:?} for {pid} timed out; for PostgreSQL, pass --no-postgres")
-        })?;
+        let output = output.with_context(|| format!("vgdb {command:?} for {pid} timed out"))?;
         let output = output.context("run vgdb: apt-get install valgrind")?;
         let has_exited = !Path::new(&format!("/proc/{pid}")).exists();
         let said = String::from_utf8_lossy(&output.stderr);
@@ -152,8 +174,9 @@ fn parse_profile(profile: &str) -> Result<Counts> {
             allocates = allocators.contains(id);
         } else if let Some(calls) = line.strip_prefix("calls=").filter(|_| allocates) {
             counts.allocations += number(calls)?;
-        } else if let Some(summary) = line.strip_prefix("summary:") {
-            counts.instructions = number(summary)?;
+        } else if let Some(totals) = line.strip_prefix("totals:") {
+            // The line `summary:` can be negative after a dump from within the program.
+            counts.instructions = number(totals)?;
         }
     }
     Ok(counts)
@@ -164,6 +187,8 @@ async fn count_natively(
     servers: &Servers,
     work: impl Future<Output = Result<()>>,
 ) -> Result<(Counts, f64)> {
+    // This waits for the exit of PostgreSQL's last backend, to which `perf` could not attach.
+    servers.cpu().await?;
     let pids = Vec::from_iter(servers.processes()?.iter().map(u64::to_string));
     let mut perf = Command::new("perf");
     perf.args(["stat", "--field-separator=,", "--pid", &pids.join(",")]);
@@ -194,7 +219,7 @@ async fn count_natively(
 /// Returns the counts per transaction for each of [`SCRIPTS`].
 async fn count(servers: &Servers, counter: &Counter) -> Result<Vec<Counts>> {
     servers.fill(1).await.context("fill the tables")?;
-    if let Counter::Callgrind(_) = counter {
+    if let (Counter::Callgrind(_), Servers::Crdb(_)) = (counter, servers) {
         control(servers, &["instrumentation", "on"]).await?;
     }
     let mut counted = Vec::new();
@@ -229,8 +254,8 @@ pub(crate) async fn report(with_postgres: bool) -> Result<()> {
         let (mut name, mut sums) = ("", [Counts::default(); SCRIPTS.len()]);
         for counter in [Counter::callgrind()?, Counter::Kernel] {
             let servers = match is_postgres {
-                true => Servers::postgres(&counter.launcher()).await?,
-                false => Servers::crdb(&counter.launcher()).await?,
+                true => Servers::postgres(&counter.launcher(is_postgres)).await?,
+                false => Servers::crdb(&counter.launcher(is_postgres)).await?,
             };
             name = servers.name();
             for (sum, counts) in sums.iter_mut().zip(count(&servers, &counter).await?) {
