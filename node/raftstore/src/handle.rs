@@ -12,7 +12,7 @@
 //! 3. While a lease serves, no version of the range is above `newest_version`. Earlier leases wrote
 //!    below its start, and it raises the bound before it proposes a write.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::Waker;
@@ -290,6 +290,8 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) engine: E,
     pub(crate) clock: Clock,
     pub(crate) config: StoreConfig,
+    /// The ranges in which a request has found no leader since the last tick.
+    pub(crate) awaited: Mutex<BTreeSet<RangeId>>,
     /// The wait-for graph of transactions, built from the pushes that this store served.
     pub(crate) txn_waits: Mutex<TxnWaits>,
     pub(crate) counters: EventCounters,
@@ -330,6 +332,7 @@ impl<E: Engine> StoreHandle<E> {
             clock,
             txn_waits: Mutex::new(TxnWaits::new(&config.concurrency)),
             config,
+            awaited: Mutex::default(),
             counters: EventCounters::default(),
             waiting: ByteCounter::default(),
             next_files: AtomicU64::new(0),

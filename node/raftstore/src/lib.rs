@@ -39,6 +39,7 @@
 mod admin;
 mod apply;
 mod byte_counter;
+mod campaign_queue;
 mod checksum;
 mod closed;
 mod command;

@@ -47,6 +47,7 @@ use crdb_keys::{RangeId, StoreId, Timestamp, nanos};
 use crdb_proto::peer::{RaftBatch, RangeHeartbeat};
 use crdb_storage::{Durability, Engine, WriteBatch};
 
+use crate::campaign_queue::CampaignQueue;
 use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::error::StoreError;
 use crate::handle::StoreHandle;
@@ -68,9 +69,10 @@ pub struct Store<E: Engine> {
     pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
     /// The fast-path state of the replicas that only exchange heartbeats.
     pub(crate) idle: IdleReplicas,
-    /// The replicas that are not quiescent, which are all that a tick visits.
+    /// The replicas that are neither quiescent nor parked, which are all that a tick visits.
     pub(crate) active: BTreeSet<RangeId>,
     pub(crate) quiescence: Quiescence,
+    campaigns: CampaignQueue,
     /// Idle leaders whose leases the second half of the step renews.
     pub(crate) renewing: Vec<RangeId>,
     /// Heartbeat responses of idle followers. Like raft's, they are sent in the second half of the
@@ -157,6 +159,7 @@ impl<E: Engine> Store<E> {
             idle: IdleReplicas::default(),
             active: replicas.keys().copied().collect(),
             quiescence: Quiescence::default(),
+            campaigns: CampaignQueue::default(),
             renewing: Vec::new(),
             responses: Vec::new(),
             handle,
@@ -484,6 +487,9 @@ impl<E: Engine> Store<E> {
         work: impl FnOnce(&mut Replica<E>, &mut Ctx<'_, E>) -> T,
     ) -> Option<T> {
         self.unquiesce(range);
+        if self.campaigns.unpark(range) && self.replicas.contains_key(&range) {
+            self.active.insert(range);
+        }
         let (mut ctx, replicas, idle) = self.parts(now);
         let replica = replicas.get_mut(&range)?;
         if let Some(idle) = idle.ticking.remove(&range) {

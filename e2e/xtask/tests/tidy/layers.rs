@@ -31,6 +31,7 @@ const SQL: &[&[&str]] = &[
 const RAFTSTORE: Layers = &[
     &[
         "byte_counter",
+        "campaign_queue",
         "closed",
         "completion",
         "health",

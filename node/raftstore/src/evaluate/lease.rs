@@ -74,6 +74,9 @@ impl<E: Engine> Evaluation<E> {
             });
         }
         let role = replica.role();
+        if role.leader == 0 {
+            self.store.shared.awaited.lock().insert(replica.range_id);
+        }
         if !role.is_leader || role.transferring || replica.is_removed() {
             return done(self.not_leaseholder(replica));
         }

@@ -368,18 +368,18 @@ impl<E: Engine> Replica<E> {
     /// leader, plus the jitter from failed campaigns. Ranks keep followers from campaigning
     /// simultaneously. Raft's own randomization is overridden because it cannot be seeded.
     fn reset_election_timeout(&mut self) {
-        let own = self.replica_id.get();
-        let rank = self
-            .applied
-            .conf
-            .all_voters()
-            .filter(|voter| *voter != self.last_leader && *voter < own)
-            .count();
+        let (own, rank) = (self.replica_id.get(), self.election_rank());
         let base = self.raw.raft.election_timeout();
         // A quarantined replica campaigns last: it could only pass the leadership on.
         let delay = if self.is_quarantined(own) { base } else { rank.min(9) + self.jitter };
         let timeout = (base + delay).min(2 * base - 1);
         self.raw.raft.set_randomized_election_timeout(timeout);
+    }
+
+    /// Returns the number of voters that campaign before this one.
+    fn election_rank(&self) -> usize {
+        let precedes = |voter: &u64| *voter != self.last_leader && *voter < self.replica_id.get();
+        self.applied.conf.all_voters().filter(precedes).count()
     }
 
     /// Whether `replica` is this one or has sent a message within two election timeouts.

@@ -7,7 +7,9 @@ use raft::{Progress, StateRole};
 use super::ctx::is_recent;
 use super::leadership::Leadership;
 use super::{Ctx, Replica};
+use crate::campaign_queue::CampaignRank;
 use crate::command::Kind;
+use crate::config::Mono;
 use crate::output::Lookup;
 use crate::status::RangeStatus;
 
@@ -78,16 +80,38 @@ impl<E: Engine> Replica<E> {
             || (self.is_leader() && of_leader())
     }
 
+    fn is_election_timeout_due(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.election_elapsed + 1 >= raft.randomized_election_timeout()
+    }
+
+    /// Whether the next tick would start a campaign.
+    pub(crate) fn is_campaign_due(&self, now: Mono) -> bool {
+        !self.is_leader()
+            && self.is_election_timeout_due()
+            && self.raw.raft.promotable()
+            && self.may_elect(now)
+            && !self.is_ingesting()
+    }
+
+    /// Gives up on the leader as a campaign would, so that the replica votes for others and reports
+    /// its range as unavailable while it waits for its turn.
+    pub(crate) fn park(&mut self, ctx: &mut Ctx<'_, E>) -> CampaignRank {
+        self.raw.raft.leader_id = 0;
+        self.after_raft(ctx);
+        self.refresh_status(ctx);
+        if self.election_rank() == 0 { CampaignRank::First } else { CampaignRank::Later }
+    }
+
     /// Ticks a replica that is not the leader, but does not let it campaign while it supports a
     /// leader.
     fn tick_follower(&mut self, ctx: &mut Ctx<'_, E>) {
-        let raft = &self.raw.raft;
-        let due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
+        let due = self.is_election_timeout_due();
         // A replica that is ingesting a snapshot could not serve as the leader.
         if due && (!self.may_elect(ctx.now) || self.is_ingesting()) {
             return;
         }
-        if due && raft.promotable() {
+        if due && self.raw.raft.promotable() {
             self.record_campaign();
         }
         self.raw.tick();

@@ -1,7 +1,9 @@
 //! The tick of a store, which visits every replica that is not quiescent.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
+use crdb_keys::RangeId;
 use crdb_storage::Engine;
 
 use super::Store;
@@ -38,6 +40,7 @@ impl<E: Engine> Store<E> {
         let memory = self.config().limits.stalled_store_memory;
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
         self.tick_quiescent(now);
+        let (admitted, campaigns_left) = self.admit_campaigns();
         let active = std::mem::take(&mut self.active);
         let (mut ctx, _, idle) = self.parts(now);
         let (mut busy, mut heartbeated, mut unused) = (Vec::new(), Vec::new(), Vec::new());
@@ -56,8 +59,8 @@ impl<E: Engine> Store<E> {
         self.active = active;
         self.renewing.append(&mut heartbeated);
         self.handle.shared.counters.busy_ticks.fetch_add(busy.len() as u64, Ordering::Relaxed);
-        self.for_ranges(now, &busy, |replica, ctx| replica.tick(ctx, tick));
-        busy.retain(|range| !self.dirty.contains(range));
+        self.tick_busy(now, tick, &busy, &admitted, campaigns_left);
+        busy.retain(|range| !self.dirty.contains(range) && self.active.contains(range));
         let (ctx, replicas, idle) = self.parts(now);
         for range in busy {
             if idle.ticking.len() < ctx.config.limits.idle_replicas_max {
@@ -67,6 +70,53 @@ impl<E: Engine> Store<E> {
             }
         }
         self.send_store_heartbeats(now, tick, &unused);
+    }
+
+    /// Unparks the replicas whose turn it is, and those that requests wait for. Returns them, and
+    /// the number of other replicas that may campaign in this tick.
+    fn admit_campaigns(&mut self) -> (BTreeSet<RangeId>, usize) {
+        let max = self.config().limits.campaigns_per_tick_max;
+        let mut admitted = self.campaigns.next_turns(max);
+        let left = max - admitted.len();
+        self.active.extend(admitted.iter().filter(|range| self.replicas.contains_key(range)));
+        for range in std::mem::take(&mut *self.handle.shared.awaited.lock()) {
+            if self.campaigns.unpark(range) && self.replicas.contains_key(&range) {
+                self.active.insert(range);
+            }
+            admitted.insert(range);
+        }
+        (admitted, left)
+    }
+
+    /// Gives each of `busy` a full tick, or parks it if it would campaign beyond the limit.
+    fn tick_busy(
+        &mut self,
+        now: Mono,
+        tick: Tick,
+        busy: &[RangeId],
+        admitted: &BTreeSet<RangeId>,
+        mut campaigns_left: usize,
+    ) {
+        let mut parked = Vec::new();
+        for range in busy.iter().copied() {
+            let ready = self.with(now, range, |replica, ctx| {
+                let needs_turn = replica.is_campaign_due(now) && !admitted.contains(&range);
+                if needs_turn && campaigns_left == 0 {
+                    parked.push((range, replica.park(ctx)));
+                } else {
+                    campaigns_left -= usize::from(needs_turn);
+                    replica.tick(ctx, tick);
+                }
+                replica.has_ready() || replica.must_renew(now)
+            });
+            if ready == Some(true) {
+                self.dirty.insert(range);
+            }
+        }
+        for (range, _) in &parked {
+            self.active.remove(range);
+        }
+        self.campaigns.park(&parked);
     }
 
     /// Renews the leases of the idle leaders that sent heartbeats or received acknowledgements in

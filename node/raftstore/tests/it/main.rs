@@ -7,6 +7,7 @@
 
 mod append_batching;
 mod basics;
+mod campaigns;
 mod closed;
 mod cluster;
 mod consistency;
