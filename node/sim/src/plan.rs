@@ -223,6 +223,8 @@ impl Plan {
             catch_up_timeout: Duration::from_secs(5),
             voter_catch_up_timeout: Duration::from_secs(rng.within(5..10)),
             stalled_store_backoff: Duration::from_secs(rng.within(2..10)),
+            // Fewer than a store has ranges, so that some replicas are parked.
+            campaigns_per_tick_max: 2,
             ..short_logs()
         };
         Self {
