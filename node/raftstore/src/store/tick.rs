@@ -1,4 +1,4 @@
-//! The tick of a store, which visits every replica that is not quiescent.
+//! The tick of a store, which visits every replica that is neither quiescent nor parked.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -33,7 +33,7 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Ticks every replica that is not quiescent, and finds those that have become idle or unused.
+    /// Ticks the active replicas, and finds those that have become idle or unused.
     pub(super) fn tick(&mut self, now: Mono, tick: Tick) {
         self.pending_messages.expire(now);
         self.handle.shared.pinned.expire(now);
