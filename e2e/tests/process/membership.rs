@@ -71,6 +71,24 @@ async fn membership(cluster: &mut TestCluster, at: usize, node: u32) -> Result<M
     Ok(nodes.find(is_it).context("the status does not list the node")?.membership())
 }
 
+/// A node that still took the leaving one for active would give it new replicas.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_node_knows_a_membership_change_when_the_call_returns() -> Result<()> {
+    let mut cluster = TestCluster::start(3).await?;
+    cluster.wait_replicated(3).await?;
+    let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
+    for target in [Membership::Decommissioning, Membership::Active].repeat(2) {
+        let request =
+            DecommissionRequest { nodes: vec![3], target: target.into(), ..Default::default() };
+        admin.decommission(request).await?;
+        for at in 1..=3 {
+            let known = membership(&mut cluster, at, 3).await?;
+            ensure!(known == target, "n{at} takes n3 for {known:?} instead of {target:?}");
+        }
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_decommissioned_and_recommissioned_as_in_the_lab() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;

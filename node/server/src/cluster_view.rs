@@ -99,18 +99,35 @@ impl ClusterView {
         }
     }
 
-    /// Stores a liveness record if it is newer than the cached one. Reads can complete out of
-    /// order.
-    pub fn update_liveness(&self, record: LivenessRecord) {
+    /// Stores each liveness record that is newer than the cached one; reads can complete out of
+    /// order. The update is atomic, so no reader sees a part of a membership change.
+    pub fn update_liveness(&self, records: impl IntoIterator<Item = LivenessRecord>) {
         let mut nodes = self.nodes.write();
-        let node = nodes.entry(record.node).or_default();
-        if node.record.as_ref().is_some_and(|known| known.revision >= record.revision) {
-            return;
+        for record in records {
+            let node = nodes.entry(record.node).or_default();
+            if node.record.as_ref().is_some_and(|known| known.revision >= record.revision) {
+                continue;
+            }
+            node.record = Some(record);
+            let store = node.store().map(str::to_owned);
+            // Drop a descriptor that another store announced under this id before the record was
+            // read.
+            node.descriptor.take_if(|known| Some(&known.store_uuid) != store.as_ref());
         }
-        node.record = Some(record);
-        let store = node.store().map(str::to_owned);
-        // Drop a descriptor that another store announced under this id before the record was read.
-        node.descriptor.take_if(|known| Some(&known.store_uuid) != store.as_ref());
+    }
+
+    /// The generation of the newest membership change in the cached liveness records.
+    pub fn membership_generation(&self) -> u64 {
+        let nodes = self.nodes.read();
+        let records = nodes.values().filter_map(|node| node.record.as_ref());
+        records.map(|record| record.membership_generation).max().unwrap_or(0)
+    }
+
+    /// The newest membership generation that any store has reported.
+    pub fn reported_membership_generation(&self) -> u64 {
+        let nodes = self.nodes.read();
+        let stats = nodes.values().filter_map(|node| node.stats.as_ref());
+        stats.filter_map(|stats| stats.membership_generation).max().unwrap_or(0)
     }
 
     /// Records direct contact with `node` at `now`.
@@ -461,10 +478,10 @@ mod tests {
         // The node was decommissioned and recommissioned; the older reads arrive last.
         let (active, gone) = (Membership::Active, Membership::Decommissioned);
         for (revision, membership) in [(1, active), (5, active), (4, gone), (2, gone)] {
-            view.update_liveness(record(revision, membership));
+            view.update_liveness([record(revision, membership)]);
             assert_eq!(view.removed(NodeId(2)), None, "revision {revision}");
         }
-        view.update_liveness(record(6, gone));
+        view.update_liveness([record(6, gone)]);
         assert_eq!(view.removed(NodeId(2)).unwrap().node, NodeId(2));
     }
 
@@ -475,7 +492,7 @@ mod tests {
         let store_uuid = "s".to_owned();
         let record =
             LivenessRecord { node: NodeId(2), store_uuid, revision: 1, ..Default::default() };
-        view.update_liveness(record);
+        view.update_liveness([record]);
         assert_eq!(view.peer_address(NodeId(2)), None);
         assert!(!view.update_descriptor(descriptor("thief", 8, "thief:1")));
         assert!(view.update_descriptor(descriptor("s", 1, "a:1")));
@@ -490,13 +507,13 @@ mod tests {
         view.update_descriptor(descriptor("s", 1, "a:1"));
         let learn = |revision, membership, expiration| {
             let node = NodeId(2);
-            view.update_liveness(LivenessRecord {
+            view.update_liveness([LivenessRecord {
                 node,
                 membership,
                 revision,
                 expiration,
                 ..Default::default()
-            });
+            }]);
         };
         let called = || {
             let peers = view.peers(NodeId(1), book.clock.now(), elapsed());
@@ -525,7 +542,7 @@ mod tests {
         let expiration = Timestamp::new(100 * SECOND, 0);
         let record =
             LivenessRecord { node: NodeId(2), expiration, revision: 1, ..Default::default() };
-        view.update_liveness(record);
+        view.update_liveness([record]);
         let liveness = |wall: u64, mono: u64| {
             let now = Timestamp::new(wall * SECOND, 0);
             view.status(now, Duration::from_secs(mono), 0).nodes[0].liveness()
@@ -546,7 +563,7 @@ mod tests {
         for (node_id, expires, ranges_unavailable) in [(1, 200, 1), (2, 100, 7)] {
             view.update_descriptor(NodeDescriptor { node_id, ..descriptor("s", 1, "a:1") });
             let (node, expiration) = (NodeId(node_id), Timestamp::new(expires * SECOND, 0));
-            view.update_liveness(LivenessRecord { node, expiration, ..Default::default() });
+            view.update_liveness([LivenessRecord { node, expiration, ..Default::default() }]);
             view.update_stats(StoreStats { node_id, ranges_unavailable, ..Default::default() });
         }
         let at = |wall: u64| {

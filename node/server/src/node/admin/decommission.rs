@@ -7,7 +7,8 @@
 //!
 //! Invariants:
 //! 1. Of two changes that are based on the same generation, only one takes effect.
-//! 2. A node is marked as decommissioned only when every range itself reports no replica there.
+//! 2. A node is marked as decommissioned only when every range itself reports no replica there,
+//!    after the reachable stores have learned that it is leaving.
 //! 3. A preflight, and a decommission that is based on one, count only on nodes that responded to a
 //!    probe sent after the call began.
 
@@ -50,9 +51,7 @@ async fn read_liveness(member: &Member) -> Result<LivenessSnapshot, Status> {
 }
 
 fn update_view(member: &Member, liveness: &LivenessSnapshot) {
-    for record in liveness.all() {
-        member.process.view.update_liveness(record.clone());
-    }
+    member.process.view.update_liveness(liveness.all().cloned());
 }
 
 /// Serves `DecommissionPreflight`: reports whether `nodes` can be removed safely.
@@ -164,6 +163,9 @@ pub(super) async fn change(
         }
     }
     info!(?nodes, %to, generation = liveness.generation, "changed the membership of nodes");
+    if to != Membership::Decommissioned {
+        member.gossip_client.announce_membership().await;
+    }
     Ok(DecommissionResponse { generation: liveness.generation })
 }
 
@@ -206,6 +208,8 @@ async fn check_empty(
     if leaving.is_empty() {
         return Ok(());
     }
+    // Another client may have begun the decommission, and still be waiting for this.
+    member.gossip_client.announce_membership().await;
     let mut blockers = Vec::new();
     for range in read_ranges(member).await? {
         let id = range.descriptor.range_id;

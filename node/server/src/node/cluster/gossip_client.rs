@@ -4,14 +4,15 @@
 //! its node has crashed, so a decision that counts on a node for a quorum probes it first.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdb_allocator::{StoreInfo, StoreStatus};
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_proto::kv::NodeDescriptor;
-use crdb_proto::peer::GossipMessage;
 use crdb_proto::peer::peer_client::PeerClient;
+use crdb_proto::peer::{GossipMessage, StoreStats};
 use futures::future::join_all;
 use tonic::Status;
 use tonic::transport::Channel;
@@ -102,9 +103,7 @@ impl GossipClient {
     /// Returns the cluster's stores. A live one that fails a probe within `timeout` is suspect.
     pub(crate) async fn probe_stores(&self, timeout: Duration) -> Vec<StoreInfo> {
         let mut stores = self.view.stores(self.clock.now(), elapsed());
-        let own = self.identity.node_id;
-        let others =
-            stores.iter_mut().filter(|it| it.status == StoreStatus::Live && it.node_id != own);
+        let others = stores.iter_mut().filter(|it| self.is_live_peer(it));
         join_all(others.map(|store| async move {
             let probed = tokio::time::timeout(timeout, self.probe(store.node_id)).await;
             if let Err(reason) = probed.unwrap_or_else(|elapsed| Err(elapsed.to_string())) {
@@ -116,8 +115,39 @@ impl GossipClient {
         stores
     }
 
-    /// Exchanges gossip with `node` on a new connection.
-    async fn probe(&self, node: NodeId) -> Result<(), String> {
+    /// Waits until the allocators of all reachable stores know the membership in this node's view.
+    /// One that does not would give a leaving node new replicas.
+    ///
+    /// The wait ends after `probe_timeout`, by when a working node has read the records itself.
+    pub(crate) async fn announce_membership(&self) {
+        let generation = self.view.membership_generation();
+        let pause = || tokio::time::sleep(self.limits.store_feed_interval / 2);
+        let is_behind = |it: StoreStats| it.membership_generation.is_some_and(|it| it < generation);
+        let announce = async {
+            // Peers learn of the change from this store's statistics.
+            while self.stats.membership_generation.load(Ordering::Acquire) < generation {
+                pause().await;
+            }
+            let stores = self.view.stores(self.clock.now(), elapsed());
+            let others = stores.iter().filter(|it| self.is_live_peer(it));
+            join_all(others.map(|store| async {
+                while self.probe(store.node_id).await.is_ok_and(is_behind) {
+                    pause().await;
+                }
+            }))
+            .await
+        };
+        if tokio::time::timeout(self.limits.probe_timeout, announce).await.is_err() {
+            info!(generation, "not every live node has confirmed the membership change");
+        }
+    }
+
+    fn is_live_peer(&self, store: &StoreInfo) -> bool {
+        store.status == StoreStatus::Live && store.node_id != self.identity.node_id
+    }
+
+    /// Exchanges gossip with `node` on a new connection, and returns its store's statistics.
+    async fn probe(&self, node: NodeId) -> Result<StoreStats, String> {
         let peer = self.view.peer_address(node).ok_or("its address is not known")?;
         let message = self.message_for(node, &peer);
         let call = call_once(&peer.address, &self.dialer, |mut client| async move {
@@ -125,7 +155,7 @@ impl GossipClient {
         });
         let response = call.await.map_err(|status| status.message().to_owned())?;
         // A restarting node answers gossip before its store is open and can vote.
-        let has_store = response.stores.iter().any(|stats| stats.node_id == node.get());
-        if has_store { Ok(()) } else { Err("its store is not open yet".to_owned()) }
+        let own = response.stores.into_iter().find(|stats| stats.node_id == node.get());
+        own.ok_or_else(|| "its store is not open yet".to_owned())
     }
 }

@@ -34,7 +34,7 @@ pub(crate) struct OwnLiveness {
 }
 
 impl OwnLiveness {
-    /// Requests a heartbeat now, because something in the record has changed.
+    /// Requests a heartbeat now, because this node's record or another's has changed.
     pub(crate) fn request_heartbeat(&self) {
         self.heartbeat_requested.notify_one();
     }
@@ -159,13 +159,13 @@ impl Heartbeater {
         self.liveness.draining.store(record.draining, Ordering::Release);
         self.sql.set_liveness_expiration(record.expiration);
         self.catalog_adoption.record(version);
-        self.view.update_liveness(record);
-        for row in records?.rows(0) {
-            match LivenessRecord::decode(&row.value) {
-                Ok(record) => self.view.update_liveness(record),
-                Err(error) => warn!(%error, "cannot decode a liveness record"),
-            }
-        }
+        let rows = records.map(|mut found| found.rows(0));
+        let all = rows.iter().flatten().filter_map(|row| {
+            let decoded = LivenessRecord::decode(&row.value);
+            decoded.inspect_err(|error| warn!(%error, "cannot decode a liveness record")).ok()
+        });
+        self.view.update_liveness(all.chain([record]));
+        rows?;
         Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! The loop that passes the node's view of all stores to the local store, for its allocator.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdb_allocator::StoreInfo;
@@ -38,8 +39,16 @@ impl StoreFeed {
         // Timed separately from `sent`, which changes constantly with the gossip of other stores.
         let mut refreshed: Option<Duration> = None;
         let mut next_survey = Duration::ZERO;
+        let mut requested_generation = 0;
         loop {
             ticks.tick().await;
+            let generation = self.view.membership_generation();
+            let reported = self.view.reported_membership_generation();
+            // A peer knows of a membership change, which a heartbeat reads from the records.
+            if reported > generation.max(requested_generation) {
+                requested_generation = reported;
+                self.liveness.request_heartbeat();
+            }
             let now = elapsed();
             let due = refreshed.is_none_or(|at| now.saturating_sub(at) >= REFRESH_INTERVAL);
             if due {
@@ -56,14 +65,14 @@ impl StoreFeed {
                 }
             }
             // Without zone configurations the allocator would remove replicas that they require.
-            if self.span_configs.get().is_none() {
-                continue;
+            if self.span_configs.get().is_some() {
+                let stores = self.view.stores(self.clock.now(), now);
+                if due || sent != stores {
+                    self.inbox.push(Input::Stores(stores.clone()));
+                    sent = stores;
+                }
             }
-            let stores = self.view.stores(self.clock.now(), now);
-            if due || sent != stores {
-                self.inbox.push(Input::Stores(stores.clone()));
-                sent = stores;
-            }
+            self.stats.membership_generation.store(generation, Ordering::Release);
         }
     }
 

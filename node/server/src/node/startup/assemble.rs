@@ -131,6 +131,7 @@ pub(super) fn member(
         version: Arc::clone(&process.version.active),
         ranges_without_quorum: AtomicU64::new(0),
         critical_localities: Mutex::default(),
+        membership_generation: AtomicU64::new(0),
         counts: Mutex::default(),
     });
     let gossip_client = Arc::new(GossipClient {

@@ -35,6 +35,8 @@ pub(crate) struct StatsSource {
     /// The critical localities of the ranges led by this node. Computing them visits every range,
     /// so a loop does it at most once a second.
     pub(crate) critical_localities: Mutex<Vec<CriticalLocality>>,
+    /// The newest membership generation that was passed to the allocator.
+    pub(crate) membership_generation: AtomicU64,
     /// The last sums over all ranges, and the time until which they are reused.
     pub(crate) counts: Mutex<(StoreCounts, Duration)>,
 }
@@ -79,6 +81,7 @@ impl StatsSource {
             sums: Some(counts.stats.to_wire(false)),
             log_bytes: counts.log_bytes,
             cluster_version: self.version.get().bits(),
+            membership_generation: Some(self.membership_generation.load(Ordering::Acquire)),
             ails: self.disk.is_unhealthy(elapsed(), &self.limits),
         }
     }
