@@ -290,7 +290,8 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) engine: E,
     pub(crate) clock: Clock,
     pub(crate) config: StoreConfig,
-    /// The ranges in which a request has found no leader since the last tick.
+    /// The ranges in which a request has found no leader, or a leader without its lease, since the
+    /// last tick.
     pub(crate) awaited: Mutex<BTreeSet<RangeId>>,
     /// The wait-for graph of transactions, built from the pushes that this store served.
     pub(crate) txn_waits: Mutex<TxnWaits>,

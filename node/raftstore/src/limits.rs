@@ -101,6 +101,9 @@ crdb_settings::limits! {
         pub quiescing_ranges_max: usize = 1_000, min 0;
         /// Maximum number of quiescent leaders per tick whose status and placement are checked.
         pub quiescent_checks_max: usize = 100, min 10;
+        /// Maximum number of quiescent leaders that a store wakes per tick because their leases
+        /// have expired, a peer has returned or it drains. Requests wake others.
+        pub wakes_per_tick_max: usize = 100, min 10;
         /// Maximum campaigns that a store starts per tick, besides those that requests wait for.
         pub campaigns_per_tick_max: usize = 30, min 2;
         /// Maximum interval between two checks of a range by the replicate queue when nothing

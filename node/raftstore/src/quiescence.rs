@@ -17,6 +17,10 @@
 //! timeout wakes their followers, with the election timers at the time of the last one. A range
 //! stays quiescent while a minority is down, and wakes when one of those stores returns.
 //!
+//! Waking thousands of leaders at once would make a step longer than a lease, so they take turns.
+//! One whose lease has expired stays quiescent until its turn or until a request needs it. After a
+//! short stall, the next responses renew all leases and none has to wake.
+//!
 //! Invariants:
 //! 1. A follower that wakes takes over its store's support for the leader, before it sees any
 //!    message. From then on, every response of the store lists it as refused.
@@ -24,6 +28,7 @@
 //!    and is not refused.
 //! 3. A write leaves the shared closed timestamp before it gets its own timestamp. The followers
 //!    learn of that no later than of the next closed timestamp.
+//! 4. The shared closed timestamp does not advance while a quiescent leader may lack its lease.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -51,8 +56,8 @@ impl<E: Engine> Store<E> {
                 false => silent.push(*store),
             }
         }
-        let mut doubtful = state.announced.clone();
-        for sender in state.senders.values_mut() {
+        let mut doubtful = Vec::from_iter(state.announced.iter().copied());
+        for sender in state.all_senders() {
             let is_expired = now >= sender.ack.get().mono.after(timing.lease_duration());
             if !std::mem::replace(&mut sender.is_expired, is_expired) && is_expired {
                 doubtful.extend(sender.members());
@@ -61,15 +66,30 @@ impl<E: Engine> Store<E> {
                 sender.give_up();
             }
         }
+        state.lapsed.extend(doubtful.into_iter().filter(|it| !self.handle.holds_lease(*it, now)));
         state.renews |= !state.announced.is_empty();
-        let mut waking = state.closed.take_leavers();
-        waking.extend(doubtful.into_iter().filter(|range| !self.handle.holds_lease(*range, now)));
-        if self.draining || self.unhealthy {
-            waking.extend(&state.leaders);
-        }
-        waking.into_iter().for_each(|range| self.unquiesce(range));
+        state.closed.take_leavers().into_iter().for_each(|range| self.unquiesce(range));
+        self.wake_some_leaders(now);
         silent.into_iter().for_each(|store| self.drop_receiver(store));
         self.check_some_leaders(now);
+    }
+
+    /// Wakes the next leaders that have to: first those without a lease, then those whose follower
+    /// has returned, then all others if the store sheds its leases.
+    fn wake_some_leaders(&mut self, now: Mono) {
+        let max = self.config().limits.wakes_per_tick_max;
+        let (state, mut waking) = (&mut self.quiescence, Vec::new());
+        while waking.len() < max
+            && let Some(range) = state.lapsed.pop_first()
+        {
+            waking.extend((!self.handle.holds_lease(range, now)).then_some(range));
+        }
+        let returned = state.retired.iter().flat_map(HeartbeatSender::members);
+        let shed = (self.draining || self.unhealthy).then_some(&state.leaders);
+        let left = max - waking.len();
+        waking.extend(returned.chain(shed.into_iter().flatten().copied()).take(left));
+        waking.into_iter().for_each(|range| self.unquiesce(range));
+        self.quiescence.retired.retain(|sender| !sender.is_unused());
     }
 
     /// Quiesces the leaders among `candidates` that can, and sends the heartbeats if they are due.
@@ -134,10 +154,14 @@ impl<E: Engine> Store<E> {
     /// Advances the closed timestamp of the quiescent leaders, unless a lease may not cover it.
     fn close_quiescent(&mut self, now: Mono) {
         let (config, state) = (self.config(), &self.quiescence);
+        if !state.lapsed.is_empty() {
+            return;
+        }
         let behind = nanos(config.settings.closed_target());
         let target = Timestamp::new(self.sent.timestamp.wall_nanos.saturating_sub(behind), 0);
         // A shared lease that has not expired rests on acknowledgements that have not either.
-        let acks = state.senders.values().filter(|it| !it.is_expired).map(|it| it.ack.get());
+        let senders = state.senders.values().chain(&state.retired);
+        let acks = senders.filter(|it| !it.is_expired).map(|it| it.ack.get());
         let shared = acks.map(|ack| ack.timestamp.add_nanos(nanos(config.timing.lease_duration())));
         let own = state.announced.iter().map(|range| self.handle.lease_of(*range, now));
         let mut bounds = shared.chain(own.map(|it| it.map_or(Timestamp::ZERO, |it| it.bound)));
@@ -224,7 +248,8 @@ impl<E: Engine> Store<E> {
         let state = &mut self.quiescence;
         if state.leaders.remove(&range) {
             state.announced.remove(&range);
-            state.senders.values_mut().for_each(|sender| sender.remove(range));
+            state.lapsed.remove(&range);
+            state.all_senders().for_each(|sender| sender.remove(range));
         }
         self.active.insert(range);
         self.handle.shared.counters.quiescent.fetch_sub(1, Ordering::Relaxed);
@@ -235,14 +260,8 @@ impl<E: Engine> Store<E> {
     pub(crate) fn record_batch(&mut self, now: Mono, store: StoreId) {
         self.quiescence.heard.insert(store, now);
         if self.quiescence.senders.get(&store).is_some_and(HeartbeatSender::is_lost) {
-            self.drop_sender(store);
+            self.quiescence.retire_sender(store);
         }
-    }
-
-    fn drop_sender(&mut self, store: StoreId) {
-        let members = self.quiescence.senders.get(&store).map(HeartbeatSender::members);
-        members.into_iter().flatten().for_each(|range| self.unquiesce(range));
-        self.quiescence.senders.remove(&store);
     }
 
     fn drop_receiver(&mut self, store: StoreId) {
@@ -313,7 +332,7 @@ impl<E: Engine> Store<E> {
             return;
         };
         if response.reset {
-            return self.drop_sender(from);
+            return self.quiescence.retire_sender(from);
         }
         let mut refused = Vec::from_iter(response.refused.iter().copied().map(RangeId));
         let ignores = config.has(PlantedBug::QuiescenceIgnoresRefusal);

@@ -30,6 +30,9 @@ use crate::lease_ack::BatchMeta;
 #[derive(Debug, Default)]
 pub(crate) struct Quiescence {
     pub(crate) senders: BTreeMap<StoreId, HeartbeatSender>,
+    /// The senders of past epochs. Their members wait for their turn to wake, and their last
+    /// acknowledgement may still support a lease.
+    pub(crate) retired: Vec<HeartbeatSender>,
     pub(crate) receivers: BTreeMap<StoreId, HeartbeatReceiver>,
     /// The number of senders created so far.
     pub(crate) epochs: u64,
@@ -38,6 +41,8 @@ pub(crate) struct Quiescence {
     pub(crate) leaders: BTreeSet<RangeId>,
     /// The leaders whose leases are still renewed one by one.
     pub(crate) announced: BTreeSet<RangeId>,
+    /// The leaders whose leases may have expired. They wait for their turn to wake.
+    pub(crate) lapsed: BTreeSet<RangeId>,
     /// The leader that was checked last.
     pub(crate) checked: RangeId,
     /// The closed timestamp of all quiescent leaders.
@@ -46,6 +51,21 @@ pub(crate) struct Quiescence {
     pub(crate) closes: bool,
     /// Whether the second half of the step has leases to renew.
     pub(crate) renews: bool,
+}
+
+impl Quiescence {
+    /// Ends the epoch of the heartbeats to `store`.
+    pub(crate) fn retire_sender(&mut self, store: StoreId) {
+        if let Some(mut sender) = self.senders.remove(&store) {
+            sender.give_up();
+            self.retired.push(sender);
+        }
+    }
+
+    /// The senders on whose acknowledgements leases may rest.
+    pub(crate) fn all_senders(&mut self) -> impl Iterator<Item = &mut HeartbeatSender> {
+        self.senders.values_mut().chain(&mut self.retired)
+    }
 }
 
 /// The state of the heartbeats to one store.
@@ -108,8 +128,8 @@ impl HeartbeatSender {
         }
     }
 
-    pub(crate) fn members(&self) -> Vec<RangeId> {
-        self.members.keys().copied().collect()
+    pub(crate) fn members(&self) -> impl Iterator<Item = RangeId> {
+        self.members.keys().copied()
     }
 
     /// Whether the receiver is known to have seen that `range` is a member.

@@ -225,6 +225,7 @@ impl Plan {
             stalled_store_backoff: Duration::from_secs(rng.within(2..10)),
             // Fewer than a store has ranges, so that some replicas are parked.
             campaigns_per_tick_max: 2,
+            wakes_per_tick_max: 1,
             ..short_logs()
         };
         Self {

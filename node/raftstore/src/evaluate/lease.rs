@@ -74,7 +74,7 @@ impl<E: Engine> Evaluation<E> {
             });
         }
         let role = replica.role();
-        if role.leader == 0 {
+        if role.leader == 0 || role.is_leader {
             self.store.shared.awaited.lock().insert(replica.range_id);
         }
         if !role.is_leader || role.transferring || replica.is_removed() {

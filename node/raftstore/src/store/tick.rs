@@ -72,14 +72,18 @@ impl<E: Engine> Store<E> {
         self.send_store_heartbeats(now, tick, &unused);
     }
 
-    /// Unparks the replicas whose turn it is, and those that requests wait for. Returns them, and
-    /// the number of other replicas that may campaign in this tick.
+    /// Unparks the replicas whose turn it is, and unparks or wakes those that requests wait for.
+    /// Returns them, and the number of other replicas that may campaign in this tick.
     fn admit_campaigns(&mut self) -> (BTreeSet<RangeId>, usize) {
         let max = self.config().limits.campaigns_per_tick_max;
         let mut admitted = self.campaigns.next_turns(max);
         let left = max - admitted.len();
         self.active.extend(admitted.iter().filter(|range| self.replicas.contains_key(range)));
-        for range in std::mem::take(&mut *self.handle.shared.awaited.lock()) {
+        let awaited = std::mem::take(&mut *self.handle.shared.awaited.lock());
+        for range in awaited {
+            if self.quiescence.leaders.contains(&range) {
+                self.unquiesce(range);
+            }
             if self.campaigns.unpark(range) && self.replicas.contains_key(&range) {
                 self.active.insert(range);
             }

@@ -27,4 +27,5 @@ mod snapshots;
 mod splits;
 mod stats;
 mod transactions;
+mod wakes;
 mod zones;
