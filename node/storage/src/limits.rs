@@ -18,6 +18,9 @@ crdb_settings::limits! {
         pub program_work: u64 = 32 << 20, min 1;
         /// Bytes of groups and aggregate states that the program of one scan holds.
         pub program_bytes: usize = 4 << 20, min 1;
+        /// The number of puts from which a batch checks whether the span of their keys is empty,
+        /// which saves a lookup per key.
+        pub empty_span_puts: usize = 32, min 1;
         /// Conflicting intents that one batch reports.
         pub conflicting_intents: usize = 128, min 1;
         /// Intents that a scan holds in memory at a time.

@@ -47,6 +47,8 @@ pub(super) struct Evaluation<'a, R> {
     /// The newest versions of the keys that a one-phase commit has validated and found without an
     /// intent. It usually writes them next, and need not look them up again.
     pub(super) validated: BTreeMap<Key, (Timestamp, NewestVersion)>,
+    /// A span in which the reader has neither a version nor an intent.
+    pub(super) empty_span: Option<Span>,
     /// The approximate encoded size of `written`.
     pub(super) bytes: usize,
     /// Bytes of keys and values in the responses.

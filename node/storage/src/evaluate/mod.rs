@@ -39,6 +39,7 @@
 
 mod arena;
 mod args;
+mod empty_span;
 mod error;
 mod evaluation;
 mod export;
@@ -136,6 +137,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             writing: batch.has_writes(),
             written: BTreeMap::new(),
             validated: BTreeMap::new(),
+            empty_span: empty_span::find(reader, batch, args.limits.empty_span_puts)?,
             bytes: 0,
             response_bytes: 0,
             program_work: 0,

@@ -189,6 +189,9 @@ impl<R: Reader> Evaluation<'_, R> {
         if let Some(written) = self.written.get(key) {
             return Ok(Some(WriteBase::of(written.value.clone(), None)));
         }
+        if self.empty_span.as_ref().is_some_and(|span| span.contains_key(key)) {
+            return Ok(Some(WriteBase::of(None, None)));
+        }
         if let Some(intent) = lock::get_intent(self.reader, key)? {
             if !self.is_own(&intent) {
                 self.record_conflict(key, intent.txn.unwrap_or_default());
