@@ -70,6 +70,9 @@ pub(crate) fn db_options(options: &RocksOptions) -> Options {
     db.set_wal_bytes_per_sync(0);
     // A write that is not synced makes no system call: the next synced one takes it along.
     db.set_manual_wal_flush(true);
+    // The advice would turn off the kernel's readahead, and RocksDB has none for blob files. A scan
+    // or a resolution of large intents would then wait for the disk once per row.
+    db.set_advise_random_on_open(false);
     db.set_bytes_per_sync(MIB as u64);
     db.set_db_write_buffer_size(256 * MIB);
     db.set_keep_log_file_num(4);
