@@ -11,8 +11,8 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_kind::Cmd;
 use crdb_kind::docker::Docker;
 
-use crate::proxies;
 use crate::workspace::{Profile, Workspace, run_interactive};
+use crate::{pgo, proxies};
 
 /// The version of the product, which is the tag of its images.
 pub(crate) const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
@@ -47,6 +47,9 @@ pub(crate) fn name(target: &str) -> String {
 /// Builds the binaries and their images.
 pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Docker> {
     let progress = workspace.progress();
+    if profile == Profile::Lto {
+        pgo::build_node(workspace)?;
+    }
     progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))?;
     package(workspace, profile)
 }

@@ -12,6 +12,7 @@ mod freeze;
 mod fuzz;
 mod images;
 mod machine;
+mod pgo;
 mod proxies;
 mod released;
 mod rocksdb;
@@ -106,6 +107,8 @@ enum Verb {
     Crds,
     /// Rewrite the rendered manifests in `deploy/`
     Manifests,
+    /// Build the published crdb, with link-time and profile-guided optimisation
+    Pgo,
     /// Write a release folder: binaries, images, charts, manifests, checksums and an SBOM
     Dist(dist::Options),
     /// Build the container images crdb-node, crdb-operator, crdb-envoy and crdb-haproxy
@@ -184,6 +187,10 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Freeze(what) => freeze::run(&workspace, *what),
         Verb::Crds => crds(&workspace),
+        Verb::Pgo => {
+            machine::ready_to_build(progress)?;
+            pgo::build_node(&workspace.with_rocksdb(Profile::Lto)?)
+        }
         Verb::Dist(options) => dist::run(&workspace, options),
         Verb::Manifests => manifests(&workspace),
         Verb::Image { push: Some(registry), platform: Some(platforms), .. } => {

@@ -29,7 +29,7 @@ pub(crate) enum Profile {
     Quick,
     /// For benchmarks and soak tests.
     Release,
-    /// For published binaries and images: `Release` with link-time optimisation.
+    /// For published binaries and images: `Release` with link-time and profile-guided optimisation.
     Lto,
 }
 
@@ -119,16 +119,18 @@ impl Workspace {
         }
     }
 
-    /// Returns the command that builds the node, the operator and the plugin.
+    /// Returns the command that builds the node, the operator and the plugin. For [`Profile::Lto`]
+    /// it leaves the node to [`crate::pgo`].
     pub(crate) fn build_binaries(&self, profile: Profile) -> Cmd {
-        let product = "--package crdb --package crdb-operator --package kubectl-crdb";
+        let others = "--package crdb-operator --package kubectl-crdb";
         self.cargo(&match profile {
             // Naming a test makes cargo resolve features as it does for tests. Otherwise tokio and
             // every crate above it would be compiled a second time.
             Profile::Dev => format!("build {TEST_SELECTION} --bins --test tidy"),
-            Profile::Quick | Profile::Release | Profile::Lto => {
-                format!("build --profile {} {product}", profile.dir())
+            Profile::Quick | Profile::Release => {
+                format!("build --profile {} --package crdb {others}", profile.dir())
             }
+            Profile::Lto => format!("build --profile lto {others}"),
         })
     }
 }
