@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_proto::admin::Membership;
 use crdb_testkit::Timeout;
 use rand::Rng as _;
 use tokio::time::{Instant, timeout};
@@ -50,13 +51,25 @@ impl Nemesis<'_> {
         let command = ["node", "decommission", &id.to_string(), wait];
         let left = self.cluster.command(gateway, &command, MOVE_TIMEOUT).await;
         // A fully decommissioned node cannot restart, so kill only during a partial decommission.
-        if !whole && left.is_ok() && self.rng.random_bool(0.5) {
+        // Even `--wait=none` completes one if the replicas have moved before its first check.
+        let kills = !whole && left.is_ok() && self.rng.random_bool(0.5);
+        if kills && self.is_decommissioning(id, gateway).await {
             self.kill_one(deadline).await?;
         } else {
             self.hold_fault(deadline).await;
         }
         self.recommission_all().await?;
         left
+    }
+
+    /// Whether `gateway` reports that the decommission of node `id` is unfinished.
+    async fn is_decommissioning(&self, id: usize, gateway: usize) -> bool {
+        let Some(gateway) = self.cluster.nodes().get(gateway) else { return false };
+        let nodes = gateway.status().await.map(|status| status.nodes).unwrap_or_default();
+        nodes.iter().any(|node| {
+            node.membership() == Membership::Decommissioning
+                && node.descriptor.as_ref().is_some_and(|it| it.node_id as usize == id)
+        })
     }
 
     async fn kill_one(&mut self, deadline: Instant) -> Result<()> {
