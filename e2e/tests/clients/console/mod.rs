@@ -67,7 +67,7 @@ async fn it_follows_a_decommission_to_its_end() -> Result<()> {
     let rate = |rate| format!("SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '{rate}'");
     for statement in [
         "CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY, v TEXT)",
-        "UPSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 150) g",
+        "UPSERT INTO t SELECT g, repeat('x', 100000) FROM generate_series(1, 600) g",
         &rate("1 MiB"),
     ] {
         cluster.node(1)?.execute_retrying(statement).await?;
@@ -77,7 +77,9 @@ async fn it_follows_a_decommission_to_its_end() -> Result<()> {
     cluster.grow().await?;
     let [first, _, third, _] = &cluster.nodes[..] else { anyhow::bail!("no four nodes") };
     let id = third.status().await?.answered_by.to_string();
-    let arguments = ["node", "decommission", &id];
+    // The decommission must last until the rate is raised. The preflight would first wait for a
+    // rebalance of the large range, and leave only moves that end between two polls of the page.
+    let arguments = ["node", "decommission", &id, "--checks=skip"];
     let watch = async {
         browser.wait_for(".operations", &format!("Decommission of n{id}")).await?;
         browser.wait_for(&format!("[data-node='{id}']"), "Leaving").await?;
