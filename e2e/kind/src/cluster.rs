@@ -150,7 +150,11 @@ impl Host {
         let needed = (size / 20).min(STORE_RESERVE_BYTES_MAX) + CLUSTER_BYTES;
         if free < needed {
             let (free, needed) = (free >> 30, needed.div_ceil(1 << 30));
-            bail!("the disk of {} has {free} GiB free; a cluster needs {needed} GiB", dir.trim());
+            bail!(
+                "the disk of {} has {free} GiB free, but a cluster needs {needed} GiB: free some \
+                 space, for example by deleting unused profiles from cargo's target directory",
+                dir.trim()
+            );
         }
         Ok(())
     }
