@@ -49,14 +49,19 @@ impl CampaignQueue {
         self.parked.remove(&range)
     }
 
-    /// Unparks up to `count` replicas whose turn it is.
-    pub(crate) fn next_turns(&mut self, count: usize) -> BTreeSet<RangeId> {
+    /// Returns up to `count` replicas whose turn it is, and unparks them. One that is unparked
+    /// already loses its turn, unless its campaign still `is_due`.
+    pub(crate) fn next_turns(
+        &mut self,
+        count: usize,
+        is_due: impl Fn(RangeId) -> bool,
+    ) -> BTreeSet<RangeId> {
         let mut next = BTreeSet::new();
         while next.len() < count
             && let Some(range) = self.turns.pop_front()
         {
             self.has_turn.remove(&range);
-            next.extend(self.unpark(range).then_some(range));
+            next.extend((self.unpark(range) || is_due(range)).then_some(range));
         }
         next
     }
@@ -74,11 +79,27 @@ mod tests {
         queue.park(&ranks.map(|(range, rank)| (RangeId(range), rank)));
         assert!(queue.unpark(RangeId(4)) && queue.unpark(RangeId(5)) && !queue.unpark(RangeId(5)));
         queue.park(&[(RangeId(4), First)]);
-        assert_eq!(queue.next_turns(2), [2, 4].map(RangeId).into());
+        assert_eq!(queue.next_turns(2, |_| false), [2, 4].map(RangeId).into());
         // A failed campaign goes to the back.
         queue.park(&[(RangeId(2), First)]);
-        assert_eq!(queue.next_turns(1), [RangeId(3)].into());
-        assert_eq!(queue.next_turns(9), [1, 2].map(RangeId).into());
+        assert_eq!(queue.next_turns(1, |_| false), [RangeId(3)].into());
+        assert_eq!(queue.next_turns(9, |_| false), [1, 2].map(RangeId).into());
         assert!(queue.turns.is_empty() && queue.has_turn.is_empty() && queue.parked.is_empty());
+    }
+
+    #[test]
+    fn a_replica_that_is_unparked_before_every_tick_gets_its_turn() {
+        let (mut queue, watched) = (CampaignQueue::default(), RangeId(2));
+        queue.park(&[1, 2, 3].map(|range| (RangeId(range), First)));
+        let mut campaigns = Vec::new();
+        // No campaign succeeds, so the queue stays full.
+        for _ in 0..6 {
+            queue.unpark(watched);
+            let admitted = queue.next_turns(1, |range| range == watched);
+            let again = admitted.iter().chain([&watched]).map(|range| (*range, First));
+            queue.park(&again.collect::<Vec<_>>());
+            campaigns.extend(admitted);
+        }
+        assert_eq!(campaigns, [1, 2, 3, 1, 2, 3].map(RangeId));
     }
 }

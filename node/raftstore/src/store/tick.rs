@@ -40,7 +40,7 @@ impl<E: Engine> Store<E> {
         let memory = self.config().limits.stalled_store_memory;
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
         self.tick_quiescent(now);
-        let (admitted, campaigns_left) = self.admit_campaigns();
+        let (admitted, campaigns_left) = self.admit_campaigns(now);
         let active = std::mem::take(&mut self.active);
         let (mut ctx, _, idle) = self.parts(now);
         let (mut busy, mut heartbeated, mut unused) = (Vec::new(), Vec::new(), Vec::new());
@@ -74,9 +74,13 @@ impl<E: Engine> Store<E> {
 
     /// Unparks the replicas whose turn it is, and unparks or wakes those that requests wait for.
     /// Returns them, and the number of other replicas that may campaign in this tick.
-    fn admit_campaigns(&mut self) -> (BTreeSet<RangeId>, usize) {
+    fn admit_campaigns(&mut self, now: Mono) -> (BTreeSet<RangeId>, usize) {
         let max = self.config().limits.campaigns_per_tick_max;
-        let mut admitted = self.campaigns.next_turns(max);
+        let is_due = |range| {
+            self.active.contains(&range)
+                && self.replicas.get(&range).is_some_and(|replica| replica.is_campaign_due(now))
+        };
+        let mut admitted = self.campaigns.next_turns(max, is_due);
         let left = max - admitted.len();
         self.active.extend(admitted.iter().filter(|range| self.replicas.contains_key(range)));
         let awaited = std::mem::take(&mut *self.handle.shared.awaited.lock());
