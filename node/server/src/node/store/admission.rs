@@ -9,6 +9,7 @@
 
 use std::time::Duration;
 
+use crdb_proto::peer::SnapshotQueue;
 use parking_lot::Mutex;
 
 use crate::clock::elapsed;
@@ -67,6 +68,15 @@ impl Admission {
         self.state.lock().paused_until.saturating_sub(now)
     }
 
+    /// Returns the pause of an incoming snapshot. One that a range needs for its quorum is
+    /// foreground work, and a small one may be such a snapshot.
+    pub(crate) fn snapshot_pause(&self, queue: SnapshotQueue, now: Duration) -> Duration {
+        match queue {
+            SnapshotQueue::Normal => self.pause(now),
+            SnapshotQueue::Quorum | SnapshotQueue::Small => Duration::ZERO,
+        }
+    }
+
     /// Waits until the next piece of background work may start.
     pub(crate) fn admit(&self) -> impl Future<Output = ()> + use<> {
         let pause = self.pause(elapsed());
@@ -108,6 +118,14 @@ mod tests {
         }
         paused_percent(&admission, now, &[1; 500]);
         assert_eq!(paused_percent(&admission, now, &[1; 100]), 0);
+    }
+
+    #[test]
+    fn no_snapshot_pauses_that_a_quorum_may_need() {
+        let (admission, now) = (Admission::new(&Limits::default()), &mut Duration::default());
+        paused_percent(&admission, now, &[1, 1, 50]);
+        let queues = [SnapshotQueue::Normal, SnapshotQueue::Quorum, SnapshotQueue::Small];
+        assert_eq!(queues.map(|it| admission.snapshot_pause(it, *now).as_millis()), [150, 0, 0]);
     }
 
     #[test]

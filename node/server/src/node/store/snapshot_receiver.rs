@@ -84,10 +84,7 @@ impl SnapshotReceiver {
         };
         let mut receiver = self.store.receive_snapshot(from, header).map_err(refused)?;
         while let Some(frame) = frames.blocking_recv() {
-            // A range that needs the snapshot for its quorum is foreground work.
-            if queue != SnapshotQueue::Quorum {
-                std::thread::sleep(self.admission.pause(elapsed()));
-            }
+            std::thread::sleep(self.admission.snapshot_pause(queue, elapsed()));
             self.check_space(frame.encoded_len() as u64)?;
             if receiver.add_frame(&frame).map_err(refused)? {
                 break;
