@@ -119,10 +119,11 @@ impl GossipClient {
     /// One that does not would give a leaving node new replicas.
     ///
     /// The wait ends after `probe_timeout`, by when a working node has read the records itself.
+    /// A node of an older version reports no generation, and is given that time.
     pub(crate) async fn announce_membership(&self) {
         let generation = self.view.membership_generation();
         let pause = || tokio::time::sleep(self.limits.store_feed_interval / 2);
-        let is_behind = |it: StoreStats| it.membership_generation.is_some_and(|it| it < generation);
+        let is_behind = |it: StoreStats| it.membership_generation.is_none_or(|it| it < generation);
         let announce = async {
             // Peers learn of the change from this store's statistics.
             while self.stats.membership_generation.load(Ordering::Acquire) < generation {
