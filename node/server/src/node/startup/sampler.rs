@@ -71,7 +71,10 @@ impl Sampler {
 
     fn sample(&self, before: &Counters, after: &Counters) -> NodeSample {
         let (stats, limits) = (self.stats.read(), self.process.limits());
-        let recent = after.at.saturating_sub(limits.gossip_interval * 2 + limits.gossip_timeout);
+        // A peer in another region is called only in some rounds.
+        let rounds = u32::try_from(limits.gossip_remote_rounds_max).unwrap_or(u32::MAX);
+        let window = limits.gossip_interval.saturating_mul(rounds.saturating_add(1));
+        let recent = after.at.saturating_sub(window).saturating_sub(limits.gossip_timeout);
         NodeSample {
             node_id: stats.node_id,
             at_nanos: 0,
