@@ -80,7 +80,11 @@ impl Drainer {
         wait(timeout, || self.transferable_leases() == 0).await;
         let left = self.transferable_leases();
         if left > 0 {
-            warn!(left, "the drain timed out before all leases were transferred");
+            warn!(
+                left,
+                "the drain timed out before all leases were transferred; raise \
+                 server.shutdown.lease_transfer_iteration.timeout"
+            );
         }
         left == 0
     }
@@ -89,9 +93,8 @@ impl Drainer {
     /// the others, such as the lease of a range with a single replica.
     pub(crate) fn transferable_leases(&self) -> usize {
         let stores = self.view.stores(self.clock.now(), elapsed());
-        let ranges = self.store.ranges().into_iter();
-        let held = ranges.filter(|range| range.is_leaseholder || range.transferring);
-        held.filter(|range| has_lease_target(&range.descriptor, self.node_id, &stores)).count()
+        let held = self.store.ranges_where(|range| range.is_leaseholder || range.transferring);
+        held.iter().filter(|it| has_lease_target(&it.descriptor, self.node_id, &stores)).count()
     }
 
     /// Accepts leases and SQL clients again.
