@@ -136,15 +136,15 @@ impl Artifact {
             Artifact::Cli => install_cli(out, progress),
             Artifact::Kubernetes => install_kubernetes(out, progress),
             Artifact::OldestKubernetes => install_oldest_kubernetes(out, progress),
-            Artifact::Kind => build_kind(out),
+            Artifact::Kind => build_kind(out, progress),
             Artifact::Pause => build_pause(out),
-            Artifact::NodeRoot => node_image::bootstrap(out),
+            Artifact::NodeRoot => node_image::bootstrap(out, progress),
             Artifact::NodeImage => node_image::build(cache, out, progress),
             Artifact::NodeTools
             | Artifact::Etcd
             | Artifact::CoreDns
             | Artifact::LocalPathProvisioner => {
-                self.go_module().context("not a Go module")?.build(out)
+                self.go_module().context("not a Go module")?.build(out, progress)
             }
         })
     }
@@ -174,7 +174,7 @@ fn install_cli(out: &Path, progress: &Progress) -> Result<()> {
     if conda::install(&packages, &["kubectl", "helm"], out, progress) {
         return Ok(());
     }
-    tools::build(out)
+    tools::build(out, progress)
 }
 
 fn install_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
@@ -183,7 +183,7 @@ fn install_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
     if conda::install(&packages, &binaries, out, progress) {
         return Ok(());
     }
-    golang::KUBERNETES.build(out)
+    golang::KUBERNETES.build(out, progress)
 }
 
 fn install_oldest_kubernetes(out: &Path, progress: &Progress) -> Result<()> {
@@ -206,8 +206,8 @@ fn build_pause(out: &Path) -> Result<()> {
 
 /// Builds kind, and copies the node image files and the default storage class manifest from the
 /// source of the same version.
-fn build_kind(out: &Path) -> Result<()> {
-    golang::KIND.build(out)?;
+fn build_kind(out: &Path, progress: &Progress) -> Result<()> {
+    golang::KIND.build(out, progress)?;
     let module = PathBuf::from(golang::KIND.directory_of("sigs.k8s.io/kind")?);
     Cmd::new("cp")
         .words("--recursive --no-preserve=mode,ownership")

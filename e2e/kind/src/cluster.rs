@@ -117,8 +117,8 @@ impl Host {
             self.progress.note(format_args!("the cluster {} exists", config.name));
             let cluster = self.cluster(&config.name);
             Artifact::Cli.make(&self.cache, &self.progress)?;
-            let found =
-                cluster.kubectl().words("get nodes --output=name").output()?.lines().count();
+            let nodes = cluster.kubectl().words("get nodes --output=name");
+            let found = nodes.output_with_retries(&self.progress)?.lines().count();
             if found != config.nodes() {
                 bail!(
                     "the cluster {} has {found} nodes, not {}: delete it first (`make down`)",
@@ -128,7 +128,9 @@ impl Host {
             }
             let ready =
                 cluster.kubectl().words("wait --for=condition=Ready node --all --timeout=60s");
-            ready.run().with_context(|| format!("the nodes of the cluster {}", config.name))?;
+            ready
+                .run_with_retries(&self.progress)
+                .with_context(|| format!("the nodes of the cluster {}", config.name))?;
             return Ok(cluster);
         }
         self.check_disk_space()?;
@@ -200,7 +202,9 @@ impl Host {
             Step::Write(path, text) => {
                 fs::write(path, text).with_context(|| format!("write {}", path.display()))
             }
-            Step::Run(title, command) => self.progress.step(title, || command.run()),
+            Step::Run(title, command) => {
+                self.progress.step(title, || command.run_with_retries(&self.progress))
+            }
         }
     }
 }
@@ -285,8 +289,8 @@ impl Cluster {
             let workers = nodes.lines().filter(|node| !node.ends_with("-control-plane"));
             std::thread::scope(|scope| {
                 let import = |node| plan::import_archive(node, &archive, facts);
-                let imports: Vec<_> =
-                    workers.map(import).map(|import| scope.spawn(move || import.run())).collect();
+                let spawn = |import: Cmd| scope.spawn(move || import.run_with_retries(progress));
+                let imports: Vec<_> = workers.map(import).map(spawn).collect();
                 imports.into_iter().try_for_each(|thread| {
                     thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
                 })

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 
 use crate::cache::{Cache, Key};
-use crate::command::Cmd;
+use crate::command::{Cmd, Timeout};
 use crate::progress::Progress;
 use crate::tools::in_path;
 
@@ -25,7 +25,7 @@ pub fn install(packages: &[String], binaries: &[&str], out: &Path, progress: &Pr
         progress.note(format_args!("no conda client is installed, so not downloading {names}"));
         return false;
     };
-    let result = install_with(&client, packages, binaries, out);
+    let result = install_with(&client, packages, binaries, out, progress);
     if let Err(error) = &result {
         progress.note(format_args!("warning: cannot install {names} from conda-forge: {error:#}"));
     }
@@ -56,15 +56,21 @@ fn cached(
     })
 }
 
-fn install_with(client: &Path, packages: &[String], binaries: &[&str], out: &Path) -> Result<()> {
+fn install_with(
+    client: &Path,
+    packages: &[String],
+    binaries: &[&str],
+    out: &Path,
+    progress: &Progress,
+) -> Result<()> {
     let work = tempfile::tempdir()?;
     let prefix = work.path().join("prefix");
     // The binaries need no library of the environment.
     let create = Cmd::new(client)
         .words("create --quiet --yes --no-deps --override-channels --channel conda-forge --prefix")
         .path(&prefix)
-        .seconds(600);
-    packages.iter().fold(create, Cmd::arg).run()?;
+        .with_timeout(Timeout::BUILD);
+    packages.iter().fold(create, Cmd::arg).run_with_retries(progress)?;
     for name in binaries {
         fs::copy(prefix.join("bin").join(name), out.join(name))
             .with_context(|| format!("copy {name} from the package"))?;

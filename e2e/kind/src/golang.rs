@@ -7,7 +7,8 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 
 use crate::cache::Key;
-use crate::command::Cmd;
+use crate::command::{Cmd, Timeout};
+use crate::progress::Progress;
 use crate::versions;
 
 /// A Go module and the binaries built from it.
@@ -19,8 +20,6 @@ pub struct GoModule {
     pub sources: &'static [(&'static str, &'static str)],
     /// The binaries, each as its Go package and file name.
     pub binaries: &'static [(&'static str, &'static str)],
-    /// The timeout of a cold build, in seconds.
-    pub timeout_s: u64,
 }
 
 macro_rules! sources {
@@ -42,7 +41,6 @@ pub const KUBERNETES: GoModule = GoModule {
         ("k8s.io/kubernetes/cmd/kubelet", "kubelet"),
         ("k8s.io/kubernetes/cmd/kubectl", "kubectl"),
     ],
-    timeout_s: 3600,
 };
 
 /// The network agent and crictl.
@@ -55,7 +53,6 @@ pub const NODE_TOOLS: GoModule = GoModule {
         "node-tools/crictl/main.go"
     ),
     binaries: &[("crdb/node-tools/kindnetd", "kindnetd"), ("crdb/node-tools/crictl", "crictl")],
-    timeout_s: 1800,
 };
 
 /// etcd.
@@ -63,7 +60,6 @@ pub const ETCD: GoModule = GoModule {
     name: "etcd",
     sources: sources!("etcd/go.mod", "etcd/main.go"),
     binaries: &[("crdb/etcd", "etcd")],
-    timeout_s: 1200,
 };
 
 /// CoreDNS.
@@ -71,7 +67,6 @@ pub const COREDNS: GoModule = GoModule {
     name: "coredns",
     sources: sources!("coredns/go.mod", "coredns/main.go"),
     binaries: &[("crdb/coredns", "coredns")],
-    timeout_s: 1200,
 };
 
 /// The volume provisioner.
@@ -79,7 +74,6 @@ pub const LOCAL_PATH_PROVISIONER: GoModule = GoModule {
     name: "local-path-provisioner",
     sources: sources!("local-path-provisioner/go.mod"),
     binaries: &[("github.com/rancher/local-path-provisioner", "local-path-provisioner")],
-    timeout_s: 1200,
 };
 
 /// The kind command line.
@@ -87,7 +81,6 @@ pub const KIND: GoModule = GoModule {
     name: "kind",
     sources: sources!("kind/go.mod"),
     binaries: &[("sigs.k8s.io/kind", "kind")],
-    timeout_s: 600,
 };
 
 impl GoModule {
@@ -101,7 +94,7 @@ impl GoModule {
     }
 
     /// Builds the binaries into `out`.
-    pub fn build(&self, out: &Path) -> Result<()> {
+    pub fn build(&self, out: &Path, progress: &Progress) -> Result<()> {
         let work = tempfile::tempdir()?;
         for (path, text) in self.sources {
             let path = work.path().join(path);
@@ -119,7 +112,7 @@ impl GoModule {
                 .env("GOWORK", "off")
                 // Less frequent garbage collection makes the short-lived compiler faster.
                 .env("GOGC", 400)
-                .seconds(self.timeout_s)
+                .with_timeout(Timeout::BUILD)
         };
         // One invocation builds all binaries, because they share packages. With several, Go names
         // each binary after its package.
@@ -131,13 +124,14 @@ impl GoModule {
             build.arg("-gcflags=k8s.io/...=-N -l -dwarf=false")
         };
         let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
-        match self.binaries {
-            [(package, name)] => build.path(&out.join(name)).arg(package).run(),
+        let build = match self.binaries {
+            [(package, name)] => build.path(&out.join(name)).arg(package),
             binaries => {
                 let packages: Vec<&str> = binaries.iter().map(|(package, _)| *package).collect();
-                build.arg(format_args!("{}/", out.display())).args_of(&packages).run()
+                build.arg(format_args!("{}/", out.display())).args_of(&packages)
             }
-        }
+        };
+        build.run_with_retries(progress)
     }
 
     /// Downloads a module and returns its directory in Go's module cache.

@@ -14,7 +14,8 @@
 //! 1. [`plan`] alone decides the steps, from a [`ClusterConfig`] and [`HostFacts`], without I/O.
 //! 2. A cached artifact is either complete or absent.
 //! 3. Only a docker daemon that this crate started is stopped, and only when it has no cluster.
-//! 4. Every command has a timeout, after which its whole process group is killed.
+//! 4. Every command has a timeout, after which its whole process group is killed. A build times
+//!    out only if it makes no progress.
 
 pub mod archive;
 pub mod artifact;
@@ -33,7 +34,7 @@ pub mod tools;
 pub mod versions;
 
 pub use cluster::{Cluster, Host};
-pub use command::{Cmd, Stderr};
+pub use command::{Cmd, Stderr, Timeout};
 pub use config::{ClusterConfig, HostPort};
 pub use environment::{ControlPlane, TestEnvironment};
 pub use plan::{HostFacts, ImageSource};

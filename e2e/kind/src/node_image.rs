@@ -8,12 +8,13 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use rustix::process::{Pid, Signal, geteuid, kill_process};
+use rustix::process::geteuid;
 
 use crate::archive::Image;
 use crate::artifact::Artifact;
 use crate::cache::{Cache, remove_tree};
-use crate::command::{Cmd, wait};
+use crate::command::process::Process;
+use crate::command::{Cmd, Timeout};
 use crate::progress::{Progress, now};
 use crate::tools::executable;
 use crate::versions;
@@ -77,7 +78,7 @@ pub fn image_name() -> String {
 }
 
 /// Unpacks the Debian packages of a node into `out/root`.
-pub fn bootstrap(out: &Path) -> Result<()> {
+pub fn bootstrap(out: &Path, progress: &Progress) -> Result<()> {
     ensure_root("unpack the system of a node")?;
     let root = out.join("root");
     Cmd::new("debootstrap")
@@ -85,8 +86,8 @@ pub fn bootstrap(out: &Path) -> Result<()> {
         .arg(format_args!("--include={}", versions::NODE_PACKAGES.join(",")))
         .arg(versions::DEBIAN)
         .path(&root)
-        .seconds(1800)
-        .run()?;
+        .with_timeout(Timeout::BUILD)
+        .run_with_retries(progress)?;
     for junk in ["var/cache/apt/archives", "var/lib/apt/lists"] {
         remove_tree(&root.join(junk))?;
         fs::create_dir_all(root.join(junk))?;
@@ -109,7 +110,7 @@ pub fn build(cache: &Cache, out: &Path, progress: &Progress) -> Result<()> {
     let root = work.path().join("root");
     progress.note("node image: system");
     let system = Artifact::NodeRoot.path(cache).join("root");
-    Cmd::new("cp").arg("--archive").path(&system).path(&root).seconds(600).run()?;
+    Cmd::new("cp").arg("--archive").path(&system).path(&root).with_timeout(Timeout::BUILD).run()?;
     install_kind_files(cache, &root)?;
     Cmd::new("chroot").path(&root).args_of(&["/bin/bash", "-c", SET_UP_SYSTEMD]).run()?;
     progress.note("node image: images of the control plane");
@@ -351,17 +352,12 @@ fn preload(root: &Path, work: &Path, images: &Path) -> Result<()> {
     let config_file = dir.path().join("config.toml");
     write(&config_file, &config)?;
     let log = dir.path().join("log");
-    let mut daemon = Command::new("containerd")
-        .arg("--config")
-        .arg(&config_file)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(fs::File::create(&log)?)
-        .spawn()
-        .context("start containerd")?;
+    let mut daemon = Command::new("containerd");
+    daemon.arg("--config").arg(&config_file);
+    daemon.stdin(Stdio::null()).stdout(Stdio::null()).stderr(fs::File::create(&log)?);
+    let daemon = Process::spawn(daemon, Timeout::BUILD).context("start containerd")?;
     let imported = import(&socket, images, &log);
-    kill_process(Pid::from_child(&daemon), Signal::TERM).context("stop containerd")?;
-    wait(&mut daemon, Duration::from_secs(30))?;
+    daemon.terminate().context("stop containerd")?;
     imported
 }
 

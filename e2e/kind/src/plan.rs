@@ -59,7 +59,7 @@ pub enum Step {
     Make(Vec<Vec<Artifact>>),
     /// Write a file.
     Write(PathBuf, String),
-    /// Run a command. The string is its title in the progress output.
+    /// Run an idempotent command. The string is its title in the progress output.
     Run(&'static str, Cmd),
 }
 
@@ -116,7 +116,7 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
         let load = Cmd::new("docker").envs(&facts.docker_env).words("load --quiet --input");
         steps.push(Step::Run(
             "load the node image",
-            load.path(&facts.artifacts.node_image).seconds(300),
+            load.path(&facts.artifacts.node_image).seconds(900),
         ));
     }
     let config_file = facts.state_dir.join(format!("{name}.kind.yaml"));
@@ -127,9 +127,9 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     if facts.source == ImageSource::Local {
         kind = kind.arg("--image").arg(node_image::image_name());
     }
-    // Pulling the stock image can take long on a slow network.
-    let seconds = if facts.source == ImageSource::Local { 420 } else { 1200 };
-    steps.push(Step::Run("create the cluster", kind.words("--wait 180s").seconds(seconds)));
+    // Pulling the stock image can take long on a slow network. After a failure, kind deletes the
+    // nodes.
+    steps.push(Step::Run("create the cluster", kind.words("--wait 180s").seconds(1200)));
     let wait =
         |what: &str| facts.kubectl_cmd(name).words(what).words("--timeout=180s").seconds(200);
     steps.push(Step::Run(

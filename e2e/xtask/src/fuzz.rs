@@ -113,7 +113,7 @@ fn fuzz(program: &Path, name: &str, options: &Options<'_>) -> Result<Report> {
     std::fs::write(&log, &output)?;
     let report = Report::parse(&output);
     // Without coverage the fuzzer would be blind, and still report no findings.
-    let has_run = status.is_some_and(|status| status.success()) && report.edges > 0;
+    let has_run = status.success() && report.edges > 0;
     ensure!(has_run || !report.findings.is_empty(), "{name} did not run: see {}", log.display());
     Ok(report)
 }

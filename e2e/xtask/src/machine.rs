@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
 use crdb_kind::tools::in_path;
-use crdb_kind::{Cmd, Progress};
+use crdb_kind::{Cmd, Progress, Timeout};
 use rustix::process::geteuid;
 
 /// The error for missing packages that this user cannot install.
@@ -208,10 +208,15 @@ fn install<'a>(packages: impl Iterator<Item = &'a Package>, progress: &Progress)
     if !geteuid().is_root() || in_path("apt-get").is_none() {
         return Err(PackagesMissing(missing).into());
     }
-    let apt = || Cmd::new("apt-get").env("DEBIAN_FRONTEND", "noninteractive").seconds(900);
+    let apt = || {
+        Cmd::new("apt-get").env("DEBIAN_FRONTEND", "noninteractive").with_timeout(Timeout::BUILD)
+    };
     progress.step(&format!("install {}", missing.join(", ")), || {
-        apt().words("update -qq").run()?;
-        apt().words("install -qq -y --no-install-recommends").args_of(&missing).run()
+        apt().words("update -qq").run_with_retries(progress)?;
+        apt()
+            .words("install -qq -y --no-install-recommends")
+            .args_of(&missing)
+            .run_with_retries(progress)
     })
 }
 

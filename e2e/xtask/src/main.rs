@@ -138,6 +138,7 @@ fn main() -> ExitCode {
 }
 
 fn run_in_checkout(verb: &Verb, progress: &Progress) -> Result<()> {
+    crdb_kind::command::forward_signals()?;
     let workspace = Workspace::find(progress)?;
     let claim = Claim::acquire(workspace.target(), workspace.root())?;
     let result = run(verb, workspace);

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use anyhow::{Context as _, Result};
 use crdb_kind::cache::{Cache, Key};
 use crdb_kind::tools::in_path;
-use crdb_kind::{Cmd, Progress};
+use crdb_kind::{Cmd, Progress, Timeout};
 use serde_json::Value;
 
 use crate::workspace::Profile;
@@ -19,7 +19,6 @@ use crate::workspace::Profile;
 const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.
 const BYTES_PER_COMPILER: u64 = 3 << 30;
-const PIECE_S: u64 = 1800;
 /// The flags of the crate's build script for Linux and our features.
 ///
 /// The archive is only linked into executables, and `-fPIE` allows more inlining than `-fPIC`.
@@ -163,7 +162,11 @@ impl Sources {
         let compiler = include
             .iter()
             .fold(compiler.words(flags), |cmd, dir| cmd.arg(format_args!("-I{}", dir.display())));
-        compiler.words(&format!("-c {piece}.cc -o {piece}.o")).dir(out).seconds(PIECE_S).run()
+        compiler
+            .words(&format!("-c {piece}.cc -o {piece}.o"))
+            .dir(out)
+            .with_timeout(Timeout::BUILD)
+            .run()
     }
 }
 

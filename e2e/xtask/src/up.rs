@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::progress::now;
-use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort};
+use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort, Progress};
 use serde_json::json;
 
 use crate::images;
@@ -43,7 +43,7 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
     progress.step("create the database", || sample.apply(workspace, &cluster))?;
     for condition in ["Available", "FullyReplicated", "Ready"] {
         let what = format!("wait until the database is {condition}");
-        progress.step(&what, || sample.wait(&cluster, condition))?;
+        progress.step(&what, || sample.wait(&cluster, condition, progress))?;
     }
     show(workspace, profile, &cluster, &host, &sample)
 }
@@ -81,6 +81,7 @@ pub(crate) fn down(workspace: &Workspace) -> Result<()> {
 
 /// Installs both charts, or upgrades them to this checkout.
 fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
+    let progress = workspace.progress();
     let chart = |name: &str| {
         let helm = cluster.helm().args_of(&["upgrade", "--install", name]);
         let helm = helm.path(&workspace.root().join("charts").join(name));
@@ -88,8 +89,8 @@ fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
             .words("--wait --timeout 180s")
             .seconds(240)
     };
-    chart("crdb-operator-crds").run()?;
-    chart("crdb-operator").run()?;
+    chart("crdb-operator-crds").run_with_retries(progress)?;
+    chart("crdb-operator").run_with_retries(progress)?;
     // A new image with the same tag does not restart the pods.
     let rollout = |what: &str| {
         cluster
@@ -98,8 +99,8 @@ fn install(workspace: &Workspace, cluster: &Cluster) -> Result<()> {
             .words(&format!("rollout {what} deployment"))
             .words("--selector=app.kubernetes.io/name=crdb-operator")
     };
-    rollout("restart").run()?;
-    rollout("status").words("--timeout=120s").seconds(130).run()
+    rollout("restart").run_with_retries(progress)?;
+    rollout("status").words("--timeout=120s").seconds(130).run_with_retries(progress)
 }
 
 /// The sample database.
@@ -121,22 +122,26 @@ impl Sample {
 
     /// Applies the sample, and opens its SQL Service on this machine's port.
     fn apply(&self, workspace: &Workspace, cluster: &Cluster) -> Result<()> {
-        let path = workspace.root().join(SAMPLE);
+        let (path, progress) = (workspace.root().join(SAMPLE), workspace.progress());
         let apply = cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
-        apply.clone().args_of(&["apply", "--filename"]).path(&path).run()?;
+        apply.clone().args_of(&["apply", "--filename"]).path(&path).run_with_retries(progress)?;
         // Clusters of earlier versions have a second Service on this port.
         let old = format!("{}-local-port", self.name);
-        apply.clone().words("delete service --ignore-not-found").arg(old).run()?;
+        apply
+            .clone()
+            .words("delete service --ignore-not-found")
+            .arg(old)
+            .run_with_retries(progress)?;
         // The port belongs to the SQL Service itself, so that it follows `kubectl crdb lb switch`.
         let service = json!({"type": "NodePort", "nodePort": SQL_PORT.container_port});
         let patch = json!({"spec": {"loadBalancer": {"service": service}}});
         apply
             .args_of(&["patch", "crdbcluster", &self.name, "--type=merge", "--patch"])
             .arg(patch)
-            .run()
+            .run_with_retries(progress)
     }
 
-    fn wait(&self, cluster: &Cluster, condition: &str) -> Result<()> {
+    fn wait(&self, cluster: &Cluster, condition: &str, progress: &Progress) -> Result<()> {
         let wait = cluster
             .kubectl()
             .arg(format_args!("--namespace={NAMESPACE}"))
@@ -145,7 +150,7 @@ impl Sample {
             .arg(format_args!("crdbcluster/{}", self.name))
             .arg(format_args!("--timeout={AVAILABLE_S}s"))
             .seconds(AVAILABLE_S + 10);
-        let Err(error) = wait.run() else { return Ok(()) };
+        let Err(error) = wait.run_with_retries(progress) else { return Ok(()) };
         // Collect diagnostics for the error.
         let kubectl = || cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
         let mut report = String::new();
@@ -169,8 +174,8 @@ fn show(
     let plugin = Cmd::new(workspace.bin_dir(profile).join("kubectl-crdb"))
         .env("KUBECONFIG", cluster.kubeconfig().display())
         .args_of(&["--namespace", NAMESPACE]);
-    progress.note(plugin.clone().args_of(&["status", &sample.name]).output()?);
-    let live = live_nodes_by_zone(cluster, sample)?;
+    progress.note(plugin.clone().args_of(&["status", &sample.name]).output_with_retries(progress)?);
+    let live = live_nodes_by_zone(cluster, sample, progress)?;
     progress.note("ZONE         LIVE NODES");
     for (zone, nodes) in &live {
         progress.note(format_args!("{zone:<12} {}", nodes.join(", ")));
@@ -197,10 +202,14 @@ fn print_exports(workspace: &Workspace, profile: Option<Profile>, cluster: &Clus
 }
 
 /// Groups the live nodes in the cluster's status by zone.
-fn live_nodes_by_zone(cluster: &Cluster, sample: &Sample) -> Result<BTreeMap<String, Vec<String>>> {
+fn live_nodes_by_zone(
+    cluster: &Cluster,
+    sample: &Sample,
+    progress: &Progress,
+) -> Result<BTreeMap<String, Vec<String>>> {
     let get = cluster.kubectl().arg(format_args!("--namespace={NAMESPACE}"));
     let get = get.arg("get").arg(format_args!("crdbcluster/{}", sample.name)).arg("--output=json");
-    let object: serde_json::Value = serde_json::from_str(&get.output()?)?;
+    let object: serde_json::Value = serde_json::from_str(&get.output_with_retries(progress)?)?;
     let nodes = object.pointer("/status/nodeRows").and_then(|nodes| nodes.as_array());
     let mut zones = BTreeMap::<String, Vec<String>>::new();
     for node in nodes.into_iter().flatten() {

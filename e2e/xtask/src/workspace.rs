@@ -1,17 +1,16 @@
 //! The repository, the cache, and the environment in which cargo runs.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::cache::Cache;
-use crdb_kind::{Cmd, Progress};
+use crdb_kind::{Cmd, Progress, Timeout};
 
 use crate::rocksdb;
 
-/// The default timeout of a cargo command, which allows for a cold build.
-const CARGO_TIMEOUT_S: u64 = 5400;
-/// The timeout of a command that a person started and can interrupt.
-const INTERACTIVE_TIMEOUT_S: u64 = 24 * 3600;
+/// The timeout of a command that a person can interrupt. Its work may happen in other processes.
+const INTERACTIVE_TIMEOUT: Timeout = Timeout::Idle(Duration::from_secs(3600));
 /// The prefixes of variables that `cargo run` sets for xtask itself. Some build scripts watch
 /// them, so passing them on would rebuild those dependencies in every other checkout.
 const OWN_VARIABLES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
@@ -72,7 +71,8 @@ impl Workspace {
     /// Returns a workspace whose builds link the cached RocksDB of `profile`, which is built if
     /// necessary.
     pub(crate) fn with_rocksdb(&self, profile: Profile) -> Result<Workspace> {
-        let metadata = self.cargo("metadata --format-version 1 --locked").output()?;
+        let metadata = self.cargo("metadata --format-version 1 --locked");
+        let metadata = metadata.output_with_retries(&self.progress)?;
         let rocksdb = rocksdb::archive(&metadata, profile, &self.cache, &self.progress)?;
         Ok(Workspace { rocksdb: Some(rocksdb), ..self.clone() })
     }
@@ -112,7 +112,7 @@ impl Workspace {
             .words(line)
             .dir(&self.root)
             .env("CARGO_TARGET_DIR", self.target.display())
-            .seconds(CARGO_TIMEOUT_S);
+            .with_timeout(Timeout::BUILD);
         match &self.rocksdb {
             Some(dir) => cargo.env("ROCKSDB_LIB_DIR", dir.display()).env("ROCKSDB_STATIC", 1),
             None => cargo,
@@ -137,8 +137,7 @@ impl Workspace {
 
 /// Runs a command on the terminal. A non-zero exit status is an error.
 pub(crate) fn run_interactive(command: Cmd) -> Result<()> {
-    let command = command.seconds(INTERACTIVE_TIMEOUT_S);
-    let status = command.status()?;
-    ensure!(status.is_some_and(|status| status.success()), "`{command}` failed");
+    let command = command.with_timeout(INTERACTIVE_TIMEOUT);
+    ensure!(command.status()?.success(), "`{command}` failed");
     Ok(())
 }

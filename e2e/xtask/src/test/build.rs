@@ -2,7 +2,6 @@
 
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use crdb_kind::Stderr;
@@ -43,14 +42,10 @@ struct BuildProfile {
 }
 
 /// Builds the product's binaries and the tests of `tiers`. Returns the tests, largest first.
-pub(super) fn build(
-    workspace: &Workspace,
-    tiers: &[Tier],
-    timeout: Duration,
-) -> Result<Vec<TestBinary>> {
+pub(super) fn build(workspace: &Workspace, tiers: &[Tier]) -> Result<Vec<TestBinary>> {
     // Naming a test makes cargo resolve the same features for every selection of tiers.
     let line = "--message-format json-render-diagnostics --test tidy";
-    let mut cargo = workspace.cargo(&format!("build {TEST_SELECTION} {line}")).timeout(timeout);
+    let mut cargo = workspace.cargo(&format!("build {TEST_SELECTION} {line}"));
     if tiers.iter().any(|tier| !matches!(tier, Tier::Check | Tier::Unit)) {
         cargo = cargo.arg("--bins");
     }
@@ -67,7 +62,7 @@ pub(super) fn build(
             writeln!(std::io::stderr(), "{line}").ok();
         }
     })?;
-    ensure!(status.is_some_and(|status| status.success()), "`{cargo}` failed");
+    ensure!(status.success(), "`{cargo}` failed");
     // Size is a fair estimate of run time, and starting long binaries first shortens the tail.
     let size = |binary: &TestBinary| binary.path.metadata().map_or(0, |file| file.len());
     binaries.sort_by_key(|binary| std::cmp::Reverse(size(binary)));

@@ -24,9 +24,6 @@ use super::tiers::{Env, Tier};
 use crate::machine;
 use crate::workspace::{Profile, Workspace};
 
-/// The timeout of one round of all tiers, which leaves time for the summary before CI's limit.
-const ROUND_TIMEOUT: Duration = Duration::from_secs(85 * 60);
-
 /// The arguments of `cargo xtask test`.
 #[derive(Args, Debug)]
 pub(crate) struct Options {
@@ -72,14 +69,12 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         machine::ready_to_build(progress)?;
     }
     let seed = options.seed.unwrap_or_else(|| seed_of_commit(workspace));
-    let deadline = ROUND_TIMEOUT * options.repeat;
     // Downloads and package installations wait for the network while the compilers use the cores.
     let (built, envs) = std::thread::scope(|scope| {
         let prepare = || tiers.iter().map(|tier| (*tier, tier.prepare(workspace))).collect();
         let envs = scope.spawn(prepare);
         let built = workspace.with_rocksdb(Profile::Dev).and_then(|workspace| {
-            let binaries =
-                progress.step("build the tests", || build(&workspace, &tiers, deadline))?;
+            let binaries = progress.step("build the tests", || build(&workspace, &tiers))?;
             Ok((workspace, binaries))
         });
         (built, join(envs))
@@ -89,7 +84,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     match built {
         Ok((workspace, binaries)) => {
             let workspace = &workspace;
-            runs = Schedule { workspace, options, binaries, envs, seed, deadline }.run();
+            runs = Schedule { workspace, options, binaries, envs, seed }.run();
         }
         Err(error) => {
             progress.note(format_args!("error: {error:#}"));
@@ -127,7 +122,6 @@ struct Schedule<'a> {
     /// The selected tiers, each with its environment or the error of its set-up.
     envs: BTreeMap<Tier, Result<Env>>,
     seed: u64,
-    deadline: Duration,
 }
 
 impl Schedule<'_> {
@@ -168,10 +162,9 @@ impl Schedule<'_> {
             Ok(env) => env,
             Err(error) => return vec![self.failure(tier, "set-up", error)],
         };
-        let Schedule { workspace, options, ref binaries, seed, deadline, .. } = *self;
+        let Schedule { workspace, options, ref binaries, seed, .. } = *self;
         let filter = options.name.as_deref();
-        let runner =
-            Runner { workspace, tier, binaries, env, filter, seed, deadline, in_background };
+        let runner = Runner { workspace, tier, binaries, env, filter, seed, in_background };
         let seeds = (0..options.repeat).map(|round| seed.wrapping_add(round.into()));
         seeds.map(|seed| Runner { seed, ..runner }.run()).collect()
     }

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::time::Duration;
 
 use anyhow::Result;
-use crdb_kind::{Cmd, Stderr};
+use crdb_kind::{Cmd, Stderr, Timeout};
 
 use super::build::TestBinary;
 use super::libtest::Parser;
@@ -14,6 +14,10 @@ use crate::workspace::{Profile, TEST_SELECTION, Workspace};
 
 /// The number of simulator seeds in a run.
 const SIM_SEEDS: u64 = 500;
+/// The timeout of a test binary, in which at least one of its tests must finish.
+const TEST_TIMEOUT: Timeout = Timeout::Silent(Duration::from_secs(20 * 60));
+/// The same for the simulator and for ignored tests, which print only at their end.
+const LONG_TIMEOUT: Timeout = Timeout::Silent(Duration::from_secs(3 * 3600));
 /// The number of unit test binaries that run concurrently, so that one long test idles no core.
 const UNIT_BINARIES: usize = 2;
 /// The binaries whose packages have no library. Rustdoc cannot document both under one name.
@@ -28,8 +32,6 @@ pub(super) struct Runner<'a> {
     pub(super) env: &'a Env,
     pub(super) filter: Option<&'a str>,
     pub(super) seed: u64,
-    /// The deadline, as time since xtask started.
-    pub(super) deadline: Duration,
     /// Whether the tier runs at low priority, concurrently with other tiers.
     pub(super) in_background: bool,
 }
@@ -43,7 +45,7 @@ impl Runner<'_> {
         let mut results = Results::default();
         for (name, command) in self.commands() {
             let passed = progress.step(name, || {
-                anyhow::ensure!(self.execute(command, |_| ())?, "{name} failed");
+                anyhow::ensure!(self.execute(command, |_| ()), "{name} failed");
                 Ok(())
             });
             results += self.or_failure(name, passed.map(|()| Results::of_step(name, true)));
@@ -56,7 +58,10 @@ impl Runner<'_> {
     /// Returns the tier's commands that pass or fail as a whole.
     fn commands(&self) -> Vec<(&'static str, Cmd)> {
         let cargo = |line: &str| self.workspace.cargo(line);
-        let sim = || Cmd::new(self.workspace.bin_dir(Profile::Dev).join("crdb-sim"));
+        let sim = || {
+            Cmd::new(self.workspace.bin_dir(Profile::Dev).join("crdb-sim"))
+                .with_timeout(LONG_TIMEOUT)
+        };
         match self.tier {
             Tier::Check => {
                 let clippy = format!("clippy {TEST_SELECTION} --all-targets -- -D warnings");
@@ -107,10 +112,11 @@ impl Runner<'_> {
             .env(concat!("CARGO_MANIFEST", "_DIR"), binary.package_dir.display())
             .env("CRDB_SEED", self.seed)
             .env("PROPTEST_RNG_SEED", self.seed)
-            .envs(self.env);
+            .envs(self.env)
+            .with_timeout(TEST_TIMEOUT);
         if let Some(name) = self.filter {
             // Tests that are too long for a whole tier run when they are named.
-            command = command.arg("--include-ignored").arg(name);
+            command = command.arg("--include-ignored").arg(name).with_timeout(LONG_TIMEOUT);
         }
         let cores = std::thread::available_parallelism()?.get();
         let threads = self.tier.threads(cores);
@@ -133,16 +139,14 @@ impl Runner<'_> {
         let command = command.arg(format_args!("--test-threads={threads}"));
         let succeeded = self.execute(command, |line| {
             parser.line(line, progress.elapsed().saturating_sub(started));
-        })?;
+        });
         Ok(parser.finish(succeeded))
     }
 
     /// Runs a command and returns whether it succeeded. If other commands run concurrently, its
     /// output is printed in one piece at the end.
-    fn execute(&self, command: Cmd, mut on_line: impl FnMut(&str)) -> Result<bool> {
+    fn execute(&self, command: Cmd, mut on_line: impl FnMut(&str)) -> bool {
         let progress = self.workspace.progress();
-        let left = self.deadline.saturating_sub(progress.elapsed());
-        let command = command.timeout(left.min(self.tier.timeout()));
         let command = if self.in_background { command.low_priority() } else { command };
         let buffered = self.in_background || self.tier == Tier::Unit;
         let mut output = format!("$ {command}\n");
@@ -157,12 +161,10 @@ impl Runner<'_> {
             if !buffered {
                 flush(&mut output);
             }
-        })?;
+        });
         flush(&mut output);
-        if status.is_none() {
-            progress.note(format_args!("timed out and killed: {command}"));
-        }
-        Ok(status.is_some_and(|status| status.success()))
+        let status = status.inspect_err(|error| progress.note(format_args!("error: {error:#}")));
+        status.is_ok_and(|status| status.success())
     }
 
     /// Reports an error and counts it as one failed test.

@@ -1,7 +1,5 @@
 //! The test tiers: their test targets, concurrency and prerequisites.
 
-use std::time::Duration;
-
 use anyhow::Result;
 use clap::ValueEnum;
 use crdb_kind::artifact::Artifact;
@@ -77,12 +75,6 @@ impl Tier {
     /// half a core, such a cluster can spend all of it on background loops and commit nothing.
     pub(super) fn cpu_bound_module(self) -> Option<&'static str> {
         (self == Tier::Process).then_some("anomalies::")
-    }
-
-    /// Returns the timeout for one test binary or other command, several times its usual duration.
-    pub(super) fn timeout(self) -> Duration {
-        let minutes = if self == Tier::Unit { 10 } else { 40 };
-        Duration::from_secs(minutes * 60)
     }
 
     /// Whether the tier needs only CPU time, so that it can use what the waiting tiers leave idle.

@@ -1,21 +1,25 @@
 //! A command line as a value that can be printed, compared in golden tests and run with a timeout.
 
+pub(crate) mod process;
+mod retry;
+mod timeout;
+
 use std::fmt;
 use std::fs::File;
 use std::io::{BufRead as _, BufReader, Read as _, Seek as _, Write as _};
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus, Stdio};
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
-use rustix::process::{Pid, Signal, kill_process_group};
+use anyhow::{Context as _, Result, anyhow, bail};
 
-use crate::progress::now;
+pub use self::process::forward_signals;
+use self::process::{POLL, Process, State};
+pub use self::timeout::Timeout;
+use crate::progress::{Progress, now};
 
-/// The interval at which a running command is polled.
-const POLL: Duration = Duration::from_millis(20);
 /// The time for which stdout is still read after exit, in case a child process holds the pipe.
 const PIPE_GRACE: Duration = Duration::from_secs(2);
 /// The number of buffered output lines. A command that writes faster blocks.
@@ -41,7 +45,7 @@ pub struct Cmd {
     unset: Vec<String>,
     dir: Option<PathBuf>,
     stdin: Option<String>,
-    timeout: Duration,
+    timeout: Timeout,
 }
 
 impl Cmd {
@@ -54,7 +58,7 @@ impl Cmd {
             unset: Vec::new(),
             dir: None,
             stdin: None,
-            timeout: Duration::from_secs(120),
+            timeout: Timeout::Total(Duration::from_secs(120)),
         }
     }
 
@@ -128,16 +132,21 @@ impl Cmd {
         self
     }
 
-    /// Sets the timeout in seconds.
+    /// Sets the total timeout in seconds.
     #[must_use]
-    pub fn seconds(mut self, seconds: u64) -> Cmd {
-        self.timeout = Duration::from_secs(seconds);
-        self
+    pub fn seconds(self, seconds: u64) -> Cmd {
+        self.timeout(Duration::from_secs(seconds))
     }
 
-    /// Sets the timeout.
+    /// Sets the total timeout.
     #[must_use]
-    pub fn timeout(mut self, timeout: Duration) -> Cmd {
+    pub fn timeout(self, timeout: Duration) -> Cmd {
+        self.with_timeout(Timeout::Total(timeout))
+    }
+
+    /// Sets a timeout of any kind.
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Timeout) -> Cmd {
         self.timeout = timeout;
         self
     }
@@ -147,11 +156,19 @@ impl Cmd {
         for name in &self.unset {
             command.env_remove(name);
         }
-        command.args(&self.args).envs(self.env.iter().map(|(k, v)| (k, v))).process_group(0);
+        command.args(&self.args).envs(self.env.iter().map(|(k, v)| (k, v)));
         if let Some(dir) = &self.dir {
             command.current_dir(dir);
         }
         command
+    }
+
+    fn spawn(&self, command: Command) -> Result<Process> {
+        Process::spawn(command, self.timeout).with_context(|| format!("start `{self}`"))
+    }
+
+    fn timed_out(&self) -> anyhow::Error {
+        anyhow!("`{self}` {} and was killed", self.timeout)
     }
 
     /// Runs the command and returns what it wrote to stdout. An exit status other than 0 is an
@@ -168,6 +185,21 @@ impl Cmd {
         Ok(out)
     }
 
+    /// Like [`Cmd::output`], but retries after transient errors. The command must be idempotent.
+    pub fn output_with_retries(&self, progress: &Progress) -> Result<String> {
+        let pause = |cause: &str, backoff: Duration| {
+            let (program, seconds) = (&self.program, backoff.as_secs());
+            progress.note(format_args!("warning: {program}: {cause}; retrying in {seconds} s"));
+            std::thread::sleep(backoff);
+        };
+        retry::on_transient_errors(|| self.output(), pause)
+    }
+
+    /// Like [`Cmd::run`], but retries after transient errors. The command must be idempotent.
+    pub fn run_with_retries(&self, progress: &Progress) -> Result<()> {
+        self.output_with_retries(progress).map(drop)
+    }
+
     /// Runs the command and discards its output.
     pub fn run(&self) -> Result<()> {
         self.output().map(drop)
@@ -179,28 +211,33 @@ impl Cmd {
         Ok(self.spawn_and_wait(sink()?, sink()?)?.success())
     }
 
-    /// Runs the command with inherited stdout and stderr. Returns `None` on timeout.
-    pub fn status(&self) -> Result<Option<ExitStatus>> {
+    /// Runs the command with inherited stdout and stderr, which do not count as progress.
+    pub fn status(&self) -> Result<ExitStatus> {
         let mut command = self.command();
-        let mut child =
-            command.stdin(Stdio::null()).spawn().with_context(|| format!("start `{self}`"))?;
-        wait(&mut child, self.timeout)
+        command.stdin(Stdio::null());
+        self.spawn(command)?.wait(|| 0)?.ok_or_else(|| self.timed_out())
     }
 
-    /// Runs the command and passes each line of stdout to `on_line`. Returns `None` on timeout.
+    /// Replaces this process with the command, which gets the terminal and has no timeout. Returns
+    /// only on failure.
+    pub fn exec(&self) -> anyhow::Error {
+        anyhow::Error::new(self.command().exec()).context(format!("start `{self}`"))
+    }
+
+    /// Runs the command and passes each line of stdout to `on_line`.
     pub fn status_with_lines(
         &self,
         stderr: Stderr,
         mut on_line: impl FnMut(&str),
-    ) -> Result<Option<ExitStatus>> {
+    ) -> Result<ExitStatus> {
         let (stdout, writer) = std::io::pipe()?;
         let mut command = self.command();
         if stderr == Stderr::Merge {
             command.stderr(writer.try_clone()?);
         }
         command.stdin(Stdio::null()).stdout(writer);
-        let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
-        drop(command); // closes our write ends, so that the reader sees the end of the output
+        // This closes our write ends, so that the reader sees the end of the output.
+        let mut process = self.spawn(command)?;
         let (lines, seen) = mpsc::sync_channel(LINES_IN_FLIGHT);
         // Not joined, because a process that left the group may hold the pipe for ever. The thread
         // ends when the pipe closes or the receiver is dropped.
@@ -211,65 +248,42 @@ impl Cmd {
                 }
             }
         });
-        let end = now() + self.timeout;
-        let mut status = None;
-        let mut quiet_since = None;
+        let (mut output_bytes, mut exited_at) = (0, None);
         loop {
-            match seen.recv_timeout(POLL) {
+            let is_quiet = match seen.recv_timeout(POLL) {
                 Ok(line) => {
                     on_line(&String::from_utf8_lossy(&line));
-                    if now() < end {
-                        continue;
+                    output_bytes += line.len() as u64 + 1;
+                    false
+                }
+                Err(RecvTimeoutError::Timeout) => true,
+                Err(RecvTimeoutError::Disconnected) => {
+                    return process.wait(|| output_bytes)?.ok_or_else(|| self.timed_out());
+                }
+            };
+            match process.poll(output_bytes)? {
+                State::Running => {}
+                State::TimedOut => return Err(self.timed_out()),
+                State::Exited(status) => {
+                    let since = *exited_at.get_or_insert_with(now);
+                    if is_quiet && now().duration_since(since) > PIPE_GRACE {
+                        return Ok(status);
                     }
                 }
-                Err(RecvTimeoutError::Disconnected) => {
-                    let left = end.saturating_duration_since(now());
-                    return if status.is_some() { Ok(status) } else { wait(&mut child, left) };
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-            }
-            if status.is_none() {
-                status = child.try_wait()?;
-            }
-            if status.is_some() {
-                let since = *quiet_since.get_or_insert_with(now);
-                if now().duration_since(since) > PIPE_GRACE {
-                    return Ok(status);
-                }
-            } else if now() >= end {
-                return wait(&mut child, Duration::ZERO);
             }
         }
     }
 
     fn spawn_and_wait(&self, stdout: File, stderr: File) -> Result<ExitStatus> {
         let mut command = self.command();
-        command.stdout(stdout).stderr(stderr);
+        command.stdout(stdout.try_clone()?).stderr(stderr.try_clone()?);
         command.stdin(match &self.stdin {
             Some(text) => Stdio::from(file_with(text)?),
             None => Stdio::null(),
         });
-        let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
-        wait(&mut child, self.timeout)?.with_context(|| {
-            format!("`{self}` timed out after {} s and was killed", self.timeout.as_secs())
-        })
-    }
-}
-
-/// Waits for a process group leader. On timeout, kills the group and returns `None`.
-pub fn wait(child: &mut Child, timeout: Duration) -> Result<Option<ExitStatus>> {
-    let end = now() + timeout;
-    loop {
-        if let Some(status) = child.try_wait()? {
-            return Ok(Some(status));
-        }
-        if now() >= end {
-            // The group may have just exited.
-            kill_process_group(Pid::from_child(child), Signal::KILL).ok();
-            child.wait()?;
-            return Ok(None);
-        }
-        std::thread::sleep(POLL);
+        let size = |file: &File| file.metadata().map_or(0, |metadata| metadata.len());
+        let status = self.spawn(command)?.wait(|| size(&stdout) + size(&stderr))?;
+        status.ok_or_else(|| self.timed_out())
     }
 }
 
@@ -326,8 +340,6 @@ fn quoted(word: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use crdb_testkit::Timeout;
-
     use super::*;
 
     #[test]
@@ -339,29 +351,11 @@ mod tests {
     }
 
     #[test]
-    fn a_timeout_kills_the_whole_process_group() {
-        let (stdout, writer) = std::io::pipe().unwrap();
-        let mut command = Cmd::new("sh").arg("-c").arg("sleep 600 & echo $!; wait").command();
-        let mut child = command.stdout(writer).spawn().unwrap();
-        let pid = BufReader::new(stdout).lines().next().unwrap().unwrap();
-        assert!(wait(&mut child, Duration::ZERO).unwrap().is_none());
-        let exited = || match std::fs::read_to_string(format!("/proc/{pid}/stat")) {
-            Ok(stat) if !stat.contains(") Z ") => Err(stat),
-            _ => Ok(()),
-        };
-        Timeout::Short.poll("the grandchild has exited").until(exited).unwrap();
-
-        let slow = Cmd::new("sleep").arg("600").timeout(Duration::ZERO);
-        let error = slow.run().unwrap_err().to_string();
-        assert!(error.contains("timed out after"), "{error}");
-    }
-
-    #[test]
     fn every_output_line_is_passed_on() {
         let mut lines = Vec::new();
-        let command = Cmd::new("sh").arg("-c").arg("seq 3; echo 4 >&2; exit 5").low_priority();
+        let command = Cmd::new("sh").arg("-c").arg("seq 3; echo 4 >&2; exit 5");
         let status = command.status_with_lines(Stderr::Merge, |line| lines.push(line.to_owned()));
-        let code = status.unwrap().unwrap().code();
+        let code = status.unwrap().code();
         assert_eq!((code, lines.join(" ").as_str()), (Some(5), "1 2 3 4"));
     }
 
@@ -369,8 +363,12 @@ mod tests {
     fn a_command_times_out_whether_it_is_silent_or_not() {
         for command in [Cmd::new("sleep").arg("600"), Cmd::new("yes")] {
             let command = command.timeout(Duration::from_millis(100));
-            assert!(command.status_with_lines(Stderr::Inherit, |_| ()).unwrap().is_none());
+            let error = command.status_with_lines(Stderr::Inherit, |_| ()).unwrap_err();
+            assert!(error.to_string().contains("timed out after"), "{error}");
         }
+        let idle = Cmd::new("sleep").arg("600").with_timeout(Timeout::Idle(Duration::ZERO));
+        let error = idle.run().unwrap_err().to_string();
+        assert!(error.contains("timed out after 0 s without output or CPU use"), "{error}");
     }
 
     #[test]
