@@ -7,9 +7,8 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::cache::{Cache, Key};
 use crate::command::Cmd;
-use crate::golang::{self, GoModule};
 use crate::progress::Progress;
-use crate::{conda, node_image, tools, versions};
+use crate::{conda, golang, node_image, tools, versions};
 
 /// The source of the pause container, which holds a pod's namespaces.
 const PAUSE_SOURCE: &str = include_str!("../assets/pause.c");
@@ -28,14 +27,8 @@ pub enum Artifact {
     Kubernetes,
     /// The API server and controller manager of the oldest supported Kubernetes.
     OldestKubernetes,
-    /// The network agent and crictl.
-    NodeTools,
-    /// etcd.
-    Etcd,
-    /// CoreDNS.
-    CoreDns,
-    /// The volume provisioner.
-    LocalPathProvisioner,
+    /// The binaries of [`golang::ADD_ONS`].
+    AddOns,
     /// The binary of the pause container.
     Pause,
     /// The Debian root file system of a node.
@@ -52,12 +45,9 @@ impl fmt::Display for Artifact {
 
 impl Artifact {
     /// The components of the node image.
-    pub const PARTS_OF_NODE_IMAGE: [Artifact; 8] = [
+    pub const PARTS_OF_NODE_IMAGE: [Artifact; 5] = [
         Artifact::Kubernetes,
-        Artifact::NodeTools,
-        Artifact::LocalPathProvisioner,
-        Artifact::CoreDns,
-        Artifact::Etcd,
+        Artifact::AddOns,
         Artifact::Kind,
         Artifact::Pause,
         Artifact::NodeRoot,
@@ -71,28 +61,9 @@ impl Artifact {
             Artifact::Pause => "pause",
             Artifact::NodeRoot => "node-root",
             Artifact::NodeImage => "node-image",
-            Artifact::Kind
-            | Artifact::Kubernetes
-            | Artifact::NodeTools
-            | Artifact::Etcd
-            | Artifact::CoreDns
-            | Artifact::LocalPathProvisioner => self.go_module().map_or("", |module| module.name),
-        }
-    }
-
-    fn go_module(self) -> Option<&'static GoModule> {
-        match self {
-            Artifact::Kind => Some(&golang::KIND),
-            Artifact::Kubernetes => Some(&golang::KUBERNETES),
-            Artifact::NodeTools => Some(&golang::NODE_TOOLS),
-            Artifact::Etcd => Some(&golang::ETCD),
-            Artifact::CoreDns => Some(&golang::COREDNS),
-            Artifact::LocalPathProvisioner => Some(&golang::LOCAL_PATH_PROVISIONER),
-            Artifact::Cli
-            | Artifact::OldestKubernetes
-            | Artifact::Pause
-            | Artifact::NodeRoot
-            | Artifact::NodeImage => None,
+            Artifact::Kind => golang::KIND.name,
+            Artifact::Kubernetes => golang::KUBERNETES.name,
+            Artifact::AddOns => golang::ADD_ONS.name,
         }
     }
 
@@ -114,14 +85,9 @@ impl Artifact {
                 let parts = parts.iter().map(String::as_str);
                 Key::of(parts.chain(node_image::inputs()).map(str::as_bytes))
             }
-            Artifact::Kind
-            | Artifact::Kubernetes
-            | Artifact::NodeTools
-            | Artifact::Etcd
-            | Artifact::CoreDns
-            | Artifact::LocalPathProvisioner => {
-                self.go_module().map_or_else(|| Key::of([]), GoModule::key)
-            }
+            Artifact::Kind => golang::KIND.key(),
+            Artifact::Kubernetes => golang::KUBERNETES.key(),
+            Artifact::AddOns => golang::ADD_ONS.key(),
         }
     }
 
@@ -140,12 +106,7 @@ impl Artifact {
             Artifact::Pause => build_pause(out),
             Artifact::NodeRoot => node_image::bootstrap(out, progress),
             Artifact::NodeImage => node_image::build(cache, out, progress),
-            Artifact::NodeTools
-            | Artifact::Etcd
-            | Artifact::CoreDns
-            | Artifact::LocalPathProvisioner => {
-                self.go_module().context("not a Go module")?.build(out, progress)
-            }
+            Artifact::AddOns => golang::ADD_ONS.build(out, progress),
         })
     }
 }

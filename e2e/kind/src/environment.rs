@@ -99,7 +99,7 @@ impl ControlPlane {
             Artifact::Kubernetes.make(cache, progress)
         })?;
         Ok(ControlPlane {
-            etcd: Artifact::Etcd.make(cache, progress)?.join("etcd"),
+            etcd: Artifact::AddOns.make(cache, progress)?.join("etcd"),
             kube_apiserver: kubernetes.join("kube-apiserver"),
             kube_controller_manager: kubernetes.join("kube-controller-manager"),
         })

@@ -1,5 +1,5 @@
-//! Builds Kubernetes, its add-ons and kind from Go modules. Each module in `assets/go` pins one
-//! version. Binaries with incompatible dependencies have separate modules.
+//! Builds Kubernetes, its add-ons and kind from Go modules. Each module in `assets/go` pins its
+//! versions.
 
 use std::fs;
 use std::path::Path;
@@ -43,37 +43,25 @@ pub const KUBERNETES: GoModule = GoModule {
     ],
 };
 
-/// The network agent and crictl.
-pub const NODE_TOOLS: GoModule = GoModule {
-    name: "node-tools",
+/// The network agent, crictl, etcd, CoreDNS and the volume provisioner. Debian and conda-forge have
+/// etcd and CoreDNS only in versions that are too old for kubeadm.
+pub const ADD_ONS: GoModule = GoModule {
+    name: "add-ons",
     sources: sources!(
-        "node-tools/go.mod",
-        "node-tools/kindnetd/main.go",
-        "node-tools/kindnetd/policy.go",
-        "node-tools/crictl/main.go"
+        "add-ons/go.mod",
+        "add-ons/coredns/main.go",
+        "add-ons/crictl/main.go",
+        "add-ons/etcd/main.go",
+        "add-ons/kindnetd/main.go",
+        "add-ons/kindnetd/policy.go"
     ),
-    binaries: &[("crdb/node-tools/kindnetd", "kindnetd"), ("crdb/node-tools/crictl", "crictl")],
-};
-
-/// etcd.
-pub const ETCD: GoModule = GoModule {
-    name: "etcd",
-    sources: sources!("etcd/go.mod", "etcd/main.go"),
-    binaries: &[("crdb/etcd", "etcd")],
-};
-
-/// CoreDNS.
-pub const COREDNS: GoModule = GoModule {
-    name: "coredns",
-    sources: sources!("coredns/go.mod", "coredns/main.go"),
-    binaries: &[("crdb/coredns", "coredns")],
-};
-
-/// The volume provisioner.
-pub const LOCAL_PATH_PROVISIONER: GoModule = GoModule {
-    name: "local-path-provisioner",
-    sources: sources!("local-path-provisioner/go.mod"),
-    binaries: &[("github.com/rancher/local-path-provisioner", "local-path-provisioner")],
+    binaries: &[
+        ("crdb/add-ons/coredns", "coredns"),
+        ("crdb/add-ons/crictl", "crictl"),
+        ("crdb/add-ons/etcd", "etcd"),
+        ("crdb/add-ons/kindnetd", "kindnetd"),
+        ("github.com/rancher/local-path-provisioner", "local-path-provisioner"),
+    ],
 };
 
 /// The kind command line.
@@ -114,8 +102,6 @@ impl GoModule {
                 .env("GOGC", 400)
                 .with_timeout(Timeout::BUILD)
         };
-        // One invocation builds all binaries, because they share packages. With several, Go names
-        // each binary after its package.
         let build = go("build -trimpath -pgo=off -gcflags=all=-dwarf=false");
         // The add-ons are idle API clients, and optimising client-go is most of their build time.
         let build = if self.name == KUBERNETES.name {
@@ -124,14 +110,11 @@ impl GoModule {
             build.arg("-gcflags=k8s.io/...=-N -l -dwarf=false")
         };
         let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
-        let build = match self.binaries {
-            [(package, name)] => build.path(&out.join(name)).arg(package),
-            binaries => {
-                let packages: Vec<&str> = binaries.iter().map(|(package, _)| *package).collect();
-                build.arg(format_args!("{}/", out.display())).args_of(&packages)
-            }
-        };
-        build.run_with_retries(progress)
+        // The invocations share Go's build cache. A single one would refuse the two spellings of
+        // logrus that etcd and the provisioner import.
+        self.binaries.iter().try_for_each(|(package, name)| {
+            build.clone().path(&out.join(name)).arg(package).run_with_retries(progress)
+        })
     }
 
     /// Downloads a module and returns its directory in Go's module cache.
@@ -190,11 +173,13 @@ mod tests {
 
     #[test]
     fn helpers_have_the_versions_of_their_images() {
-        let pinned = |module: &GoModule, version: &str| {
-            assert!(module.sources[0].1.contains(version), "{} {version}", module.name);
-        };
-        pinned(&ETCD, &format!("v{}", versions::ETCD_TAG.trim_end_matches("-0")));
-        pinned(&COREDNS, versions::COREDNS_TAG);
-        pinned(&LOCAL_PATH_PROVISIONER, versions::LOCAL_PATH_PROVISIONER);
+        let etcd = format!("v{}", versions::ETCD_TAG.trim_end_matches("-0"));
+        for (module, version) in [
+            ("etcd/server/v3", etcd.as_str()),
+            ("coredns", versions::COREDNS_TAG),
+            ("local-path-provisioner", versions::LOCAL_PATH_PROVISIONER),
+        ] {
+            assert!(ADD_ONS.sources[0].1.contains(&format!("/{module} {version}\n")), "{module}");
+        }
     }
 }

@@ -174,7 +174,7 @@ fn install_kind_files(cache: &Cache, root: &Path) -> Result<()> {
     for name in ["kubeadm", "kubelet", "kubectl"] {
         program(kubernetes.join(name), &format!("usr/bin/{name}"))?;
     }
-    program(Artifact::NodeTools.path(cache).join("crictl"), "usr/local/bin/crictl")
+    program(Artifact::AddOns.path(cache).join("crictl"), "usr/local/bin/crictl")
 }
 
 /// Adapts kind's containerd unit to Debian, and drops the limits that need CAP_SYS_RESOURCE.
@@ -205,13 +205,13 @@ impl PreloadedImages<'_> {
         for (image, artifact, program, place) in [
             (
                 format!("registry.k8s.io/etcd:{}", versions::ETCD_TAG),
-                Artifact::Etcd,
+                Artifact::AddOns,
                 "etcd",
                 "/usr/local/bin/etcd",
             ),
             (
                 format!("registry.k8s.io/coredns/coredns:{}", versions::COREDNS_TAG),
-                Artifact::CoreDns,
+                Artifact::AddOns,
                 "coredns",
                 "/coredns",
             ),
@@ -221,10 +221,10 @@ impl PreloadedImages<'_> {
                 "pause",
                 "/pause",
             ),
-            (KINDNETD_IMAGE.to_owned(), Artifact::NodeTools, "kindnetd", "/usr/local/bin/kindnetd"),
+            (KINDNETD_IMAGE.to_owned(), Artifact::AddOns, "kindnetd", "/usr/local/bin/kindnetd"),
             (
                 provisioner_image(),
-                Artifact::LocalPathProvisioner,
+                Artifact::AddOns,
                 "local-path-provisioner",
                 "/usr/local/bin/local-path-provisioner",
             ),

@@ -258,7 +258,7 @@ mod tests {
         check(
             &facts,
             expect![[r#"
-                make kubernetes, node-tools, local-path-provisioner, coredns, etcd, kind, pause | node-root, kubectl-and-helm
+                make kubernetes, add-ons, kind, pause | node-root, kubectl-and-helm
                 make node-image
                 DOCKER_HOST=unix://CACHE/docker.sock docker load --quiet --input CACHE/node-image.tar
                 write STATE/crdb.kind.yaml
@@ -272,7 +272,7 @@ mod tests {
         check(
             &facts,
             expect![[r#"
-                make kubernetes, node-tools, local-path-provisioner, coredns, etcd, kind, pause | node-root, kubectl-and-helm
+                make kubernetes, add-ons, kind, pause | node-root, kubectl-and-helm
                 make node-image
                 write STATE/crdb.kind.yaml
                 DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.3-KEY --wait 180s

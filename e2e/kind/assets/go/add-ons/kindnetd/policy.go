@@ -14,7 +14,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/intstr"
-	"k8s.io/client-go/informers"
+	coreinformers "k8s.io/client-go/informers/core/v1"
+	netinformers "k8s.io/client-go/informers/networking/v1"
+	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	netlisters "k8s.io/client-go/listers/networking/v1"
 	"k8s.io/client-go/tools/cache"
@@ -34,11 +36,13 @@ type guard struct {
 }
 
 // newGuard watches what policies are made of, and wakes the agent when it changes.
-func newGuard(factory informers.SharedInformerFactory, wake func()) (*guard, []cache.InformerSynced, error) {
-	pods, namespaces := factory.Core().V1().Pods(), factory.Core().V1().Namespaces()
-	policies := factory.Networking().V1().NetworkPolicies()
+func newGuard(stop <-chan struct{}, client kubernetes.Interface, wake func()) (*guard, []cache.InformerSynced, error) {
+	byNamespace := func() cache.Indexers { return cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc} }
+	pods := coreinformers.NewPodInformer(client, metav1.NamespaceAll, 0, byNamespace())
+	namespaces := coreinformers.NewNamespaceInformer(client, 0, nil)
+	policies := netinformers.NewNetworkPolicyInformer(client, metav1.NamespaceAll, 0, byNamespace())
 	var synced []cache.InformerSynced
-	for _, informer := range []cache.SharedIndexInformer{pods.Informer(), namespaces.Informer(), policies.Informer()} {
+	for _, informer := range []cache.SharedIndexInformer{pods, namespaces, policies} {
 		_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 			AddFunc:    func(any) { wake() },
 			UpdateFunc: func(any, any) { wake() },
@@ -47,9 +51,14 @@ func newGuard(factory informers.SharedInformerFactory, wake func()) (*guard, []c
 		if err != nil {
 			return nil, nil, err
 		}
+		go informer.Run(stop)
 		synced = append(synced, informer.HasSynced)
 	}
-	return &guard{pods: pods.Lister(), namespaces: namespaces.Lister(), policies: policies.Lister()}, synced, nil
+	return &guard{
+		pods:       corelisters.NewPodLister(pods.GetIndexer()),
+		namespaces: corelisters.NewNamespaceLister(namespaces.GetIndexer()),
+		policies:   netlisters.NewNetworkPolicyLister(policies.GetIndexer()),
+	}, synced, nil
 }
 
 // rules are the lines of the chain: who may reach a pod with a policy, then that nobody else may.

@@ -26,8 +26,9 @@ import (
 	"github.com/vishvananda/netlink"
 	v1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/client-go/informers"
+	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/kubernetes"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 )
@@ -76,11 +77,11 @@ func run(ctx context.Context) error {
 		return err
 	}
 
-	factory := informers.NewSharedInformerFactory(client, 0)
-	nodes := factory.Core().V1().Nodes()
+	// An informer factory would compile the informers of every API group.
+	nodes := coreinformers.NewNodeInformer(client, 0, nil)
 	changed, wake := newSignal()
 	policyChanged, wakePolicy := newSignal()
-	_, err = nodes.Informer().AddEventHandler(cache.ResourceEventHandlerFuncs{
+	_, err = nodes.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(any) { wake() },
 		DeleteFunc: func(any) { wake() },
 		UpdateFunc: func(before, after any) {
@@ -93,12 +94,12 @@ func run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	guard, synced, err := newGuard(factory, wakePolicy)
+	guard, synced, err := newGuard(ctx.Done(), client, wakePolicy)
 	if err != nil {
 		return err
 	}
-	factory.Start(ctx.Done())
-	if !cache.WaitForCacheSync(ctx.Done(), append(synced, nodes.Informer().HasSynced)...) {
+	go nodes.Run(ctx.Done())
+	if !cache.WaitForCacheSync(ctx.Done(), append(synced, nodes.HasSynced)...) {
 		return nil
 	}
 
@@ -115,7 +116,7 @@ func run(ctx context.Context) error {
 		case <-changed:
 		case <-resync.C:
 		}
-		list, err := nodes.Lister().List(labels.Everything())
+		list, err := corelisters.NewNodeLister(nodes.GetIndexer()).List(labels.Everything())
 		if err == nil {
 			err = errors.Join(a.reconcile(list), a.enforce(guard))
 		}

@@ -1,5 +1,0 @@
-module crdb/etcd
-
-go 1.24.0
-
-require go.etcd.io/etcd/server/v3 v3.6.5
