@@ -27,7 +27,7 @@ pub(crate) enum Freeze {
 
 pub(crate) fn run(workspace: &Workspace, what: Freeze) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    let workspace = workspace.with_rocksdb(Profile::Dev)?;
+    let workspace = workspace.with_libraries(Profile::Dev)?;
     match what {
         Freeze::Formats => formats(&workspace),
         Freeze::Store => store(&workspace),

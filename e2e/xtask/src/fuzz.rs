@@ -85,7 +85,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options<'_>) -> Result<()> {
 /// Builds the instrumented binary, with the overflow checks and assertions of the tests' profile.
 fn build(workspace: &Workspace) -> Result<PathBuf> {
     machine::ready_to_build(workspace.progress())?;
-    let workspace = workspace.with_rocksdb(Profile::Dev)?;
+    let workspace = workspace.with_libraries(Profile::Dev)?;
     let line = format!("build {TEST_SELECTION},crdb-fuzz/libfuzzer --bin crdb-fuzz --test tidy");
     let wrapper = workspace.root().join("e2e/fuzz/instrument.sh");
     run_interactive(workspace.cargo(&line).env("RUSTC_WORKSPACE_WRAPPER", wrapper.display()))?;

@@ -64,11 +64,16 @@ enum Marker {
     Program(&'static str),
     /// A shared library with this name prefix.
     Library(&'static str),
+    /// The static jemalloc.
+    Jemalloc,
 }
 
-const TO_BUILD: &[Package] = &[
-    Package { name: "libclang-dev", marker: Marker::Library("libclang") },
+const TO_BUILD: &[Package] =
+    &[Package { name: "libclang-dev", marker: Marker::Library("libclang") }];
+/// The packages that only save time. They are installed if this user can do that.
+const OPTIONAL: &[Package] = &[
     Package { name: "ccache", marker: Marker::Program("ccache") },
+    Package { name: "libjemalloc-dev", marker: Marker::Jemalloc },
 ];
 const FOR_LAB: &[Package] = &[
     Package { name: "haproxy", marker: Marker::Program("haproxy") },
@@ -108,7 +113,7 @@ const LIBRARY_DIRS: &[&str] =
 /// Checks and installs the prerequisites of a build.
 pub(crate) fn ready_to_build(progress: &Progress) -> Result<()> {
     check_tools(&[RUST, CPP])?;
-    install(TO_BUILD.iter(), progress)
+    install(TO_BUILD.iter().chain(optional()), progress)
 }
 
 /// Installs the packages for the lab.
@@ -145,7 +150,7 @@ pub(crate) fn ready_for_clients(progress: &Progress) -> Result<()> {
 /// Checks and installs the prerequisites of a build and of a local Kubernetes cluster.
 pub(crate) fn ready_for_kubernetes(progress: &Progress) -> Result<()> {
     check_tools(&[RUST, CPP, PYTHON, GO])?;
-    install(TO_BUILD.iter().chain(FOR_KUBERNETES), progress)?;
+    install(TO_BUILD.iter().chain(optional()).chain(FOR_KUBERNETES), progress)?;
     check_tools(&[DOCKER])
 }
 
@@ -199,13 +204,21 @@ fn version_in(text: &str) -> Option<(u32, u32)> {
     })
 }
 
+fn can_install() -> bool {
+    geteuid().is_root() && in_path("apt-get").is_some()
+}
+
+fn optional() -> &'static [Package] {
+    if can_install() { OPTIONAL } else { &[] }
+}
+
 fn install<'a>(packages: impl Iterator<Item = &'a Package>, progress: &Progress) -> Result<()> {
     let missing: Vec<&str> =
         packages.filter(|package| !package.marker.exists()).map(|package| package.name).collect();
     if missing.is_empty() {
         return Ok(());
     }
-    if !geteuid().is_root() || in_path("apt-get").is_none() {
+    if !can_install() {
         return Err(PackagesMissing(missing).into());
     }
     let apt = || {
@@ -227,6 +240,7 @@ impl Marker {
                 in_path(name).is_some()
                     || ["/usr/sbin", "/sbin"].iter().any(|dir| Path::new(dir).join(name).is_file())
             }
+            Marker::Jemalloc => crate::native::system_jemalloc().is_some(),
             Marker::Library(prefix) => {
                 std::env::var_os("LIBCLANG_PATH").is_some() || library_exists(prefix)
             }

@@ -12,10 +12,10 @@ mod freeze;
 mod fuzz;
 mod images;
 mod machine;
+mod native;
 mod pgo;
 mod proxies;
 mod released;
-mod rocksdb;
 mod soak;
 mod test;
 mod up;
@@ -163,7 +163,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         Verb::Demo { args } => {
             machine::ready_to_build(progress)?;
             let demo = workspace
-                .with_rocksdb(Profile::Quick)?
+                .with_libraries(Profile::Quick)?
                 .cargo("run --profile quick --package crdb -- demo");
             run_interactive(args.iter().fold(demo, |demo, arg| demo.arg(arg)))
         }
@@ -181,7 +181,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         }
         Verb::Golden => {
             machine::ready_to_build(progress)?;
-            let workspace = workspace.with_rocksdb(Profile::Dev)?;
+            let workspace = workspace.with_libraries(Profile::Dev)?;
             let test = format!("test {TEST_SELECTION} --lib --bins --test it --no-fail-fast");
             run_interactive(rewriting(workspace.cargo(&test)))?;
             manifests(&workspace)
@@ -190,7 +190,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         Verb::Crds => crds(&workspace),
         Verb::Pgo => {
             machine::ready_to_build(progress)?;
-            pgo::build_node(&workspace.with_rocksdb(Profile::Lto)?)
+            pgo::build_node(&workspace.with_libraries(Profile::Lto)?)
         }
         Verb::Dist(options) => dist::run(&workspace, options),
         Verb::Manifests => manifests(&workspace),
@@ -200,7 +200,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
         Verb::Image { release, push, .. } => {
             machine::ready_for_images(progress)?;
             let profile = if *release { Profile::Lto } else { Profile::Dev };
-            let docker = images::build(&workspace.with_rocksdb(profile)?, profile)?;
+            let docker = images::build(&workspace.with_libraries(profile)?, profile)?;
             push.iter().try_for_each(|registry| images::push(&docker, registry))
         }
     }
@@ -208,7 +208,7 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
 
 fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    run_interactive(workspace.with_rocksdb(profile)?.build_binaries(profile))?;
+    run_interactive(workspace.with_libraries(profile)?.build_binaries(profile))?;
     let bin = workspace.root().join("target/bin");
     for name in images::BINARIES {
         // Unlike a copy, `install` can replace a binary that is running.
@@ -221,7 +221,7 @@ fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
 
 fn bench(workspace: &Workspace, package: &str, name: &str, args: &[String]) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
-    let workspace = workspace.with_rocksdb(Profile::Release)?;
+    let workspace = workspace.with_libraries(Profile::Release)?;
     // Built separately, so that the node is built without the features of the tests.
     run_interactive(workspace.cargo("build --release --package crdb"))?;
     let node = workspace.bin_dir(Profile::Release).join("crdb");

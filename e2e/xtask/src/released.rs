@@ -28,7 +28,7 @@ pub(crate) fn binary(workspace: &Workspace) -> Result<PathBuf> {
         let (head, profiles) = (split_profiles(&released)?.0, split_profiles(&own)?.1);
         fs::write(&manifest, [head, profiles].concat())?;
         let target = source.join("target");
-        let cargo = workspace.with_rocksdb(Profile::Dev)?.cargo("build --locked --package crdb");
+        let cargo = workspace.with_libraries(Profile::Dev)?.cargo("build --locked --package crdb");
         cargo.dir(&source).env("CARGO_TARGET_DIR", target.display()).run()?;
         fs::rename(target.join("debug/crdb"), out.join("crdb"))?;
         fs::remove_file(archive)?;

@@ -165,7 +165,7 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
 /// Builds the release binaries for a soak and returns their directory.
 fn build(workspace: &Workspace, soak: &Soak) -> Result<PathBuf> {
     machine::ready_to_build(workspace.progress())?;
-    let workspace = workspace.with_rocksdb(Profile::Release)?;
+    let workspace = workspace.with_libraries(Profile::Release)?;
     run_interactive(workspace.cargo("build --release --package crdb-workload"))?;
     if !soak.control {
         // Built separately, so that these features affect only the node.

@@ -33,7 +33,7 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
     let (cluster, images) = std::thread::scope(|scope| {
         let cluster = scope.spawn(|| cluster_on(&host, workers_per_zone));
         let images =
-            workspace.with_rocksdb(profile).and_then(|built| images::build(&built, profile));
+            workspace.with_libraries(profile).and_then(|built| images::build(&built, profile));
         (cluster.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), images)
     });
     let (cluster, _) = (cluster?, images?);

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_kind::cache::Cache;
 use crdb_kind::{Cmd, Progress, Timeout};
 
-use crate::rocksdb;
+use crate::native::Libraries;
 
 /// The timeout of a command that a person can interrupt. Its work may happen in other processes.
 const INTERACTIVE_TIMEOUT: Timeout = Timeout::Idle(Duration::from_secs(3600));
@@ -51,7 +51,7 @@ pub(crate) struct Workspace {
     target: PathBuf,
     cache: Cache,
     progress: Progress,
-    rocksdb: Option<PathBuf>,
+    libraries: Option<Libraries>,
 }
 
 impl Workspace {
@@ -65,16 +65,16 @@ impl Workspace {
             None => cache.root().join("target"),
         };
         let (root, progress) = (root.to_owned(), progress.clone());
-        Ok(Workspace { root, target, cache, progress, rocksdb: None })
+        Ok(Workspace { root, target, cache, progress, libraries: None })
     }
 
-    /// Returns a workspace whose builds link the cached RocksDB of `profile`, which is built if
-    /// necessary.
-    pub(crate) fn with_rocksdb(&self, profile: Profile) -> Result<Workspace> {
+    /// Returns a workspace whose builds link the native libraries of `profile`, which are installed
+    /// if necessary.
+    pub(crate) fn with_libraries(&self, profile: Profile) -> Result<Workspace> {
         let metadata = self.cargo("metadata --format-version 1 --locked");
         let metadata = metadata.output_with_retries(&self.progress)?;
-        let rocksdb = rocksdb::archive(&metadata, profile, &self.cache, &self.progress)?;
-        Ok(Workspace { rocksdb: Some(rocksdb), ..self.clone() })
+        let libraries = Libraries::install(&metadata, profile, &self.cache, &self.progress)?;
+        Ok(Workspace { libraries: Some(libraries), ..self.clone() })
     }
 
     /// Returns the top directory.
@@ -113,8 +113,8 @@ impl Workspace {
             .dir(&self.root)
             .env("CARGO_TARGET_DIR", self.target.display())
             .with_timeout(Timeout::BUILD);
-        match &self.rocksdb {
-            Some(dir) => cargo.env("ROCKSDB_LIB_DIR", dir.display()).env("ROCKSDB_STATIC", 1),
+        match &self.libraries {
+            Some(libraries) => libraries.link(cargo),
             None => cargo,
         }
     }

@@ -51,7 +51,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     ensure!(options.out.is_none() || !out.exists(), "{} exists: name a new folder", out.display());
     machine::ready_for_images(progress)?;
     let helm = Artifact::Cli.make(workspace.cache(), progress)?.join("helm");
-    let docker = images::build(&workspace.with_rocksdb(options.profile)?, options.profile)?;
+    let docker = images::build(&workspace.with_libraries(options.profile)?, options.profile)?;
     crdb_kind::cache::remove_tree(&out)?;
     for dir in ["images", "kustomize"] {
         fs::create_dir_all(out.join(dir))?;

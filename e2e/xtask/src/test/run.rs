@@ -73,7 +73,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let (built, envs) = std::thread::scope(|scope| {
         let prepare = || tiers.iter().map(|tier| (*tier, tier.prepare(workspace))).collect();
         let envs = scope.spawn(prepare);
-        let built = workspace.with_rocksdb(Profile::Dev).and_then(|workspace| {
+        let built = workspace.with_libraries(Profile::Dev).and_then(|workspace| {
             let binaries = progress.step("build the tests", || build(&workspace, &tiers))?;
             Ok((workspace, binaries))
         });

@@ -1,4 +1,4 @@
-//! Builds the static RocksDB library that cargo's builds link.
+//! Compiles a static RocksDB library from the crate's sources.
 //!
 //! The `rocksdb` crate compiles 343 files separately for each profile. That takes 20 minutes on two
 //! cores, mostly to parse the same headers. This is a cached unity build of the same files in
@@ -12,8 +12,8 @@ use anyhow::{Context as _, Result};
 use crdb_kind::cache::{Cache, Key};
 use crdb_kind::tools::in_path;
 use crdb_kind::{Cmd, Progress, Timeout};
-use serde_json::Value;
 
+use super::sources::Sources;
 use crate::workspace::Profile;
 
 const PIECES: usize = 12;
@@ -37,10 +37,9 @@ const MACHINE_FLAGS: &str = if cfg!(target_arch = "aarch64") {
     "-march=x86-64-v2 -mpclmul"
 };
 
-/// Returns the directory of `librocksdb.a`, which is built unless it is cached. `metadata` is the
-/// output of `cargo metadata`.
-pub(crate) fn archive(
-    metadata: &str,
+/// Returns the directory of `librocksdb.a`, which is built unless it is cached.
+pub(super) fn archive(
+    sources: &Sources,
     profile: Profile,
     cache: &Cache,
     progress: &Progress,
@@ -50,7 +49,6 @@ pub(crate) fn archive(
         Profile::Release | Profile::Lto => ("rocksdb", "-O3"),
     };
     let flags = format!("{optimization} {FLAGS} {MACHINE_FLAGS} {NO_COUNTERS}");
-    let sources = Sources::find(metadata)?;
     let compiler = Cmd::new("g++").arg("--version").output()?;
     let compiler = compiler.lines().next().unwrap_or_default();
     let pieces = [PIECES.to_string(), sources.versions.join(" ")];
@@ -60,36 +58,7 @@ pub(crate) fn archive(
     cache.get(name, &key, progress, |out| sources.build(&flags, out))
 }
 
-/// The source directories of the crates that make up the library.
-struct Sources {
-    rocksdb: PathBuf,
-    lz4: PathBuf,
-    zstd: PathBuf,
-    versions: Vec<String>,
-}
-
 impl Sources {
-    fn find(metadata: &str) -> Result<Sources> {
-        let metadata: Value = serde_json::from_str(metadata)?;
-        let mut versions = Vec::new();
-        let mut directory = |name: &str| -> Result<PathBuf> {
-            let packages = metadata.get("packages").and_then(Value::as_array);
-            let field = |package: &Value, field: &str| {
-                package.get(field).and_then(Value::as_str).unwrap_or_default().to_owned()
-            };
-            let package = packages
-                .and_then(|packages| packages.iter().find(|package| field(package, "name") == name))
-                .with_context(|| format!("{name} is not among the dependencies"))?;
-            versions.push(format!("{name} {}", field(package, "version")));
-            let manifest = PathBuf::from(field(package, "manifest_path"));
-            Ok(manifest.parent().context("a manifest is in a directory")?.to_owned())
-        };
-        let rocksdb = directory("librocksdb-sys")?;
-        let lz4 = directory("lz4-sys")?.join("liblz4/lib");
-        let zstd = directory("zstd-sys")?.join("zstd/lib");
-        Ok(Sources { rocksdb, lz4, zstd, versions })
-    }
-
     fn build(&self, flags: &str, out: &Path) -> Result<()> {
         let pieces = self.write_pieces(out)?;
         // A work queue shared by one thread per compiler.
