@@ -46,7 +46,7 @@ fn formats(workspace: &Workspace) -> Result<()> {
 
 fn store(workspace: &Workspace) -> Result<()> {
     machine::ready_for_frozen_stores(workspace.progress())?;
-    run_interactive(workspace.build_binaries(Profile::Dev))?;
+    run_interactive(workspace.build_for_tests(&["crdb", "crdb-freeze-store"]))?;
     let programs = workspace.bin_dir(Profile::Dev);
     let freeze =
         Cmd::new(programs.join("crdb-freeze-store")).path(&workspace.root().join("compat"));

@@ -16,8 +16,6 @@ use crate::{pgo, proxies};
 
 /// The version of the product, which is the tag of its images.
 pub(crate) const VERSION: &str = concat!("v", env!("CARGO_PKG_VERSION"));
-/// The binaries of the product.
-pub(crate) const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
 /// The targets of both Dockerfiles that a cluster needs.
 pub(crate) const TARGETS: [&str; 4] = ["node", "operator", "envoy", "haproxy"];
 

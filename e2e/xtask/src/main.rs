@@ -30,7 +30,7 @@ use crdb_kind::{Cmd, Progress};
 use crate::checkout::Claim;
 use crate::machine::PackagesMissing;
 use crate::test::Tier;
-use crate::workspace::{Profile, TEST_SELECTION, Workspace, run_interactive};
+use crate::workspace::{BINARIES, Profile, TEST_SELECTION, Workspace, run_interactive};
 
 /// The exit status for missing packages.
 const EXIT_PACKAGES: u8 = 4;
@@ -141,43 +141,44 @@ fn run_in_checkout(verb: &Verb, progress: &Progress) -> Result<()> {
     crdb_kind::command::forward_signals()?;
     let workspace = Workspace::find(progress)?;
     let claim = Claim::acquire(workspace.target(), workspace.root())?;
-    let result = run(verb, workspace);
-    result.and(claim.release())
+    let result = run(verb, &workspace);
+    result.and(claim.release())?;
+    let Verb::Demo { args } = verb else { return Ok(()) };
+    // The demo's shell needs the terminal, so it replaces this process.
+    let demo = Cmd::new(workspace.bin_dir(Profile::Dev).join("crdb")).arg("demo");
+    Err(args.iter().fold(demo, Cmd::arg).exec())
 }
 
-fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
+fn run(verb: &Verb, workspace: &Workspace) -> Result<()> {
     let progress = workspace.progress();
     match verb {
         Verb::Up { workers_per_zone, kubernetes_only, release } => {
             machine::ready_for_kubernetes(progress)?;
             if *kubernetes_only {
-                return up::kubernetes(&workspace, *workers_per_zone);
+                return up::kubernetes(workspace, *workers_per_zone);
             }
-            let profile = if *release { Profile::Release } else { Profile::Quick };
-            up::up(&workspace, profile, *workers_per_zone)
+            let profile = if *release { Profile::Release } else { Profile::Dev };
+            up::up(workspace, profile, *workers_per_zone)
         }
-        Verb::Down => up::down(&workspace),
+        Verb::Down => up::down(workspace),
         Verb::Build { release } => {
-            build(&workspace, if *release { Profile::Release } else { Profile::Quick })
+            build(workspace, if *release { Profile::Release } else { Profile::Dev })
         }
-        Verb::Demo { args } => {
+        Verb::Demo { .. } => {
             machine::ready_to_build(progress)?;
-            let demo = workspace
-                .with_libraries(Profile::Quick)?
-                .cargo("run --profile quick --package crdb -- demo");
-            run_interactive(args.iter().fold(demo, |demo, arg| demo.arg(arg)))
+            run_interactive(workspace.with_libraries(Profile::Dev)?.build_for_tests(&["crdb"]))
         }
-        Verb::Check => test::run(&workspace, &test::Options::for_tier(Tier::Check)),
-        Verb::Test(options) => test::run(&workspace, options),
-        Verb::Sim { seeds, from } => soak::sim(&workspace, Profile::Dev, *seeds, *from),
-        Verb::Soak(soak) => soak::run(&workspace, soak),
+        Verb::Check => test::run(workspace, &test::Options::for_tier(Tier::Check)),
+        Verb::Test(options) => test::run(workspace, options),
+        Verb::Sim { seeds, from } => soak::sim(workspace, Profile::Dev, *seeds, *from),
+        Verb::Soak(soak) => soak::run(workspace, soak),
         Verb::Bench { pgbench, scale, args } => {
             let (package, name) = match (pgbench, scale) {
                 (true, _) => ("crdb-workload", "pgbench"),
                 (_, true) => ("crdb-workload", "scale"),
                 _ => ("crdb-e2e", "node"),
             };
-            bench(&workspace, package, name, args)
+            bench(workspace, package, name, args)
         }
         Verb::Golden => {
             machine::ready_to_build(progress)?;
@@ -186,16 +187,16 @@ fn run(verb: &Verb, workspace: Workspace) -> Result<()> {
             run_interactive(rewriting(workspace.cargo(&test)))?;
             manifests(&workspace)
         }
-        Verb::Freeze(what) => freeze::run(&workspace, *what),
-        Verb::Crds => crds(&workspace),
+        Verb::Freeze(what) => freeze::run(workspace, *what),
+        Verb::Crds => crds(workspace),
         Verb::Pgo => {
             machine::ready_to_build(progress)?;
             pgo::build_node(&workspace.with_libraries(Profile::Lto)?)
         }
-        Verb::Dist(options) => dist::run(&workspace, options),
-        Verb::Manifests => manifests(&workspace),
+        Verb::Dist(options) => dist::run(workspace, options),
+        Verb::Manifests => manifests(workspace),
         Verb::Image { push: Some(registry), platform: Some(platforms), .. } => {
-            images::push_from_source(&workspace, platforms, registry)
+            images::push_from_source(workspace, platforms, registry)
         }
         Verb::Image { release, push, .. } => {
             machine::ready_for_images(progress)?;
@@ -210,7 +211,7 @@ fn build(workspace: &Workspace, profile: Profile) -> Result<()> {
     machine::ready_to_build(workspace.progress())?;
     run_interactive(workspace.with_libraries(profile)?.build_binaries(profile))?;
     let bin = workspace.root().join("target/bin");
-    for name in images::BINARIES {
+    for name in BINARIES {
         // Unlike a copy, `install` can replace a binary that is running.
         let built = workspace.bin_dir(profile).join(name);
         Cmd::new("install").arg("-D").path(&built).path(&bin.join(name)).run()?;

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::images;
 use crate::test;
-use crate::workspace::{Profile, Workspace};
+use crate::workspace::{Profile, Workspace, run_interactive};
 
 /// The name of the kind cluster.
 const CLUSTER: &str = "crdb";
@@ -29,14 +29,15 @@ const AVAILABLE_S: u64 = 300;
 pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) -> Result<()> {
     let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
-    // Creating the cluster mostly waits, so it overlaps with the build.
-    let (cluster, images) = std::thread::scope(|scope| {
-        let cluster = scope.spawn(|| cluster_on(&host, workers_per_zone));
-        let images =
-            workspace.with_libraries(profile).and_then(|built| images::build(&built, profile));
-        (cluster.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)), images)
-    });
-    let (cluster, _) = (cluster?, images?);
+    // The cluster starts after the build: idle it would take CPU time from the compilers, and beside
+    // them its API server times out.
+    let build = || {
+        let workspace = workspace.with_libraries(profile)?;
+        progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))
+    };
+    join(|| host.prepare(), build)?;
+    let package = || images::package(workspace, profile);
+    let (cluster, _) = join(|| cluster_on(&host, workers_per_zone), package)?;
     cluster.load_images(&images::TARGETS.map(images::name))?;
     progress.step("install the operator", || install(workspace, &cluster))?;
     let sample = Sample::read(workspace)?;
@@ -46,6 +47,17 @@ pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) 
         progress.step(&what, || sample.wait(&cluster, condition, progress))?;
     }
     show(workspace, profile, &cluster, &host, &sample)
+}
+
+/// Runs two steps concurrently.
+fn join<A: Send, B>(
+    first: impl FnOnce() -> Result<A> + Send,
+    second: impl FnOnce() -> Result<B>,
+) -> Result<(A, B)> {
+    std::thread::scope(|scope| {
+        let (first, second) = (scope.spawn(first), second());
+        Ok((first.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?, second?))
+    })
 }
 
 /// Creates only the Kubernetes cluster.

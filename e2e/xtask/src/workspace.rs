@@ -19,12 +19,15 @@ const OWN_VARIABLES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
 /// crate. The test clock does nothing unless a test sets its variable.
 pub(crate) const TEST_SELECTION: &str = "--workspace --features crdb/test-clock";
 
+/// The binaries of the product.
+pub(crate) const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
+
 /// A Cargo profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub(crate) enum Profile {
-    /// For tests and their images.
+    /// For `make up`, `make demo`, `make build` and the tests, which so share one build.
     Dev,
-    /// For `cargo xtask up`: lightly optimised, and much faster to build than `Release`.
+    /// Lightly optimised, and much faster to build than `Release`.
     Quick,
     /// For benchmarks and soak tests.
     Release,
@@ -119,14 +122,20 @@ impl Workspace {
         }
     }
 
+    /// Returns the command that builds some binaries exactly as the tests' build does.
+    pub(crate) fn build_for_tests(&self, binaries: &[&str]) -> Cmd {
+        // Selecting examples enables the features of dev-dependencies. Otherwise tokio and every
+        // crate above it would be compiled a second time.
+        let cargo = self.cargo(&format!("build {TEST_SELECTION} --examples"));
+        binaries.iter().fold(cargo, |cargo, name| cargo.args_of(&["--bin", name]))
+    }
+
     /// Returns the command that builds the node, the operator and the plugin. For [`Profile::Lto`]
     /// it leaves the node to [`crate::pgo`].
     pub(crate) fn build_binaries(&self, profile: Profile) -> Cmd {
         let others = "--package crdb-operator --package kubectl-crdb";
         self.cargo(&match profile {
-            // Naming a test makes cargo resolve features as it does for tests. Otherwise tokio and
-            // every crate above it would be compiled a second time.
-            Profile::Dev => format!("build {TEST_SELECTION} --bins --test tidy"),
+            Profile::Dev => return self.build_for_tests(BINARIES),
             Profile::Quick | Profile::Release => {
                 format!("build --profile {} --package crdb {others}", profile.dir())
             }

@@ -6,9 +6,9 @@ use anyhow::Result;
 use crdb_kind::Cmd;
 use serde_json::{Value, json};
 
-use crate::images::{BINARIES, VERSION};
+use crate::images::VERSION;
 use crate::proxies;
-use crate::workspace::Workspace;
+use crate::workspace::{BINARIES, Workspace};
 
 /// Lists the crates that are linked into the binaries, and the proxies in the images.
 pub(super) fn of_product(workspace: &Workspace) -> Result<Value> {
