@@ -48,9 +48,9 @@ impl Host {
         Host::with(cache, docker, source, progress)
     }
 
-    /// Returns the host without starting a docker daemon, or `None` if no daemon is running.
+    /// Returns the host, or `None` if no docker daemon is running or was killed.
     pub fn find_running(cache: &Cache, progress: &Progress) -> Result<Option<Host>> {
-        let Some(docker) = Docker::find(cache)? else { return Ok(None) };
+        let Some(docker) = Docker::find_or_recover(cache, progress)? else { return Ok(None) };
         // Any version of kind can list and delete clusters.
         let built = Artifact::Kind.path(cache).is_dir();
         let source = if built { ImageSource::Local } else { ImageSource::Registry };
@@ -172,7 +172,7 @@ impl Host {
         self.delete(name)?;
         let left = self.clusters()?;
         if left.is_empty() {
-            return self.docker.stop_if_own(&self.progress);
+            return self.docker.release(&self.progress);
         }
         self.progress.note(format_args!("remaining clusters: {}", left.join(", ")));
         Ok(())

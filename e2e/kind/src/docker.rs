@@ -1,7 +1,8 @@
 //! The docker daemon that runs the nodes: the user's if it is running, otherwise a private one.
 //!
 //! The private daemon keeps its data, socket and PID file in the cache directory. Like the
-//! clusters, it outlives the process that started it. [`Docker::stop_if_own`] stops it.
+//! clusters, it outlives the process that started it. [`Docker::release`] stops it, and removes its
+//! bridges and firewall rules.
 
 use std::fs::{self, File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -9,17 +10,20 @@ use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
-use rustix::process::{Pid, Signal, kill_process};
+use anyhow::{Context as _, Result, bail, ensure};
+use rustix::process::{Pid, Signal, geteuid, kill_process};
 
 use crate::cache::Cache;
 use crate::command::{Cmd, tail};
+use crate::network::HostNetwork;
 use crate::progress::{Progress, now};
 use crate::tools::executable;
 
 /// The private daemon's directory within the cache.
 const DIR: &str = "docker";
 const SOCKET: &str = "docker.sock";
+/// The state of the network before the private daemon started. It exists until a clean stop.
+const NETWORK_FILE: &str = "network.json";
 const RUNC_WRAPPER: &str = include_str!("../assets/runc-wrapper.py");
 const RUNC_WRAPPER_NAME: &str = "runc-without-sys-resource";
 /// The number of CAP_SYS_RESOURCE in the masks of `/proc/self/status`.
@@ -67,6 +71,15 @@ impl Docker {
         Ok(Docker { own: Some(own) })
     }
 
+    /// Like [`Docker::find`], but restarts a private daemon that was killed, so that its clusters
+    /// and its changes to the network can be removed.
+    pub fn find_or_recover(cache: &Cache, progress: &Progress) -> Result<Option<Docker>> {
+        if cache.root().join(DIR).join(NETWORK_FILE).exists() {
+            return Docker::find_or_start(cache, progress).map(Some);
+        }
+        Docker::find(cache)
+    }
+
     /// Returns the variables that point the docker client and kind at this daemon.
     pub fn env(&self) -> Vec<(String, String)> {
         let own = self.own.iter();
@@ -92,15 +105,21 @@ impl Docker {
             .context("docker is needed: install docker.io, or docker itself")
     }
 
-    /// Stops the private daemon unless another run is using it. Never stops the user's daemon. Call
-    /// this only when no cluster is left.
-    pub fn stop_if_own(&self, progress: &Progress) -> Result<()> {
-        let Some(own) = &self.own else { return Ok(()) };
+    /// Deletes kind's network, and stops the private daemon unless another run is using it. Never
+    /// stops the user's daemon. Call this only when no cluster is left.
+    pub fn release(&self, progress: &Progress) -> Result<()> {
+        // This fails if the network is gone, or if a container of the user is attached to it.
+        let delete_network = || self.cmd().words("network rm kind").succeeds().map(drop);
+        let Some(own) = &self.own else { return delete_network() };
         if !own.leave()? {
             progress.note("not stopping the docker daemon: another run is using it");
             return Ok(());
         }
-        let stopped = progress.step("stop the docker daemon", || own.stop());
+        let stopped = progress.step("stop the docker daemon", || {
+            delete_network()?;
+            own.stop()?;
+            own.restore_network(progress)
+        });
         own.users.unlock()?;
         stopped
     }
@@ -142,9 +161,14 @@ impl OwnDaemon {
 
     fn start(&self) -> Result<()> {
         fs::create_dir_all(&self.dir)?;
+        ensure!(geteuid().is_root(), "no docker daemon answers, and only root can start one");
         // dockerd refuses to start if the PID file names any live process.
         if self.running()?.is_none() && self.pid_file().exists() {
             fs::remove_file(self.pid_file())?;
+        }
+        let network = self.dir.join(NETWORK_FILE);
+        if !network.exists() {
+            fs::write(network, serde_json::to_vec(&HostNetwork::read()?)?)?;
         }
         let log = self.dir.join("dockerd.log");
         let mut command = Command::new("setsid"); // it outlives the terminal
@@ -200,6 +224,21 @@ impl OwnDaemon {
         Ok(ours.then_some(pid))
     }
 
+    /// Removes the bridges and firewall rules that the stopped daemon has left.
+    fn restore_network(&self, progress: &Progress) -> Result<()> {
+        let file = self.dir.join(NETWORK_FILE);
+        // A daemon that an earlier version started has no record.
+        let Ok(before) = fs::read(&file) else { return Ok(()) };
+        if any_dockerd_runs() {
+            progress.note("keeping docker's firewall rules: another daemon uses them");
+        } else {
+            let before = serde_json::from_slice(&before);
+            let before = before.with_context(|| format!("parse {}", file.display()))?;
+            HostNetwork::read()?.undo_since(&before).iter().try_for_each(Cmd::run)?;
+        }
+        Ok(fs::remove_file(file)?)
+    }
+
     fn stop(&self) -> Result<()> {
         let Some(pid) = self.running()? else { return Ok(()) };
         kill_process(pid, Signal::TERM).context("stop dockerd")?;
@@ -216,6 +255,13 @@ impl OwnDaemon {
         }
         Ok(())
     }
+}
+
+fn any_dockerd_runs() -> bool {
+    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|it| it.path());
+    processes.any(|proc| {
+        fs::read_to_string(proc.join("comm")).is_ok_and(|it| it == "dockerd\n") && is_alive(&proc)
+    })
 }
 
 /// Whether the process exists and is not a zombie.

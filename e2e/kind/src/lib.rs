@@ -27,6 +27,7 @@ pub mod config;
 pub mod docker;
 pub mod environment;
 pub mod golang;
+mod network;
 pub mod node_image;
 pub mod plan;
 pub mod progress;

@@ -104,6 +104,8 @@ const FOR_KUBERNETES: &[Package] = &[
     Package { name: "docker.io", marker: Marker::Program("dockerd") },
     Package { name: "containerd", marker: Marker::Program("ctr") },
     Package { name: "iptables", marker: Marker::Program("iptables") },
+    Package { name: "iproute2", marker: Marker::Program("ip") },
+    Package { name: "procps", marker: Marker::Program("sysctl") },
     Package { name: "debootstrap", marker: Marker::Program("debootstrap") },
 ];
 /// The library directories, other than those of LLVM.
