@@ -1,11 +1,15 @@
-//! Progress output: a timestamped line at the start and end of each step.
+//! Progress output: a timestamped line at the start and end of each step, and a heartbeat.
 
 use std::fmt::Display;
 use std::io::Write as _;
+use std::sync::mpsc::{self, RecvTimeoutError};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+
+/// The interval of the line that lists the running steps.
+const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Reads the monotonic clock. No other code in this crate does.
 #[expect(clippy::disallowed_methods, reason = "an interactive program uses the real clock")]
@@ -18,7 +22,15 @@ pub fn now() -> Instant {
 #[derive(Clone, Debug)]
 pub struct Progress {
     started: Instant,
-    steps: Arc<Mutex<Vec<(String, Duration)>>>,
+    steps: Arc<Mutex<Steps>>,
+}
+
+#[derive(Debug, Default)]
+struct Steps {
+    /// The title and start of each running step.
+    running: Vec<(String, Instant)>,
+    /// The title and duration of each finished step.
+    finished: Vec<(String, Duration)>,
 }
 
 impl Default for Progress {
@@ -48,6 +60,7 @@ impl Progress {
     pub fn step<T>(&self, title: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
         let begun = now();
         self.note(format_args!("{title} ..."));
+        self.lock_steps().running.push((title.to_owned(), begun));
         let outcome = work();
         let took = now().duration_since(begun);
         let seconds = took.as_secs_f64();
@@ -55,16 +68,42 @@ impl Progress {
             Ok(_) => self.note(format_args!("{title}: done in {seconds:.1} s")),
             Err(_) => self.note(format_args!("{title}: FAILED after {seconds:.1} s")),
         }
-        self.lock_steps().push((title.to_owned(), took));
+        let mut steps = self.lock_steps();
+        steps.running.retain(|(other, start)| (other.as_str(), *start) != (title, begun));
+        steps.finished.push((title.to_owned(), took));
         outcome
+    }
+
+    /// Runs `work`, and meanwhile lists the running steps at each heartbeat.
+    pub fn with_heartbeat<T>(&self, work: impl FnOnce() -> T) -> T {
+        let (alive, ended) = mpsc::sync_channel::<()>(0);
+        std::thread::scope(|scope| {
+            scope.spawn(move || {
+                while ended.recv_timeout(HEARTBEAT_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                    self.note_running();
+                }
+            });
+            let _alive = alive;
+            work()
+        })
+    }
+
+    fn note_running(&self) {
+        let describe = |(title, start): &(String, Instant)| {
+            format!("{title} ({} s)", now().duration_since(*start).as_secs())
+        };
+        let running: Vec<String> = self.lock_steps().running.iter().map(describe).collect();
+        if !running.is_empty() {
+            self.note(format_args!("still running: {}", running.join(", ")));
+        }
     }
 
     /// Returns the title and duration of each finished step, in the order in which they finished.
     pub fn steps(&self) -> Vec<(String, Duration)> {
-        self.lock_steps().clone()
+        self.lock_steps().finished.clone()
     }
 
-    fn lock_steps(&self) -> MutexGuard<'_, Vec<(String, Duration)>> {
+    fn lock_steps(&self) -> MutexGuard<'_, Steps> {
         self.steps.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -141,7 +141,7 @@ fn run_in_checkout(verb: &Verb, progress: &Progress) -> Result<()> {
     crdb_kind::command::forward_signals()?;
     let workspace = Workspace::find(progress)?;
     let claim = Claim::acquire(workspace.target(), workspace.root())?;
-    let result = run(verb, &workspace);
+    let result = progress.with_heartbeat(|| run(verb, &workspace));
     result.and(claim.release())?;
     let Verb::Demo { args } = verb else { return Ok(()) };
     // The demo's shell needs the terminal, so it replaces this process.
