@@ -43,8 +43,8 @@ pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Comma
 }
 
 /// A node that `--background` left running.
-struct Detached {
-    pid_file: PathBuf,
+pub(crate) struct Detached {
+    pub(crate) pid_file: PathBuf,
 }
 
 impl Detached {
@@ -77,10 +77,7 @@ async fn the_three_commands_of_the_lab_form_a_cluster() -> Result<()> {
     status_of_three(dir, ports).await?;
     client_commands(dir, ports).await?;
 
-    let url = until("the URL file is written", async || {
-        Ok(fs::read_to_string(dir.join("node3.url")).ok().filter(|text| text.ends_with('\n')))
-    });
-    let url = url.await?;
+    let url = fs::read_to_string(dir.join("node3.url"))?;
     let port = ports.last().context("three ports")?;
     ensure!(url == format!("postgresql://root@localhost:{port}/defaultdb?sslmode=disable\n"));
     shell(dir, url.trim()).await?;
@@ -168,7 +165,7 @@ async fn client_commands(dir: &Path, ports: [u16; 3]) -> Result<()> {
 }
 
 /// Stops detached nodes and waits until each has removed its pid file.
-async fn stop(nodes: Vec<Detached>) -> Result<()> {
+pub(crate) async fn stop(nodes: Vec<Detached>) -> Result<()> {
     for node in &nodes {
         kill_process(node.pid().context("no pid file")?, Signal::TERM)?;
     }

@@ -7,6 +7,7 @@
 // `cargo xtask test` runs this module first, with a core for each test.
 mod anomalies;
 mod availability;
+mod background;
 mod backup;
 mod backup_job;
 mod bad_input;

@@ -128,6 +128,9 @@ crdb_settings::limits! {
         /// Longest time for which a new node serves SQL but reports not ready because ranges are
         /// under-replicated.
         pub settle_timeout: Duration = Duration::from_secs(10), min Duration::ZERO;
+        /// Time after which a node that cannot serve, and misses some of its peers, counts as
+        /// waiting for them.
+        pub blocked_start_timeout: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Timeout for checking whether a node that a recovery is about to remove still answers.
         pub recovery_probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
         /// Delay before a node tries again to finish a recovery.

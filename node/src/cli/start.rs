@@ -64,8 +64,8 @@ pub(crate) struct NodeArgs {
     /// given
     #[arg(long)]
     no_infer_locality: bool,
-    /// Run the node in the background; return once it serves or is waiting for other nodes or `crdb
-    /// init`
+    /// Run the node in the background; return once it accepts SQL, or is waiting for other nodes or
+    /// `crdb init`
     #[arg(long)]
     background: bool,
     /// File to write the process id to
@@ -176,8 +176,8 @@ pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
     run(args, StartMode::SingleNode)
 }
 
-/// The time that `--background` waits for a new node that is not blocked on other nodes or `init`.
-const BACKGROUND_START_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time that `--background` waits for the replication of a new cluster that already serves.
+const BACKGROUND_SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     let security = args.security.config()?;
@@ -328,22 +328,28 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
              successfully.\nCheck the log file(s) for progress.",
         );
     }
-    if background::is_child() && !node.is_member() {
-        // If this node completes the cluster, the user's next command should find it initialized.
+    let options = ClientOptions::new(security.as_ref());
+    let url = format!("postgresql://root@{}/defaultdb?{}", node.sql_address(), options.url);
+    let write_url = || {
+        args.listening_url_file.iter().try_for_each(|path| write_file(path, &format!("{url}\n")))
+    };
+    let mut has_written_url = false;
+    if background::is_child() {
         tokio::select! {
-            settled = tokio::time::timeout(BACKGROUND_START_TIMEOUT, node.settled()) => drop(settled),
+            serves = wait_before_detaching(&node) => has_written_url = serves?,
             signal = signals.next() => return Ok(stop(args, &node, signal, &mut signals).await),
         }
+        if has_written_url {
+            write_url()?;
+        }
+        background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))?;
     }
-    background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))?;
     let serving = match wait_until_serving(&node, &mode, &mut signals).await? {
         StartupEvent::Serving(serving) => serving,
         StartupEvent::Signal(signal) => return Ok(stop(args, &node, signal, &mut signals).await),
     };
-    let options = ClientOptions::new(security.as_ref());
-    let url = format!("postgresql://root@{}/defaultdb?{}", node.sql_address(), options.url);
-    if let Some(path) = &args.listening_url_file {
-        write_file(path, &format!("{url}\n"))?;
+    if !has_written_url {
+        write_url()?;
     }
     print_started(&node, &serving, &locality, (&url, &options), began);
     let signal = tokio::select! {
@@ -352,6 +358,27 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
         signal = signals.next() => signal,
     };
     Ok(stop(args, &node, signal, &mut signals).await)
+}
+
+/// Waits until the node serves or is blocked on other nodes, and returns whether it serves.
+async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
+    let is_new = !node.is_member();
+    tokio::select! {
+        biased;
+        serving = node.serving() => drop(serving.map_err(fatal)?),
+        () = node.blocked() => {
+            notice(
+                "INFO: the node does not accept SQL yet.\n\
+                 It waits in the background for other nodes, or for `crdb init`.",
+            );
+            return Ok(false);
+        }
+    }
+    if is_new {
+        // If this node completes the cluster, the user's next command should find every node.
+        drop(tokio::time::timeout(BACKGROUND_SETTLE_TIMEOUT, node.settled()).await);
+    }
+    Ok(true)
 }
 
 /// The signal number that a drain with `--shutdown` is treated as.

@@ -19,6 +19,7 @@ use crate::node::io_runtime::IoRuntime;
 use crate::node::lifecycle::Serving;
 use crate::node::member::MemberSlot;
 use crate::node::process::Process;
+use crate::node::startup::blocked::wait_until_blocked;
 use crate::node::startup::recovery;
 use crate::node::startup::sequence::{Startup, wait_until_settled};
 use crate::node::store::thread::StoreThread;
@@ -107,6 +108,12 @@ impl Node {
     /// `init` has to be called), or if this node has failed.
     pub async fn settled(&self) {
         wait_until_settled(&self.process).await;
+    }
+
+    /// Waits until the node's start needs outside action: another node has to start, or `init` has
+    /// to be called. Meant to race with [`Self::serving`].
+    pub async fn blocked(&self) {
+        Box::pin(wait_until_blocked(&self.process, &self.slot)).await;
     }
 
     /// Waits for a fatal error of the node.

@@ -2,6 +2,7 @@
 
 mod announce;
 mod assemble;
+pub(super) mod blocked;
 mod duplicate_node;
 mod formation_driver;
 mod loops;

@@ -1,0 +1,52 @@
+//! The moment at which `crdb start --background` returns.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_workload::ports::reserve_port;
+use crdb_workload::process::connect;
+
+use crate::cli::{Detached, run, stop};
+
+const WAITING: &str = "does not accept SQL yet";
+
+/// Starts node `n` of a cluster whose first three nodes are in `--join`. Returns it, and whether it
+/// accepts SQL, after checking that the command said so.
+async fn start(dir: &Path, ports: &[u16], n: usize) -> Result<(Detached, bool)> {
+    let join: Vec<String> = ports.iter().take(3).map(|port| format!("localhost:{port}")).collect();
+    let port = *ports.get(n).context("no port")?;
+    let (pid_file, url_file) = (dir.join(format!("{n}.pid")), dir.join(format!("{n}.url")));
+    fs::write(&url_file, "")?;
+    let line = format!(
+        "start --insecure --background --store=node{n} --listen-addr=localhost:{port} \
+         --http-addr=localhost:0 --join={} --pid-file={n}.pid --listening-url-file={n}.url",
+        join.join(",")
+    );
+    let node = Detached { pid_file };
+    let started = run(dir, &line.split(' ').collect::<Vec<_>>()).await?;
+    ensure!(started.code == Some(0), "{started:?}");
+    let serves = !started.stderr.contains(WAITING);
+    if serves {
+        ensure!(fs::read_to_string(url_file)?.starts_with("postgresql://"), "no URL: {started:?}");
+        connect(port).await?.batch_execute("SELECT 1").await?;
+    }
+    Ok((node, serves))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_accepts_sql_at_once_or_says_that_it_waits_for_others() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ports = [reserve_port()?, reserve_port()?, reserve_port()?, reserve_port()?];
+    // A new cluster needs all nodes. After a full stop, two of three serve, and a fourth can join.
+    for steps in [[(0, false), (1, false), (2, true)], [(1, false), (0, true), (3, true)]] {
+        let mut nodes = Vec::new();
+        for (n, expected) in steps {
+            let (node, serves) = start(dir.path(), &ports, n).await?;
+            nodes.push(node);
+            ensure!(serves == expected, "node {n} of {steps:?}");
+        }
+        stop(nodes).await?;
+    }
+    Ok(())
+}
