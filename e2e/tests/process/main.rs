@@ -39,6 +39,7 @@ mod schema;
 mod secure;
 mod service;
 mod spilling;
+mod terminal;
 mod transactions;
 mod upgrade;
 mod what_if;

@@ -9,12 +9,12 @@ use crdb_testkit::Timeout;
 use crdb_tls::Subject;
 use crdb_workload::security::{TestCa, current, expired, write_file, write_pair};
 use rustix::process::{Pid, Signal, kill_process};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::process::{Child, Command};
+use tokio::process::Command;
 use tokio_postgres::Client;
 
 use super::{crdb, single_node};
 use crate::cluster::{Node, binary, rows, wait_for_rows};
+use crate::terminal::Terminal;
 
 const WHO: [&str; 2] = ["-e", "SELECT current_user"];
 
@@ -116,44 +116,6 @@ async fn the_shell_prompts_copies_and_cancels_over_tls() -> Result<()> {
     crdb(dir.path(), &flags, &copies).await?.succeeds_with("COPY 60\nCOPY 60\n")?;
     ensure!(fs::read_to_string(dir.path().join("out.txt"))? == data);
     cancel(dir.path(), &flags, &root).await
-}
-
-/// A command on a pseudo-terminal.
-struct Terminal {
-    script: Child,
-    /// All that the terminal has shown.
-    screen: String,
-}
-
-impl Terminal {
-    fn open(dir: &Path, line: &str) -> Result<Self> {
-        let mut script = Command::new("script");
-        script.args(["--quiet", "--return", "--command", line, "/dev/null"]).current_dir(dir);
-        script.env("CRDB", binary()?).env("HOME", dir).env("SHELL", "/bin/sh").env("TERM", "xterm");
-        script.env_remove("PGPASSWORD").stdin(Stdio::piped()).stdout(Stdio::piped());
-        Ok(Self { script: script.kill_on_drop(true).spawn()?, screen: String::new() })
-    }
-
-    /// Types `keys`, and waits until the terminal shows each of `expected` in turn.
-    async fn enter(&mut self, keys: &str, expected: &[&str]) -> Result<()> {
-        self.script.stdin.as_mut().context("no input")?.write_all(keys.as_bytes()).await?;
-        let (output, mut from) =
-            (self.script.stdout.as_mut().context("no output")?, self.screen.len());
-        for text in expected {
-            loop {
-                if let Some(at) = self.screen.get(from..).and_then(|new| new.find(text)) {
-                    from += at + text.len();
-                    break;
-                }
-                let mut bytes = Vec::new();
-                let read =
-                    tokio::time::timeout(Timeout::Short.duration(), output.read_buf(&mut bytes));
-                ensure!(matches!(read.await, Ok(Ok(1..))), "no {text:?} in {:?}", self.screen);
-                self.screen.push_str(&String::from_utf8_lossy(&bytes));
-            }
-        }
-        Ok(())
-    }
 }
 
 async fn prompt(dir: &Path, flags: &str) -> Result<()> {
