@@ -9,6 +9,9 @@
 //!    estimate the cost of the rule.
 //! 3. The operator rechecks every schema rule other than transition rules, because a stored object
 //!    may predate a rule.
+//! 4. Structs gain fields and enums gain variants, as those of k8s-openapi do. Every struct has a
+//!    `Default` with the schema's defaults, so end a literal with `..Default::default()`, and a
+//!    `match` with a wildcard arm.
 
 pub mod conditions;
 pub mod keys;

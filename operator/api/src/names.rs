@@ -85,7 +85,7 @@ pub fn drill_cluster(schedule: &str) -> String {
 
 /// The name of a slot, which is a single-replica StatefulSet that runs one node. Slot numbers
 /// increase within a pool and are never reused.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SlotName {
     /// Name of the cluster.
     pub cluster: String,

@@ -17,6 +17,7 @@ use super::backup_storage::{BackupStorage, RestoreSource, default_backup_deadlin
     category = "crdb",
     namespaced,
     status = "JobStatus",
+    derive = "Default",
     derive = "PartialEq",
     doc = "One backup of a CrdbCluster. Deleting it cancels a running job, and deletes no file.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster"),
@@ -54,6 +55,19 @@ pub struct CrdbBackupSpec {
     pub deadline_seconds: u32,
 }
 
+impl Default for CrdbBackupSpec {
+    fn default() -> Self {
+        Self {
+            cluster: String::new(),
+            storage: BackupStorage::default(),
+            incremental: false,
+            revision_history: super::yes(),
+            protect_seconds: 0,
+            deadline_seconds: default_backup_deadline_seconds(),
+        }
+    }
+}
+
 impl CrdbBackupSpec {
     /// The highest value of `protect_seconds` that the schema allows.
     pub const PROTECT_SECONDS_MAX: u32 = 31_536_000;
@@ -72,7 +86,9 @@ impl CrdbBackupSpec {
 }
 
 /// One restore into a running cluster.
-#[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[derive(
+    CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq,
+)]
 #[kube(
     group = "crdb.dev",
     version = "v1alpha1",
@@ -81,6 +97,7 @@ impl CrdbBackupSpec {
     category = "crdb",
     namespaced,
     status = "JobStatus",
+    derive = "Default",
     derive = "PartialEq",
     doc = "One restore into a CrdbCluster. It overwrites nothing. Deleting it cancels a running job.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster"),
@@ -203,7 +220,7 @@ pub struct BackupInfo {
 }
 
 /// The state of the restore with which a cluster starts.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct InitialRestoreStatus {
     /// Restoring, Failed, Succeeded, or Skipped for a cluster that was not new.
@@ -216,9 +233,10 @@ pub struct InitialRestoreStatus {
 }
 
 /// The state of the restore with which a cluster starts.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum InitialRestoreState {
     /// The restore runs, or waits for the nodes.
+    #[default]
     Restoring,
     /// The restore has failed, and can be tried again.
     Failed,

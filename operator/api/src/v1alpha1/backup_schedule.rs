@@ -1,6 +1,7 @@
 //! The spec and status of a CrdbBackupSchedule.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -19,6 +20,7 @@ use super::nodes::Pool;
     category = "crdb",
     namespaced,
     status = "CrdbBackupScheduleStatus",
+    derive = "Default",
     derive = "PartialEq",
     doc = "Recurring backups of a CrdbCluster, with their retention and their restore drills.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster"),
@@ -103,6 +105,25 @@ pub struct CrdbBackupScheduleSpec {
     pub drill: Option<Drill>,
 }
 
+impl Default for CrdbBackupScheduleSpec {
+    fn default() -> Self {
+        Self {
+            cluster: String::new(),
+            storage: BackupStorage::default(),
+            schedule: String::new(),
+            full_schedule: None,
+            revision_history: super::yes(),
+            suspend: false,
+            deadline_seconds: default_backup_deadline_seconds(),
+            max_age_seconds: None,
+            retention_seconds: None,
+            history_limit: default_history_limit(),
+            take_over: false,
+            drill: None,
+        }
+    }
+}
+
 fn default_history_limit() -> u32 {
     10
 }
@@ -132,6 +153,18 @@ pub struct Drill {
     /// then placed regardless of their constraints.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_zone_configs: bool,
+}
+
+impl Default for Drill {
+    fn default() -> Self {
+        Self {
+            schedule: None,
+            request: String::new(),
+            deadline_seconds: default_backup_deadline_seconds(),
+            pools: Vec::new(),
+            skip_zone_configs: false,
+        }
+    }
 }
 
 /// Observed state of a schedule.
@@ -190,8 +223,14 @@ pub struct LastBackup {
     pub time: Time,
 }
 
+impl Default for LastBackup {
+    fn default() -> Self {
+        Self { name: String::new(), time: Time(Timestamp::UNIX_EPOCH) }
+    }
+}
+
 /// A full backup and the incremental ones that follow it.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ChainStatus {
     /// The directory of the chain.
@@ -225,4 +264,16 @@ pub struct DrillStatus {
     /// The time from the beginning until the restore ended, with the start of the scratch cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub duration_seconds: Option<u32>,
+}
+
+impl Default for DrillStatus {
+    fn default() -> Self {
+        Self {
+            start_time: Time(Timestamp::UNIX_EPOCH),
+            request: String::new(),
+            owns_name: false,
+            restore: JobStatus::default(),
+            duration_seconds: None,
+        }
+    }
 }

@@ -79,7 +79,7 @@ impl BackupStorage {
 }
 
 /// The destination of one region's rows.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RegionStorage {
     /// Name of the region, the value of the locality tier `region`.
@@ -132,6 +132,19 @@ pub struct RestoreSource {
     pub deadline_seconds: u32,
 }
 
+impl Default for RestoreSource {
+    fn default() -> Self {
+        Self {
+            storage: BackupStorage::default(),
+            chain: None,
+            as_of: None,
+            skip_zone_configs: false,
+            verify: false,
+            deadline_seconds: Self::default_deadline_seconds(),
+        }
+    }
+}
+
 impl RestoreSource {
     /// Returns the source for the newest backup of a storage, with the default options.
     pub fn newest(storage: BackupStorage) -> RestoreSource {
@@ -160,6 +173,15 @@ pub struct UpgradeBackup {
     #[serde(default = "default_backup_deadline_seconds")]
     #[schemars(range(min = 1, max = 2592000))]
     pub deadline_seconds: u32,
+}
+
+impl Default for UpgradeBackup {
+    fn default() -> Self {
+        Self {
+            storage: BackupStorage::default(),
+            deadline_seconds: default_backup_deadline_seconds(),
+        }
+    }
 }
 
 pub(super) fn default_backup_deadline_seconds() -> u32 {

@@ -25,7 +25,7 @@ impl Dialect {
 }
 
 /// The status of a database that the operator creates.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct DatabaseStatus {
     /// Name of the database.
     pub name: String,
@@ -44,7 +44,7 @@ pub struct DatabaseStatus {
 
 /// Whether a database is as declared. The worst state comes first.
 #[derive(
-    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
 )]
 pub enum DatabaseState {
     /// The cluster refuses the declaration.
@@ -52,6 +52,7 @@ pub enum DatabaseState {
     /// The database exists, but its declared owner does not.
     OwnerMissing,
     /// The operator has not applied the declaration yet.
+    #[default]
     Pending,
     /// The database exists, with its owner and dialect.
     Applied,

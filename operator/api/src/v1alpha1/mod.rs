@@ -89,6 +89,7 @@ pub const POOL_NAME_MAX: usize = 20;
     category = "crdb",
     namespaced,
     status = "CrdbClusterStatus",
+    derive = "Default",
     derive = "PartialEq",
     doc = "A replicated SQL database cluster.",
     printcolumn(name = "Desired", type_ = "integer", json_path = ".status.nodes.desired"),
@@ -288,7 +289,8 @@ pub struct CrdbClusterSpec {
     /// Upgrades and rolling restarts of running nodes.
     #[serde(default)]
     pub upgrade: Upgrade,
-    /// The schema shows the doc comment of [`Power`] instead of this one.
+    /// Running, or Stopped: the nodes end their sessions, then their pods are deleted. The volumes
+    /// are kept.
     #[serde(default)]
     pub power: Power,
     /// Cluster settings by name, with quoted values. They apply without a restart. The operator
@@ -319,6 +321,36 @@ pub struct CrdbClusterSpec {
     /// cluster that already exists is not changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreSource>,
+}
+
+impl Default for CrdbClusterSpec {
+    fn default() -> Self {
+        Self {
+            version: String::new(),
+            image: Image::default(),
+            profile: Profile::default(),
+            tls: Tls::default(),
+            topology: None,
+            node_defaults: NodeDefaults::default(),
+            pools: Vec::new(),
+            decommission: Vec::new(),
+            decommission_policy: DecommissionPolicy::default(),
+            maintenance: Vec::new(),
+            replication: None,
+            databases: Vec::new(),
+            node_loss: NodeLoss::default(),
+            upgrade: Upgrade::default(),
+            power: Power::default(),
+            cluster_settings: BTreeMap::new(),
+            load_balancer: LoadBalancer::default(),
+            reconcile: Reconcile::default(),
+            deletion_policy: DeletionPolicy::default(),
+            deletion_protection: yes(),
+            network_policy: NetworkPolicySpec::default(),
+            service_account: None,
+            restore: None,
+        }
+    }
 }
 
 impl CrdbClusterSpec {
@@ -426,7 +458,7 @@ impl PullPolicy {
 }
 
 /// The regions and zones that pools may refer to.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Topology {
     /// The regions. If spec.replication declares a default without lease preferences, leases prefer
@@ -437,7 +469,7 @@ pub struct Topology {
 }
 
 /// A region and its zones.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Region {
     /// Name of the region, the value of the locality tier `region`.

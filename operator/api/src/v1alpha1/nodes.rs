@@ -140,6 +140,16 @@ pub struct AutoGrow {
     pub step_percent: u32,
 }
 
+impl Default for AutoGrow {
+    fn default() -> Self {
+        Self {
+            limit: Quantity::default(),
+            threshold_percent: Self::default_threshold_percent(),
+            step_percent: Self::default_step_percent(),
+        }
+    }
+}
+
 impl AutoGrow {
     fn default_threshold_percent() -> u32 {
         75
@@ -258,7 +268,7 @@ pub enum HostAntiAffinity {
 }
 
 /// A group of nodes in one zone.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(validation = (
     "!has(self.zone) || has(self.region)",

@@ -1,6 +1,7 @@
 //! Spec and status types for stopping a whole cluster.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -25,8 +26,14 @@ pub struct PowerStatus {
     pub since: Time,
 }
 
+impl Default for PowerStatus {
+    fn default() -> Self {
+        Self { state: PowerState::default(), since: Time(Timestamp::UNIX_EPOCH) }
+    }
+}
+
 /// The state of a cluster that has been asked to stop.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PowerState {
     /// All nodes end their sessions, while every range keeps its quorum.
     Draining,
@@ -35,5 +42,6 @@ pub enum PowerState {
     /// No pod is left.
     Stopped,
     /// The cluster was started again.
+    #[default]
     Running,
 }

@@ -36,7 +36,7 @@ pub struct Replication {
 }
 
 /// The zone configuration of one object.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ZoneConfig {
     /// The object, as in SQL: RANGE meta, DATABASE shop, TABLE shop.users, INDEX
@@ -87,7 +87,9 @@ pub struct ZoneSettings {
 }
 
 /// Constraints that a replica's node must all satisfy.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
+)]
 pub struct ConstraintSet {
     /// Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
     pub all: Vec<String>,
@@ -98,7 +100,7 @@ pub struct ConstraintSet {
 }
 
 /// A database, and the regions of its data.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[x_kube(validation = (
     "(has(self.create) && self.create) || (!has(self.owner) && !has(self.dialect))",
     "owner and dialect of a database need create: true"
@@ -129,7 +131,7 @@ pub struct Database {
 }
 
 /// The regions of a partition.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct Partition {
     /// Exact name of the table.
     #[schemars(length(min = 1, max = 128))]

@@ -5,6 +5,7 @@
 //! a disruptive step, and `upgrade` and `power` before each of their phases.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use k8s_openapi::jiff::Timestamp;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -182,10 +183,24 @@ pub struct Operation {
     pub start_time: Time,
 }
 
+impl Default for Operation {
+    fn default() -> Self {
+        Self {
+            type_: OperationType::default(),
+            slot: String::new(),
+            store_uuid: None,
+            pod_uid: None,
+            node_id: None,
+            start_time: Time(Timestamp::UNIX_EPOCH),
+        }
+    }
+}
+
 /// Kind of a disruptive step.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum OperationType {
     /// The first node is initialized.
+    #[default]
     Bootstrap,
     /// A broken pod is replaced by one with the declared template.
     ReplacePod,
@@ -320,7 +335,7 @@ pub struct VolumeStatus {
 }
 
 /// The result of comparing the zone of a node's machine with the declared one.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PlacementStatus {
     /// Whether the machine is in the declared zone.
@@ -331,18 +346,19 @@ pub struct PlacementStatus {
 }
 
 /// Whether a node's machine is in the declared zone.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PlacementState {
     /// The machine has the declared zone, or the region of a pool without a zone.
     Verified,
     /// The machine is elsewhere, so the node's data is not where its locality says.
     Mismatch,
     /// The operator cannot read the machine's labels.
+    #[default]
     Unverified,
 }
 
 /// The result of the decommission preflight check for a node.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RemovalStatus {
     /// Whether the node can be decommissioned.
@@ -354,13 +370,14 @@ pub struct RemovalStatus {
 }
 
 /// Whether a node can be decommissioned.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RemovalVerdict {
     /// Every range will have all its replicas.
     Ready,
     /// Nothing is lost, but ranges will run with fewer replicas than they should have.
     Degraded,
     /// The node cannot be decommissioned.
+    #[default]
     Refused,
 }
 
@@ -376,7 +393,7 @@ impl RemovalVerdict {
 }
 
 /// The progress of a decommission.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DecommissionStatus {
     /// The current phase.
@@ -420,7 +437,7 @@ pub struct DecommissionStatus {
 
 /// The phase of a decommission. The names are also reasons of the Decommissioning condition.
 #[derive(
-    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
 )]
 pub enum DecommissionState {
     /// The node cannot be decommissioned. Nothing was changed.
@@ -436,6 +453,7 @@ pub enum DecommissionState {
     /// The node has left the cluster, and its StatefulSet is being deleted.
     RemovingSlot,
     /// The preflight check is running, or the node is waiting for another decommission.
+    #[default]
     Preflight,
 }
 

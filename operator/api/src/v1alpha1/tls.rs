@@ -1,6 +1,7 @@
 //! The spec and status of a cluster's certificates.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +9,7 @@ use serde::{Deserialize, Serialize};
 const DAY: u32 = 24 * 60 * 60;
 
 /// TLS settings.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
     validation = (
@@ -147,9 +148,10 @@ impl Tls {
 }
 
 /// Source of the certificates.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum TlsMode {
     /// The operator runs its own certificate authority.
+    #[default]
     OperatorCA,
     /// cert-manager issues the certificates.
     CertManager,
@@ -160,16 +162,17 @@ pub enum TlsMode {
 }
 
 /// The handling of SQL clients that use no TLS or have no credentials.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PlaintextClients {
     /// They are accepted without authentication.
     Accept,
     /// They are refused.
+    #[default]
     Refuse,
 }
 
 /// An issuer of cert-manager.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct IssuerRef {
     /// Name of the issuer.
@@ -186,7 +189,7 @@ pub struct IssuerRef {
 }
 
 /// The state of a cluster's TLS.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct TlsStatus {
     /// The mode that the operator follows.
@@ -245,10 +248,22 @@ pub struct CertificateStatus {
     pub renewal_time: Time,
 }
 
+impl Default for CertificateStatus {
+    fn default() -> Self {
+        Self {
+            role: CertificateRole::default(),
+            fingerprint: String::new(),
+            not_after: Time(Timestamp::UNIX_EPOCH),
+            renewal_time: Time(Timestamp::UNIX_EPOCH),
+        }
+    }
+}
+
 /// The use of a certificate.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CertificateRole {
     /// The certificate of all nodes.
+    #[default]
     Node,
     /// The client certificate of root.
     Root,
@@ -283,7 +298,7 @@ impl CertificateRole {
 }
 
 /// The progress of a CA rotation.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RotationStatus {
     /// TrustBoth, Reissue or DropOld.
@@ -293,9 +308,10 @@ pub struct RotationStatus {
 }
 
 /// The phase of a CA rotation.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RotationPhase {
     /// Nodes and clients load the new CA beside the old one.
+    #[default]
     TrustBoth,
     /// Nodes and clients load certificates of the new CA.
     Reissue,

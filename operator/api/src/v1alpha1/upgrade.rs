@@ -1,6 +1,7 @@
 //! Spec and status types for upgrades and rolling restarts.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -100,7 +101,7 @@ pub enum PodUpdatePolicy {
 }
 
 /// A recurring period, in UTC.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct MaintenanceWindow {
     /// The days on which the window opens. If omitted, every day.
@@ -209,10 +210,29 @@ pub struct UpgradeStatus {
     pub failure: Option<String>,
 }
 
+impl Default for UpgradeStatus {
+    fn default() -> Self {
+        Self {
+            id: String::new(),
+            phase: UpgradePhase::default(),
+            phase_time: Time(Timestamp::UNIX_EPOCH),
+            from: Release::default(),
+            to: Release::default(),
+            cluster_version: String::new(),
+            retry_request: String::new(),
+            upgraded_nodes: 0,
+            total_nodes: 0,
+            message: String::new(),
+            failure: None,
+        }
+    }
+}
+
 /// The phase of an upgrade.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum UpgradePhase {
     /// A pod checks that the image starts and supports the cluster version.
+    #[default]
     Preflight,
     /// The preflight check failed. No node was changed.
     Refused,

@@ -20,6 +20,7 @@ pub const USER_NAME_MAX: usize = 63;
     category = "crdb",
     namespaced,
     status = "CrdbUserStatus",
+    derive = "Default",
     derive = "PartialEq",
     doc = "A SQL user of a CrdbCluster, with a Secret from which applications connect.",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster"),
@@ -132,6 +133,24 @@ pub struct CrdbUserSpec {
     pub deletion_policy: UserDeletionPolicy,
 }
 
+impl Default for CrdbUserSpec {
+    fn default() -> Self {
+        Self {
+            cluster: String::new(),
+            username: None,
+            authentication: Authentication::default(),
+            password_secret: None,
+            secret_name: None,
+            database: default_database(),
+            mount_path: default_mount_path(),
+            roles: Vec::new(),
+            grants: Vec::new(),
+            take_over: false,
+            deletion_policy: UserDeletionPolicy::default(),
+        }
+    }
+}
+
 fn default_database() -> String {
     "defaultdb".to_owned()
 }
@@ -183,6 +202,12 @@ pub struct PasswordSecret {
     pub key: String,
 }
 
+impl Default for PasswordSecret {
+    fn default() -> Self {
+        Self { name: String::new(), key: Self::default_key() }
+    }
+}
+
 impl PasswordSecret {
     fn default_key() -> String {
         "password".to_owned()
@@ -190,7 +215,9 @@ impl PasswordSecret {
 }
 
 /// Privileges on an object.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
+)]
 pub struct Grant {
     /// System, Database, Schema, Table, Sequence, AllTables or AllSequences. The last two cover the
     /// present and future objects of a schema.
@@ -214,7 +241,7 @@ pub struct Grant {
 
 /// The kind of object that a grant is on.
 #[derive(
-    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
 )]
 pub enum GrantTarget {
     /// The whole cluster.
@@ -224,6 +251,7 @@ pub enum GrantTarget {
     /// A schema.
     Schema,
     /// A table.
+    #[default]
     Table,
     /// A sequence.
     Sequence,

@@ -140,7 +140,7 @@ fn well_formed(settings: ZoneSettings) -> Result<ZoneSettings, String> {
 }
 
 /// The parts of `+key=value` or `-key=value`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Constraint<'a> {
     /// Whether the sign is a minus.
     pub prohibited: bool,

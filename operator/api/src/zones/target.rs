@@ -22,7 +22,7 @@ pub enum ZoneTarget {
 }
 
 /// A table in the schema `public` of a database.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TableName {
     /// Exact name of the database.
     pub database: String,
