@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 
 use super::fixture::{
     REGIONS, back_up, backed_up, cluster, cluster_with, database, destination, dump, error_of,
-    finish, footprint, job, restore, scan, spec, sql, start, tables,
+    finish, finish_or_unblock, footprint, job, restore, scan, spec, sql, start, tables,
 };
 use crate::harness::{Cluster, DESTINATIONS, block_on, poll_for, rows, run, yield_now};
 
@@ -74,8 +74,11 @@ fn a_canceled_restore_leaves_nothing_behind() {
         if block_on(target.nodes[1].control_job(id, JobCommand::Cancel)).is_err() {
             return assert_eq!(finish(target, id).status, "succeeded");
         }
-        assert_eq!(finish(target, id).status, "canceled");
-        block_on(stalled);
+        // The first node is live, so the clean-up waits for a catalog version that it has pinned.
+        let mut stalled = Some(stalled);
+        let mut resume = || stalled.take().into_iter().for_each(block_on);
+        assert_eq!(finish_or_unblock(target, id, &mut resume).status, "canceled");
+        resume();
         assert_eq!(footprint(target), empty, "seed {seed}");
     });
 }

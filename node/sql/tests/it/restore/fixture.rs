@@ -11,8 +11,9 @@ use crdb_sql::{
     BackupMode, BackupScope, BackupSpec, JobInfo, Limits, RestoreOptions, RestoreSpec,
     RestoreTargets, Session, SqlError,
 };
+use futures::FutureExt as _;
 
-use crate::harness::{Cluster, block_on, row_texts, rows, run};
+use crate::harness::{Cluster, block_on, poll_for, row_texts, rows, run};
 
 pub(super) const REGIONS: &[&str] = &["eu", "us"];
 
@@ -69,8 +70,17 @@ pub(super) fn job(cluster: &Cluster, id: i64) -> JobInfo {
 
 /// Has the second node run a job to its end, after any claim has expired.
 pub(super) fn finish(cluster: &Cluster, id: i64) -> JobInfo {
+    finish_or_unblock(cluster, id, || ())
+}
+
+/// Like [`finish`], but calls `unblock` if the job has not ended after many polls.
+pub(super) fn finish_or_unblock(cluster: &Cluster, id: i64, mut unblock: impl FnMut()) -> JobInfo {
     for _ in 0..20 {
-        drop(block_on(cluster.nodes[1].adopt_job(id)));
+        let mut running = cluster.nodes[1].adopt_job(id).boxed();
+        if poll_for(&mut running, 5_000).is_none() {
+            unblock();
+            drop(block_on(running));
+        }
         if job(cluster, id).is_finished {
             return job(cluster, id);
         }

@@ -127,7 +127,7 @@ fn a_restore_to_any_time_equals_a_historical_read() {
 }
 
 #[test]
-#[ignore = "takes minutes: cargo test -p crdb-sql --test it restore::histories -- --ignored"]
+#[ignore = "takes minutes: cargo xtask soak backup"]
 fn many_histories_can_be_restored() {
     (0..100).for_each(|round| check_history(crdb_testkit::seed().wrapping_add(round)));
 }
