@@ -2342,8 +2342,8 @@ spec:
                 x-kubernetes-list-type: map
               power:
                 default: Running
-                description: The schema shows the doc comment of [`Power`] instead
-                  of this one.
+                description: 'Running, or Stopped: the nodes end their sessions, then
+                  their pods are deleted. The volumes are kept.'
                 enum:
                 - Running
                 - Stopped
@@ -3143,7 +3143,7 @@ spec:
                     type: string
                 type: object
               version:
-                description: Version of the nodes, for example v0.1.0. It is the tag
+                description: Version of the nodes, for example v0.2.0. It is the tag
                   of the image. Changing it upgrades the cluster, and setting the
                   old value again before the finalization rolls it back.
                 maxLength: 64
@@ -4944,10 +4944,10 @@ metadata:
   name: crdb-operator
   namespace: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -4965,10 +4965,10 @@ metadata:
   name: crdb-operator
   namespace: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 ---
@@ -4978,10 +4978,10 @@ kind: ClusterRole
 metadata:
   name: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 rules:
@@ -5085,10 +5085,10 @@ kind: ClusterRole
 metadata:
   name: crdb-operator-nodes
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 rules:
@@ -5102,10 +5102,10 @@ kind: ClusterRoleBinding
 metadata:
   name: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 roleRef:
@@ -5123,10 +5123,10 @@ kind: ClusterRoleBinding
 metadata:
   name: crdb-operator-nodes
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 roleRef:
@@ -5145,10 +5145,10 @@ metadata:
   name: crdb-operator-leader
   namespace: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 rules:
@@ -5167,10 +5167,10 @@ metadata:
   name: crdb-operator-leader
   namespace: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 roleRef:
@@ -5189,10 +5189,10 @@ metadata:
   name: crdb-operator
   namespace: crdb-operator
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5210,10 +5210,10 @@ spec:
   template:
     metadata:
       labels:
-        helm.sh/chart: crdb-operator-0.1.0
+        helm.sh/chart: crdb-operator-0.2.0
         app.kubernetes.io/name: crdb-operator
         app.kubernetes.io/instance: crdb-operator
-        app.kubernetes.io/version: "v0.1.0"
+        app.kubernetes.io/version: "v0.2.0"
         app.kubernetes.io/managed-by: Helm
         app.kubernetes.io/part-of: crdb
     spec:
@@ -5225,13 +5225,13 @@ spec:
       terminationGracePeriodSeconds: 60
       containers:
         - name: operator
-          image: crdb-operator:v0.1.0
+          image: crdb-operator:v0.2.0
           imagePullPolicy: IfNotPresent
           args:
             - run
             - --lease=crdb-operator
-            - --envoy-image=crdb-envoy:v0.1.0
-            - --haproxy-image=crdb-haproxy:v0.1.0
+            - --envoy-image=crdb-envoy:v0.2.0
+            - --haproxy-image=crdb-haproxy:v0.2.0
             - --log=info
             - --log-json
           env:
@@ -5298,10 +5298,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: crdb-operator-protect-clusters
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5334,10 +5334,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: crdb-operator-protect-volumes
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5374,10 +5374,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: crdb-operator-protect-namespaces
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5410,10 +5410,10 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: crdb-operator-protect-crd
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5438,10 +5438,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: crdb-operator-protect-clusters
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5455,10 +5455,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: crdb-operator-protect-volumes
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5472,10 +5472,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: crdb-operator-protect-namespaces
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:
@@ -5492,10 +5492,10 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: crdb-operator-protect-crd
   labels:
-    helm.sh/chart: crdb-operator-0.1.0
+    helm.sh/chart: crdb-operator-0.2.0
     app.kubernetes.io/name: crdb-operator
     app.kubernetes.io/instance: crdb-operator
-    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/version: "v0.2.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 spec:

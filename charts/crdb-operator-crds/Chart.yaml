@@ -2,8 +2,8 @@ apiVersion: v2
 name: crdb-operator-crds
 description: The custom resource definitions of the operator of the SQL database crdb
 type: application
-version: 0.1.0
-appVersion: v0.1.0
+version: 0.2.0
+appVersion: v0.2.0
 kubeVersion: ">=1.31.0-0"
 annotations:
   artifacthub.io/license: Apache-2.0

@@ -2,8 +2,8 @@ apiVersion: v2
 name: crdb-operator
 description: The operator of the SQL database crdb
 type: application
-version: 0.1.0
-appVersion: v0.1.0
+version: 0.2.0
+appVersion: v0.2.0
 kubeVersion: ">=1.31.0-0"
 keywords: [database, sql, operator]
 annotations:
@@ -12,6 +12,6 @@ annotations:
   artifacthub.io/operatorCapabilities: Basic Install
   artifacthub.io/images: |
     - name: operator
-      image: crdb-operator:v0.1.0
+      image: crdb-operator:v0.2.0
     - name: node
-      image: crdb-node:v0.1.0
+      image: crdb-node:v0.2.0

@@ -4,7 +4,7 @@ kind: CrdbCluster
 metadata:
   name: minimal
 spec:
-  version: v0.1.0
+  version: v0.2.0
   profile: Dev
   tls:
     mode: Disabled

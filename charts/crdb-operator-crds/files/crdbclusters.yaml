@@ -929,7 +929,7 @@ spec:
                 x-kubernetes-list-type: map
               power:
                 default: Running
-                description: The schema shows the doc comment of [`Power`] instead of this one.
+                description: 'Running, or Stopped: the nodes end their sessions, then their pods are deleted. The volumes are kept.'
                 enum:
                 - Running
                 - Stopped
@@ -1606,7 +1606,7 @@ spec:
                     type: string
                 type: object
               version:
-                description: Version of the nodes, for example v0.1.0. It is the tag of the image. Changing it upgrades the cluster, and setting the old value again before the finalization rolls it back.
+                description: Version of the nodes, for example v0.2.0. It is the tag of the image. Changing it upgrades the cluster, and setting the old value again before the finalization rolls it back.
                 maxLength: 64
                 minLength: 2
                 pattern: ^v[0-9]+\.[0-9]+\.[0-9]+([-.][0-9A-Za-z.-]+)?$

@@ -14,8 +14,10 @@ use crate::schedule::Access;
 use crate::sql::{Address, Writer};
 use crate::{installation, scaling, zones};
 
-/// The tag of the image of an older release.
-const OLD: &str = "v0.0.1-old";
+/// The tag of the image of the last release.
+pub(crate) const OLD: &str = "v0.0.1-old";
+/// The cluster version of that release.
+pub(crate) const OLD_CLUSTER_VERSION: &str = "0.1-10";
 /// The tag of the image whose nodes exit at once.
 const CRASHING: &str = "v9.0.0-crash";
 
@@ -140,9 +142,12 @@ fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
             db.kill("prod-a-1-0")?;
             db.run(&format!("upgrade {new}"))
         })?;
-        ensure!(db.pods_of(new)? == 3 && db.cluster_version()? == "0.1-4", "finalized early");
+        ensure!(
+            db.pods_of(new)? == 3 && db.cluster_version()? == OLD_CLUSTER_VERSION,
+            "finalized early"
+        );
         db.under_load("the finalization", || db.run("upgrade finalize"))?;
-        ensure!(db.cluster_version()? != "0.1-4", "not finalized");
+        ensure!(db.cluster_version()? != OLD_CLUSTER_VERSION, "not finalized");
         let output = refusal(&db.command(&format!("upgrade {OLD}"))?)?;
         ensure!(output.contains("a downgrade is not possible"), "{output}");
         Ok(())

@@ -103,7 +103,7 @@ async fn finalization_waits_for_the_hold_for_every_node_and_for_migrations() -> 
     ensure!(shown[0].value == OLDER, "{shown:?}");
     restart(second, &Release::Current).await?;
     restart(third, &Release::Current).await?;
-    finalize_until(first, "FailedPrecondition: cannot raise the version to 0.1-").await?;
+    finalize_until(first, "FailedPrecondition: cannot raise the version to 0.").await?;
     let raise = second.query_value("SET CLUSTER SETTING version = '0.1-5'").await;
     ensure!(format!("{raise:?}").contains("holds the cluster at 0.1-4"), "{raise:?}");
 

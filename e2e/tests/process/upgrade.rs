@@ -180,3 +180,23 @@ async fn a_node_of_version_0_1_that_never_returns_can_be_decommissioned() -> Res
     }))
     .await
 }
+
+/// The archive of this release also has a backup of one database, in the first backup format.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_database_backup_of_version_0_1_10_restores() -> Result<()> {
+    let (dir, unpacked) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let archive = stores().join("0.1-10-release.tar.xz");
+    let mut expected = frozen_store::unpack(&archive, unpacked.path()).await?;
+    let external = format!("--external-io-dir={}", unpacked.path().join("backups").display());
+    let mut nodes = frozen_store::nodes(dir.path())?;
+    nodes.iter_mut().for_each(|node| node.push_arg(external.clone()));
+    start(&mut nodes)?;
+    for node in &nodes {
+        node.connect().await?;
+    }
+    let restore = "RESTORE DATABASE shop FROM LATEST IN 'file:///shop' WITH verify";
+    answer(&nodes[0].connect().await?, restore).await?;
+    // Settings and grants belong to the cluster.
+    expected.retain(|query, _| !query.contains("CLUSTER SETTING") && !query.contains("GRANTS"));
+    check_results(&nodes[1], &expected).await
+}

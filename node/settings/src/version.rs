@@ -12,9 +12,9 @@
 //!                   ActiveVersion::raise ─▶ new commands and records may be written
 //! ```
 //!
-//! A new command, replica type or record format gets a constant here, and is written only if
-//! [`ActiveVersion::has`] that version. Every node can read it by then, because the version is
-//! raised only after all nodes run a binary that supports it.
+//! Each release has one constant here. A command, replica type or record format that it adds is
+//! written only if [`ActiveVersion::has`] that version. Every node can read it by then, because the
+//! version is raised only after all nodes run a binary that supports it.
 //!
 //! Invariants:
 //! 1. The active version never decreases.
@@ -79,10 +79,13 @@ impl Version {
     /// Ranges merge, and split by load. Leaseholders evaluate parts of queries.
     pub const SCALE: Self = Self::new(0, 1, 10);
 
+    /// Release 0.2.0. It gates every format that the release adds.
+    pub const V0_2: Self = Self::new(0, 2, 0);
+
     /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest version that this binary has code for. A node uses [`Self::newest`].
-    pub const NEWEST: Self = Self::SCALE;
+    pub const NEWEST: Self = Self::V0_2;
 
     /// The versions that a finalization passes through, in order.
     const STEPS: &[Self] = &[
@@ -94,6 +97,7 @@ impl Version {
         Self::MIGRATIONS,
         Self::BACKUPS,
         Self::SCALE,
+        Self::V0_2,
     ];
 
     /// The newest version that this process supports. New clusters start at it.

@@ -77,7 +77,7 @@ fn build_variants(workspace: &Workspace, docker: &Docker, with_release: bool) ->
         fs::copy(released::binary(workspace)?, context.path().join("crdb"))?;
         "COPY crdb /usr/local/bin/crdb"
     } else {
-        "ENV CRDB_TEST_NEWEST_VERSION=0.1-4"
+        "ENV CRDB_TEST_NEWEST_VERSION=0.1-10"
     };
     for (name, change) in [(OLD_IMAGE, old), (CRASHING_IMAGE, "ENV CRDB_LIMITS=unknown=1")] {
         let dockerfile = format!("FROM {}\n{change}\n", images::name("node"));

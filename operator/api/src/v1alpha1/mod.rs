@@ -229,7 +229,7 @@ pub const POOL_NAME_MAX: usize = 20;
     )
 )]
 pub struct CrdbClusterSpec {
-    /// Version of the nodes, for example v0.1.0. It is the tag of the image. Changing it upgrades
+    /// Version of the nodes, for example v0.2.0. It is the tag of the image. Changing it upgrades
     /// the cluster, and setting the old value again before the finalization rolls it back.
     #[schemars(
         length(min = 2, max = 64),
