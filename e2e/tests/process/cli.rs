@@ -13,6 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
 use crate::cluster::{Node, binary, until};
+use crate::terminal::Terminal;
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
@@ -323,5 +324,33 @@ async fn client_commands_time_out_on_a_frozen_node() -> Result<()> {
         let ended = run(dir.path(), &command.split(' ').chain(flags).collect::<Vec<_>>()).await?;
         ensure!(ended.code == Some(1) && ended.stderr.contains(&expected), "{command}: {ended:?}");
     }
+    Ok(())
+}
+
+/// Types each statement of the README's first session, and expects the output that it shows.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_demo_of_the_readme_survives_the_loss_of_a_region() -> Result<()> {
+    const PROMPT: &str = "defaultdb> ";
+    let readme = include_str!("../../../README.md");
+    let session = readme.split("```").find(|block| block.contains("$ make demo"));
+    let steps: Vec<&str> = session.context("no session")?.split(PROMPT).skip(1).collect();
+    ensure!(steps.iter().any(|step| step.starts_with("\\demo stop")), "{steps:?}");
+    let dir = tempfile::tempdir()?;
+    let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo")?;
+    terminal.enter("", &["3 node(s)", PROMPT]).await?;
+    for step in steps {
+        let (input, output) = step.split_once('\n').context("no output")?;
+        // The next prompt names a port, which may differ here.
+        let output = output.lines().filter(|line| !line.starts_with("root@"));
+        let expected: Vec<&str> = output.chain([PROMPT]).collect();
+        terminal.enter(&format!("{input}\r"), &expected).await?;
+    }
+    terminal.enter("\\q\r", &[]).await?;
+    tokio::time::timeout(Timeout::Short.duration(), terminal.script.wait()).await??;
+
+    // A script keeps its single node, even if it is started from a terminal.
+    let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo -e 'SELECT 40 + 2'")?;
+    terminal.enter("", &["1 node(s)", "42"]).await?;
+    tokio::time::timeout(Timeout::Short.duration(), terminal.script.wait()).await??;
     Ok(())
 }

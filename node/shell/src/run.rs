@@ -49,6 +49,14 @@ pub struct ShellArgs {
     pub echo_sql: bool,
 }
 
+impl ShellArgs {
+    /// Whether the shell reads its statements from a terminal.
+    #[must_use]
+    pub fn is_interactive(&self) -> bool {
+        self.execute.is_empty() && self.file.is_none() && io::stdin().is_terminal()
+    }
+}
+
 /// The exit status of the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ShellExit {
@@ -90,7 +98,7 @@ async fn run_on_standard_streams(
     demo: Option<Sender<DemoRequest>>,
 ) -> ShellExit {
     let terminal_output = io::stdout().is_terminal();
-    let interactive = args.execute.is_empty() && args.file.is_none() && io::stdin().is_terminal();
+    let interactive = args.is_interactive();
     let streams =
         Streams { out: Box::new(BufWriter::new(io::stdout())), err: Box::new(io::stderr()) };
     let settings = Settings::new(interactive, terminal_output);

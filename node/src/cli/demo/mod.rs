@@ -17,11 +17,13 @@ use super::signals::{Signals, exit_code};
 /// Flags of `demo`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DemoArgs {
-    /// Number of nodes to run
-    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
-    nodes: u16,
+    /// Number of nodes to run. Without --nodes and --regions, a demo that reads from a terminal has
+    /// three, in the regions us, eu and ap [default: 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    nodes: Option<u16>,
     /// Regions among which the nodes are divided, such as us,eu,ap; each node has its own zone
-    #[arg(long, value_name = "NAMES", value_delimiter = ',', default_value = "demo", value_parser = region)]
+    /// [default: demo]
+    #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = region)]
     regions: Vec<String>,
     /// SQL port of the first node; the other nodes use the following ports [default: 26257, or a
     /// free port]
@@ -34,6 +36,19 @@ pub(crate) struct DemoArgs {
     shell: ShellArgs,
 }
 
+impl DemoArgs {
+    /// Returns the number of nodes and their regions.
+    fn shape(&self) -> (u16, Vec<String>) {
+        match (self.nodes, self.regions.as_slice()) {
+            (None, []) if self.shell.is_interactive() => {
+                (3, ["us", "eu", "ap"].map(Into::into).into())
+            }
+            (nodes, []) => (nodes.unwrap_or(1), vec!["demo".to_owned()]),
+            (nodes, regions) => (nodes.unwrap_or(1), regions.to_vec()),
+        }
+    }
+}
+
 fn region(text: &str) -> Result<String, &'static str> {
     let is_allowed = |it: char| it.is_ascii_alphanumeric() || "-_.".contains(it);
     let is_valid =
@@ -44,8 +59,9 @@ fn region(text: &str) -> Result<String, &'static str> {
 
 /// Runs `crdb demo`.
 pub(crate) fn run(args: &DemoArgs) -> Result<ExitCode, Failure> {
-    if args.regions.len() > usize::from(args.nodes) {
-        let count = args.regions.len();
+    let (nodes, regions) = args.shape();
+    if regions.len() > usize::from(nodes) {
+        let count = regions.len();
         return Err(Failure::bad_flag(format!("{count} regions need at least --nodes={count}")));
     }
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -61,12 +77,8 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
     let stores = tempfile::Builder::new().prefix("crdb-demo").tempdir().map_err(|error| {
         Failure::new(format!("cannot make a directory for the stores: {error}"))
     })?;
-    let layout = Layout {
-        dir: stores.path().to_owned(),
-        nodes: args.nodes,
-        regions: args.regions.clone(),
-        sql_port: args.sql_port,
-    };
+    let (nodes, regions) = args.shape();
+    let layout = Layout { dir: stores.path().to_owned(), nodes, regions, sql_port: args.sql_port };
     let mut cluster = DemoCluster::default();
     let outcome = run_demo_cluster(args, &layout, &mut cluster).await;
     cluster.stop_for_exit().await;
