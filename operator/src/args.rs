@@ -111,3 +111,17 @@ fn seconds(text: &str) -> Result<Duration, String> {
         .map(Duration::from_secs)
         .map_err(|_| format!("`{text}` is not a number of seconds"))
 }
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory as _;
+    use crdb_testkit::interface;
+
+    use super::*;
+
+    #[test]
+    fn released_flags_stay() {
+        let lines = interface::of_command(Args::command());
+        interface::assert_compatible(env!("CARGO_MANIFEST_DIR"), "crdb-operator", lines);
+    }
+}

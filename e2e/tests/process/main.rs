@@ -22,6 +22,7 @@ mod durability;
 mod files;
 mod garbage;
 mod hot_table;
+mod interfaces;
 mod jobs;
 mod large;
 mod leftovers;

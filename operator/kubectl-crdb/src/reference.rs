@@ -1,6 +1,7 @@
-//! Generates `docs/reference/kubectl-crdb.md`, and checks the manual's examples of the plugin.
+//! Generates `docs/reference/kubectl-crdb.md`, and checks examples and the released flags.
 
 use clap::CommandFactory as _;
+use crdb_testkit::interface;
 use crdb_testkit::reference::{Manual, SharedFlags, command_sections, notice};
 
 use crate::cli::Cli;
@@ -26,4 +27,10 @@ fn the_command_reference_is_current() {
 #[test]
 fn the_examples_of_the_manual_parse() {
     Manual::find(env!("CARGO_MANIFEST_DIR")).assert_examples_parse(&Cli::command());
+}
+
+#[test]
+fn released_flags_stay() {
+    let lines = interface::of_command(Cli::command());
+    interface::assert_compatible(env!("CARGO_MANIFEST_DIR"), "kubectl-crdb", lines);
 }

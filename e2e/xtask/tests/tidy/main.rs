@@ -4,6 +4,7 @@
 
 mod dependencies;
 mod imports;
+mod interfaces;
 mod layers;
 mod manual;
 mod text;

@@ -293,8 +293,10 @@ fn no_file_is_dead() {
         let is_root = ["lib", "main", "mod", "build"].contains(&stem)
             || root().join(dir).with_file_name("Cargo.toml").exists() && !dir.ends_with("src")
             || dir.ends_with("bin");
+        let is_included = || is_named(Path::new("operator"), &format!("/{}\"]", path.display()));
         file.has_extension(&["rs"])
             && !is_root
+            && !is_included()
             && !is_named(dir.parent().unwrap_or(dir), &format!("mod {stem};"))
     };
     let offences: Vec<String> =

@@ -2,4 +2,5 @@
 
 mod crd_files;
 mod reference;
+mod released_programs;
 mod released_schema;
