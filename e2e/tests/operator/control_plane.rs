@@ -19,6 +19,12 @@ use crate::process::Process;
 /// The operator's service account in the chart.
 const OPERATOR_ACCOUNT: &str = "system:serviceaccount:crdb-operator:crdb-operator";
 
+/// Returns the variable for less frequent garbage collection in the API server, which takes most of
+/// these tests' CPU time.
+fn go_gc() -> [(&'static str, String); 1] {
+    [("GOGC", "500".to_owned())]
+}
+
 /// An unsigned JWT that expires in 2100. The API server knows it as a static token of an admin.
 pub(crate) const ID_TOKEN: &str = "e30.eyJleHAiOjQxMDI0NDQ4MDB9.e30";
 
@@ -103,11 +109,7 @@ async fn start() -> Result<SharedControlPlane> {
     let path = |name: &str| dir.path().join(name).display().to_string();
     let (etcd, peer, port) = (reserve_port()?, reserve_port()?, reserve_port()?);
     let log = |name: &str| dir.path().join(name);
-    Cmd::new("openssl")
-        .words("genrsa -out")
-        .path(Path::new(&path("sa.key")))
-        .words("2048")
-        .run()?;
+    Cmd::new("openssl").words("genrsa -out").arg(path("sa.key")).arg(2048).run()?;
     let tokens = format!(
         "admin,admin,1,\"system:masters\"\n\
          {ID_TOKEN},oidc,3,\"system:masters\"\n\
@@ -128,7 +130,8 @@ async fn start() -> Result<SharedControlPlane> {
         format!("--initial-advertise-peer-urls=http://127.0.0.1:{peer}"),
         format!("--initial-cluster=default=http://127.0.0.1:{peer}"),
     ];
-    let mut processes = vec![Process::start(&programs.etcd, &etcd_args, &[], &log("etcd.log"))?];
+    let mut processes =
+        vec![Process::start(&programs.etcd, &etcd_args, &go_gc(), &log("etcd.log"))?];
     let apiserver_args = [
         format!("--etcd-servers=http://127.0.0.1:{etcd}"),
         "--bind-address=127.0.0.1".to_owned(),
@@ -146,7 +149,7 @@ async fn start() -> Result<SharedControlPlane> {
         format!("--audit-log-path={}", path("audit.log")),
     ];
     let apiserver = &programs.kube_apiserver;
-    processes.push(Process::start(apiserver, &apiserver_args, &[], &log("apiserver.log"))?);
+    processes.push(Process::start(apiserver, &apiserver_args, &go_gc(), &log("apiserver.log"))?);
     let mut running = SharedControlPlane { dir, port, _processes: processes };
     running.write_kubeconfig("admin")?;
     running.write_kubeconfig("operator")?;
