@@ -5,7 +5,16 @@
 help:
 	@cargo xtask help
 
-build up down demo check test dist:
+# The first line appears before xtask itself is compiled.
+build demo: FIRST = 8
+up: FIRST = 13
+test: FIRST = 60
+
+build up demo test:
+	@echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
+	@cargo xtask $@
+
+down check dist:
 	@cargo xtask $@
 
 images:

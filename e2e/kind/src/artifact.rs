@@ -29,6 +29,8 @@ pub enum Artifact {
     OldestKubernetes,
     /// The binaries of [`golang::ADD_ONS`].
     AddOns,
+    /// An S3 server for tests.
+    S3Server,
     /// The binary of the pause container.
     Pause,
     /// The Debian root file system of a node.
@@ -64,6 +66,7 @@ impl Artifact {
             Artifact::Kind => golang::KIND.name,
             Artifact::Kubernetes => golang::KUBERNETES.name,
             Artifact::AddOns => golang::ADD_ONS.name,
+            Artifact::S3Server => golang::S3_SERVER.name,
         }
     }
 
@@ -88,6 +91,7 @@ impl Artifact {
             Artifact::Kind => golang::KIND.key(),
             Artifact::Kubernetes => golang::KUBERNETES.key(),
             Artifact::AddOns => golang::ADD_ONS.key(),
+            Artifact::S3Server => golang::S3_SERVER.key(),
         }
     }
 
@@ -107,6 +111,7 @@ impl Artifact {
             Artifact::NodeRoot => node_image::bootstrap(out, progress),
             Artifact::NodeImage => node_image::build(cache, out, progress),
             Artifact::AddOns => golang::ADD_ONS.build(out, progress),
+            Artifact::S3Server => golang::S3_SERVER.build(out, progress),
         })
     }
 }

@@ -64,6 +64,13 @@ pub const ADD_ONS: GoModule = GoModule {
     ],
 };
 
+/// An S3 server for tests.
+pub const S3_SERVER: GoModule = GoModule {
+    name: "s3-server",
+    sources: sources!("s3-server/go.mod", "s3-server/main.go"),
+    binaries: &[("crdb/s3-server", "s3-server")],
+};
+
 /// The kind command line.
 pub const KIND: GoModule = GoModule {
     name: "kind",

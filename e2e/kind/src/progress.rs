@@ -59,18 +59,25 @@ impl Progress {
     /// Runs a step, and reports and records its duration.
     pub fn step<T>(&self, title: &str, work: impl FnOnce() -> Result<T>) -> Result<T> {
         let begun = now();
-        self.note(format_args!("{title} ..."));
-        self.lock_steps().running.push((title.to_owned(), begun));
-        let outcome = work();
+        let outcome = self.activity(title, work);
         let took = now().duration_since(begun);
         let seconds = took.as_secs_f64();
         match &outcome {
             Ok(_) => self.note(format_args!("{title}: done in {seconds:.1} s")),
-            Err(_) => self.note(format_args!("{title}: FAILED after {seconds:.1} s")),
+            // Concurrent steps may delay the caller's report by minutes.
+            Err(error) => self.note(format_args!("{title}: FAILED after {seconds:.1} s: {error}")),
         }
-        let mut steps = self.lock_steps();
-        steps.running.retain(|(other, start)| (other.as_str(), *start) != (title, begun));
-        steps.finished.push((title.to_owned(), took));
+        self.lock_steps().finished.push((title.to_owned(), took));
+        outcome
+    }
+
+    /// Announces `work`, and lists it in each heartbeat while it runs.
+    pub fn activity<T>(&self, title: &str, work: impl FnOnce() -> T) -> T {
+        let entry = (title.to_owned(), now());
+        self.note(format_args!("{title} ..."));
+        self.lock_steps().running.push(entry.clone());
+        let outcome = work();
+        self.lock_steps().running.retain(|other| *other != entry);
         outcome
     }
 

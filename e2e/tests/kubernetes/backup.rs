@@ -20,17 +20,20 @@ const IMAGE: &str = "crdb-test-seaweedfs:local";
 const KEY_ID: &str = "test-id";
 const KEY: &str = "test-secret";
 const SUMMARY: &str = "SELECT count(*)::TEXT || ' ' || sum(id)::TEXT FROM shop.public.orders";
+const SEAWEEDFS: &str = "weed server -dir=/data -ip=127.0.0.1 -ip.bind=0.0.0.0 -s3 \
+    -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=0";
 
-fn storage(namespace: &str) -> Value {
-    let url =
-        format!("s3://backups?AWS_ENDPOINT=http://s3.{namespace}.svc:8333&AWS_REGION=us-east-1");
-    json!({"url": url, "secretName": "s3", "encrypted": true})
+/// Returns the URL of the bucket on the namespace's S3 server.
+pub(crate) fn url(namespace: &str) -> String {
+    format!("s3://backups?AWS_ENDPOINT=http://s3.{namespace}.svc:8333&AWS_REGION=us-east-1")
 }
 
-/// Starts SeaweedFS, and creates the Secret with its credentials.
-fn start_server(namespace: &str) -> Result<()> {
-    let args = "server -dir=/data -ip=127.0.0.1 -ip.bind=0.0.0.0 -s3 -master.telemetry=false \
-                -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=0";
+fn storage(namespace: &str) -> Value {
+    json!({"url": url(namespace), "secretName": "s3", "encrypted": true})
+}
+
+/// Starts an S3 server, and creates the Secret `s3` with its credentials and a passphrase.
+pub(crate) fn start_server(namespace: &str, image: &str, command: &str) -> Result<()> {
     let items = json!([{
         "apiVersion": "v1", "kind": "Secret",
         "metadata": {"name": "s3", "annotations": {"crdb.dev/backup-for": "prod"}},
@@ -43,8 +46,8 @@ fn start_server(namespace: &str) -> Result<()> {
             "enableServiceLinks": false,
             "volumes": [{"name": "data", "emptyDir": {}}, {"name": "tmp", "emptyDir": {}}],
             "containers": [{
-                "name": "weed", "image": IMAGE, "command": ["/usr/local/bin/weed"],
-                "args": args.split_whitespace().collect::<Vec<_>>(),
+                "name": "server", "image": image,
+                "command": command.split_whitespace().collect::<Vec<_>>(),
                 "envFrom": [{"secretRef": {"name": "s3"}}],
                 "volumeMounts": [{"name": "data", "mountPath": "/data"}, {"name": "tmp", "mountPath": "/tmp"}],
             }],
@@ -150,7 +153,7 @@ fn a_lost_cluster_returns_and_drills_notice_damage() -> Result<()> {
             let rows = format!("generate_series({first}, {})", first + 999);
             sql()?.retry(&format!("UPSERT INTO shop.public.orders SELECT * FROM {rows}"))
         };
-        start_server(namespace)?;
+        start_server(namespace, IMAGE, SEAWEEDFS)?;
         apply(namespace, &cluster(None)?)?.run()?;
         step("the cluster starts", || settled(namespace, "prod"))?;
         eventually("the bucket is created", || request(namespace, "PUT", ""))?;

@@ -1,8 +1,8 @@
 //! Measures the effect of each event on 200 connections to six nodes in three zones, for each load
 //! balancer type.
 //!
-//! Run it manually, as `docs/operate/load-balancers.md` describes. It prints a line per event, and
-//! fails if a planned event causes a failed statement or connection.
+//! It prints a line per event, and fails if a planned event causes a failed statement or
+//! connection.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -184,7 +184,7 @@ fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a quarter of an hour; run it by its name"]
+#[ignore = "takes a quarter of an hour: cargo xtask soak balancers"]
 fn planned_events_cost_no_statement_behind_any_load_balancer() -> Result<()> {
     let _turn = installation::acquire(Access::Exclusive)?;
     let _namespace = Namespace::new(NAMESPACE)?;

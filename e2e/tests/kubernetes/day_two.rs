@@ -96,7 +96,7 @@ impl<'a> Database<'a> {
 }
 
 #[test]
-#[ignore = "takes five minutes"]
+#[ignore = "takes five minutes: cargo xtask soak day-two"]
 fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabaseLong)?;
     let (namespace, environment) = (Namespace::new("e2e-upgrade")?, environment()?);
@@ -155,7 +155,7 @@ fn a_cluster_is_upgraded_and_rolled_back_under_load() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask soak day-two"]
 fn a_cluster_keeps_its_data_through_a_stop_and_a_smaller_volume() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabase)?;
     let namespace = Namespace::new("e2e-power")?;

@@ -27,6 +27,7 @@ mod gitea;
 mod identity;
 mod install;
 mod installation;
+mod lifecycle;
 mod loss;
 mod network;
 mod placement;

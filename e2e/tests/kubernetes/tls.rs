@@ -196,7 +196,7 @@ fn outlive_a_certificate(namespace: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes about seven minutes; `cargo xtask soak tls` runs it"]
+#[ignore = "takes about seven minutes: cargo xtask soak tls"]
 fn a_cluster_in_use_turns_tls_on_renews_and_rotates() -> Result<()> {
     let _turn = installation::acquire(Access::Exclusive)?;
     let namespace = Namespace::new("e2e-tls-soak")?;

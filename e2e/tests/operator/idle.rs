@@ -1,7 +1,6 @@
 //! Measures the operator's idle CPU, memory and API requests, with one cluster and with fifty.
 //!
-//! Run it manually: it takes minutes and needs a quiet machine. The API server's audit log counts
-//! the requests.
+//! It needs a quiet machine. The API server's audit log counts the requests.
 
 use std::time::Duration;
 
@@ -87,7 +86,7 @@ async fn print_usage(
 }
 
 #[tokio::test]
-#[ignore = "takes minutes; run it by its name"]
+#[ignore = "takes minutes: cargo xtask soak operator"]
 async fn idle() -> Result<()> {
     let plane = control_plane::running().await?;
     let client = plane.admin().await?;

@@ -194,7 +194,7 @@ async fn the_record_of_an_interrupted_recovery_does_not_stop_a_healthy_cluster()
 }
 
 #[tokio::test]
-#[ignore = "stops a cluster twice: cargo xtask test operator a_recovery_is_checked"]
+#[ignore = "stops a cluster twice: cargo xtask soak recovery"]
 async fn a_recovery_is_checked_survives_interruptions_and_replaces_the_lost_nodes() -> Result<()> {
     let (mut fixture, mut tasks) = (Fixture::new("recovery").await?, JoinSet::new());
     let kubelet = StepKubelet::start(&fixture, &mut tasks).await?;

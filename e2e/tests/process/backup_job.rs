@@ -20,7 +20,7 @@ async fn value(client: &Client, sql: &str) -> Result<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "waits for a dead node and for GC: cargo xtask test process backup_job -- --ignored"]
+#[ignore = "waits for a dead node and for GC: cargo xtask soak backup"]
 async fn a_backup_passes_the_intents_of_a_dead_gateway_and_holds_gc_back() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let mut cluster = TestCluster::start_configured(3, |node| {

@@ -135,7 +135,7 @@ async fn a_leaseholder_that_differs_is_found_and_replaced_among_three_nodes() ->
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes 15 s: cargo xtask test process the_queue_reports"]
+#[ignore = "takes 15 s: cargo xtask soak recovery"]
 async fn the_queue_reports_a_mismatch_without_a_majority_and_repairs_it_with_one() -> Result<()> {
     let select = format!("SELECT g::STRING, '{RIGHT}' FROM generate_series(1, 3) g");
     let (mut cluster, range) = cluster_with(&select).await?;
@@ -170,7 +170,7 @@ async fn the_queue_reports_a_mismatch_without_a_majority_and_repairs_it_with_one
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes 15 s: cargo xtask test process a_read_of_a_damaged_file"]
+#[ignore = "takes 15 s: cargo xtask soak recovery"]
 async fn a_read_of_a_damaged_file_moves_the_lease_and_replaces_the_replica() -> Result<()> {
     let select =
         "SELECT g::STRING, md5(g::STRING) || md5((-g)::STRING) FROM generate_series(1, 4000) g";

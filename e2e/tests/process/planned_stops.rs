@@ -168,7 +168,7 @@ async fn a_stop_of_each_node_fails_no_statement() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "takes minutes: cargo xtask test process two_hundred_stops"]
+#[ignore = "takes minutes: cargo xtask soak nodes"]
 async fn two_hundred_stops_fail_no_statement() -> Result<()> {
     stop_nodes_in_turn(200).await
 }

@@ -167,7 +167,7 @@ async fn five_nodes() -> Result<TestCluster> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "six nodes: cargo xtask test process two_of_five_stores"]
+#[ignore = "six nodes: cargo xtask soak recovery"]
 async fn two_of_five_stores_are_recovered_through_files() -> Result<()> {
     let (mut cluster, dir) = (five_nodes().await?, tempfile::tempdir()?);
     let dir = dir.path();
@@ -220,7 +220,7 @@ async fn two_of_five_stores_are_recovered_through_files() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "two clusters: cargo xtask test process a_plan_applies_only"]
+#[ignore = "two clusters: cargo xtask soak recovery"]
 async fn a_plan_applies_only_to_its_own_stores() -> Result<()> {
     let (mut cluster, dir) = (TestCluster::start(3).await?, tempfile::tempdir()?);
     let dir = dir.path();

@@ -39,7 +39,7 @@ async fn a_sort_larger_than_memory_spills() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs 5 GiB of disk: cargo xtask test process a_sort_of_four_gibibytes"]
+#[ignore = "needs 5 GiB of disk: cargo xtask soak nodes"]
 async fn a_sort_of_four_gibibytes_stays_within_the_memory_limit() -> Result<()> {
     let grown = sort(4096, 256).await?;
     ensure!(grown <= 256, "the node grew by {grown} MiB");

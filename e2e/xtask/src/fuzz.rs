@@ -11,7 +11,8 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_kind::{Cmd, Stderr};
 
 use crate::machine;
-use crate::workspace::{Profile, TEST_SELECTION, Workspace, run_interactive};
+use crate::profile::Profile;
+use crate::workspace::{TEST_SELECTION, Workspace, run_interactive};
 
 /// The time after which one input counts as a finding, in seconds.
 const INPUT_TIMEOUT_S: u64 = 20;

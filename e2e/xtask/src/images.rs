@@ -5,13 +5,15 @@
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::Cmd;
 use crdb_kind::docker::Docker;
 
-use crate::workspace::{Profile, Workspace, run_interactive};
+use crate::notices::{self, Notices};
+use crate::profile::Profile;
+use crate::workspace::{Workspace, run_interactive};
 use crate::{pgo, proxies};
 
 /// The version of the product, which is the tag of its images.
@@ -114,17 +116,18 @@ fn tagged(build: Cmd, target: &str, prefix: &str) -> Cmd {
 fn stage(workspace: &Workspace, profile: Profile, context: &Path) -> Result<()> {
     fs::write(context.join("Dockerfile"), DOCKERFILE)?;
     let base = context.join("base");
-    let bundle = CA_BUNDLES.iter().map(Path::new).find(|path| path.is_file());
-    let bundle = bundle.context("this machine has no CA bundle: install ca-certificates")?;
+    let bundle = ca_bundle().context("this machine has no CA bundle: install ca-certificates")?;
     copy(bundle, &base.join("etc/ssl/certs/ca-certificates.crt"))?;
     for (path, text) in BASE_FILES {
         fs::write(base.join(path), text)?;
     }
     fs::create_dir(base.join("tmp"))?;
     let bin_dir = workspace.bin_dir(profile);
-    let [envoy, haproxy] = proxies::binaries(workspace)?;
-    let binaries = [bin_dir.join("crdb"), bin_dir.join("crdb-operator"), envoy, haproxy];
-    for (target, binary) in TARGETS.iter().zip(&binaries) {
+    if profile != Profile::Dev {
+        copy(&workspace.root().join("LICENSE"), &base.join("licenses/LICENSE"))?;
+        fs::write(base.join("licenses").join(notices::FILE), notices(workspace, profile)?)?;
+    }
+    for (target, binary) in TARGETS.iter().zip(&binaries(workspace, profile)?) {
         let is_ours = binary.starts_with(&bin_dir);
         stage_binary(binary, is_ours, &context.join(target))
             .with_context(|| format!("stage {target}"))?;
@@ -132,6 +135,32 @@ fn stage(workspace: &Workspace, profile: Profile, context: &Path) -> Result<()> 
     // The images run as another user, whatever this one's umask is.
     Cmd::new("chmod").words("-R u+w,a+rX").path(context).run()?;
     Ok(fs::set_permissions(base.join("tmp"), fs::Permissions::from_mode(0o1777))?)
+}
+
+/// Returns the binary of each of [`TARGETS`].
+fn binaries(workspace: &Workspace, profile: Profile) -> Result<[PathBuf; 4]> {
+    let (bin_dir, [envoy, haproxy]) = (workspace.bin_dir(profile), proxies::binaries(workspace)?);
+    Ok([bin_dir.join("crdb"), bin_dir.join("crdb-operator"), envoy, haproxy])
+}
+
+/// Returns the third-party notices of the binaries, and of all else that the images hold.
+pub(crate) fn notices(workspace: &Workspace, profile: Profile) -> Result<String> {
+    let [crdb, operator, envoy, haproxy] = binaries(workspace, profile)?;
+    let mut files = Vec::from_iter(ca_bundle().map(Path::to_owned));
+    for binary in [&crdb, &operator, &envoy, &haproxy] {
+        let ldd = Cmd::new("ldd").path(binary).output()?;
+        files.extend(libraries(&ldd)?.into_iter().map(|(path, _)| PathBuf::from(path)));
+    }
+    files.push(haproxy);
+    files.sort();
+    files.dedup();
+    let mut notices = Notices::of_crates(workspace)?;
+    notices.add_programs(workspace, &files)?;
+    Ok(notices.render())
+}
+
+fn ca_bundle() -> Option<&'static Path> {
+    CA_BUNDLES.iter().map(Path::new).find(|path| path.is_file())
 }
 
 /// Copies a binary, its loader and its libraries below `root`.

@@ -6,6 +6,7 @@
 //! Exit status: 0 success, 1 failure, 2 wrong usage, 4 missing system packages that this user
 //! cannot install.
 
+mod audit;
 mod checkout;
 mod dist;
 mod freeze;
@@ -13,7 +14,9 @@ mod fuzz;
 mod images;
 mod machine;
 mod native;
+mod notices;
 mod pgo;
+mod profile;
 mod proxies;
 mod released;
 mod soak;
@@ -29,8 +32,9 @@ use crdb_kind::{Cmd, Progress};
 
 use crate::checkout::Claim;
 use crate::machine::PackagesMissing;
+use crate::profile::Profile;
 use crate::test::Tier;
-use crate::workspace::{BINARIES, Profile, TEST_SELECTION, Workspace, run_interactive};
+use crate::workspace::{BINARIES, TEST_SELECTION, Workspace, run_interactive};
 
 /// The exit status for missing packages.
 const EXIT_PACKAGES: u8 = 4;
@@ -73,6 +77,10 @@ enum Verb {
     },
     /// Check formatting, lints, tidiness and documentation
     Check,
+    /// Check the dependencies against the RustSec advisory database, which needs the network
+    Audit,
+    /// Compile the product with the minimum supported Rust version
+    Msrv,
     /// Run the tests: all tiers, or one
     Test(test::Options),
     /// Run the deterministic simulator
@@ -84,7 +92,7 @@ enum Verb {
         #[arg(long, default_value_t = 0)]
         from: u64,
     },
-    /// Run long workloads under injected faults and check their histories
+    /// Run long workloads under injected faults, or another long suite
     Soak(soak::Soak),
     /// Benchmark a release build of three nodes on this machine
     Bench {
@@ -169,6 +177,8 @@ fn run(verb: &Verb, workspace: &Workspace) -> Result<()> {
             run_interactive(workspace.with_libraries(Profile::Dev)?.build_for_tests(&["crdb"]))
         }
         Verb::Check => test::run(workspace, &test::Options::for_tier(Tier::Check)),
+        Verb::Audit => audit::advisories(workspace),
+        Verb::Msrv => audit::msrv(workspace),
         Verb::Test(options) => test::run(workspace, options),
         Verb::Sim { seeds, from } => soak::sim(workspace, Profile::Dev, *seeds, *from),
         Verb::Soak(soak) => soak::run(workspace, soak),

@@ -1,4 +1,4 @@
-//! Builds the `crdb` of the oldest release that can be upgraded without a full stop.
+//! Builds the `crdb` of an earlier release from its commit.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,17 +7,35 @@ use anyhow::{Context as _, Result};
 use crdb_kind::Cmd;
 use crdb_kind::cache::Key;
 
-use crate::workspace::{Profile, Workspace};
+use crate::profile::Profile;
+use crate::workspace::Workspace;
 
-/// The commit of the release with cluster version 0.1-4.
-const COMMIT: &str = "97d2e84";
+/// A release that can be upgraded without a full stop, named by its cluster version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
+pub(crate) enum Release {
+    #[value(name = "0.1-4")]
+    V0_1_4,
+    /// The last release
+    #[default]
+    #[value(name = "0.1-10")]
+    V0_1_10,
+}
 
-/// Returns the path of the binary, which is built unless it is cached.
-pub(crate) fn binary(workspace: &Workspace) -> Result<PathBuf> {
-    let key = Key::of([COMMIT.as_bytes()]);
+impl Release {
+    fn commit(self) -> &'static str {
+        match self {
+            Release::V0_1_4 => "97d2e84",
+            Release::V0_1_10 => "523db2fe",
+        }
+    }
+}
+
+/// Returns the path of a release's binary, which is built unless it is cached.
+pub(crate) fn binary(workspace: &Workspace, release: Release) -> Result<PathBuf> {
+    let key = Key::of([release.commit().as_bytes()]);
     let dir = workspace.cache().get("released-crdb", &key, workspace.progress(), |out| {
         let (source, archive) = (out.join("source"), out.join("source.tar"));
-        let git = Cmd::new("git").words("archive --output").path(&archive).arg(COMMIT);
+        let git = Cmd::new("git").words("archive --output").path(&archive).arg(release.commit());
         git.dir(workspace.root()).run().context("a shallow clone needs `git fetch --unshallow`")?;
         fs::create_dir(&source)?;
         Cmd::new("tar").arg("-xf").path(&archive).dir(&source).run()?;

@@ -6,23 +6,19 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::Args;
+use clap::builder::{PossibleValue, PossibleValuesParser};
 
-use crate::test::{self, SoakImage, Tier};
-use crate::workspace::{Profile, Workspace, run_interactive};
-use crate::{fuzz, machine, released};
+use crate::profile::Profile;
+use crate::released::Release;
+use crate::test::{self, SUITES};
+use crate::workspace::{Workspace, run_interactive};
+use crate::{audit, fuzz, machine, released};
 
 /// The arguments of `cargo xtask soak`.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
-    /// Run something else instead: the whole `clients` tier or only its `apps`, also those too slow
-    /// for `make test`; the `fuzz` targets; `tls` migration, renewal and CA rotation on kind; the
-    /// workloads during an `upgrade` from the oldest supported release, and a rollback;
-    /// `day-two` operations on kind; `gitea` on kind during a decommission and a zone loss; or
-    /// `backup-on-kind`, which restores a lost cluster and runs drills. `backup` runs backups and
-    /// restores with an S3 server, under faults
-    #[arg(value_parser = [
-        "clients", "apps", "fuzz", "tls", "upgrade", "day-two", "gitea", "backup", "backup-on-kind",
-    ])]
+    /// The suite to run [default: workloads]
+    #[arg(value_parser = PossibleValuesParser::new(suites()))]
     suite: Option<String>,
     /// Fuzz targets, comma-separated [default: all]
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', requires = "suite")]
@@ -53,6 +49,9 @@ pub(crate) struct Soak {
     /// Seed of the workloads or the fuzzer
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
+    /// The release from which `upgrade` starts
+    #[arg(long, value_name = "VERSION", value_enum, default_value_t)]
+    release: Release,
     /// Plant each known bug in turn, and fail if one is not detected
     #[arg(long)]
     planted: bool,
@@ -60,7 +59,7 @@ pub(crate) struct Soak {
     /// COMMITTED must show anomalies
     #[arg(long, conflicts_with = "planted")]
     control: bool,
-    /// Run the simulator instead
+    /// The same as the suite `sim`
     #[arg(long, conflicts_with_all = ["planted", "control"])]
     sim: bool,
     /// Number of simulator seeds
@@ -69,6 +68,25 @@ pub(crate) struct Soak {
     /// First simulator seed [default: random]
     #[arg(long, value_name = "N")]
     from: Option<u64>,
+}
+
+/// The suites that are programs of their own, with their descriptions.
+const PROGRAMS: [(&str, &str); 5] = [
+    ("workloads", "The checked workloads under each nemesis"),
+    ("upgrade", "The workloads during an upgrade from the last release, and a rollback"),
+    ("sim", "The simulator"),
+    ("fuzz", "The fuzz targets"),
+    ("msrv", "A build with the minimum supported Rust version"),
+];
+
+/// Returns the name and description of each suite.
+fn each_suite() -> impl Iterator<Item = (&'static str, &'static str)> {
+    SUITES.iter().map(|suite| (suite.name, suite.about)).chain(PROGRAMS)
+}
+
+fn suites() -> impl Iterator<Item = PossibleValue> {
+    let all = each_suite().chain([("all", "Every suite, one after another")]);
+    all.map(|(name, about)| PossibleValue::new(name).help(about))
 }
 
 fn minutes(text: &str) -> Result<Duration, String> {
@@ -83,43 +101,40 @@ fn minutes(text: &str) -> Result<Duration, String> {
 const ANOMALY_WORKLOADS: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
-    if soak.suite.as_deref() == Some("fuzz") {
-        let options = fuzz::Options {
-            targets: &soak.target,
-            time: soak.minutes.unwrap_or(Duration::from_secs(60)),
-            seed: soak.seed.unwrap_or_else(fresh_seed),
-            programs: soak.programs.as_deref(),
-        };
-        return fuzz::run(workspace, &options);
+    let name = soak.suite.as_deref().unwrap_or(if soak.sim { "sim" } else { "workloads" });
+    let is_fuzz = name == "fuzz";
+    ensure!(is_fuzz || soak.target.is_empty(), "--target selects fuzz targets: use `soak fuzz`");
+    if name != "all" {
+        return run_suite(workspace, soak, name);
     }
-    ensure!(soak.target.is_empty(), "--target selects fuzz targets: use `soak fuzz --target`");
-    let is_upgrade = soak.suite.as_deref() == Some("upgrade");
-    if let Some(suite) = soak.suite.as_ref().filter(|_| !is_upgrade) {
-        // A name also selects ignored tests, and the empty name selects every test.
-        let (tier, name) = match suite.as_str() {
-            "tls" => (Tier::E2e, "tls::"),
-            "day-two" => (Tier::E2e, "day_two::"),
-            "gitea" => (Tier::E2e, "gitea::"),
-            "backup" => (Tier::Process, "backup::"),
-            "backup-on-kind" => (Tier::E2e, "backup::"),
-            "apps" => (Tier::Clients, "apps::"),
-            _ => (Tier::Clients, ""),
-        };
-        let (name, seed) = (Some(name.to_owned()), Some(soak.seed.unwrap_or_else(fresh_seed)));
-        let soak_image = match suite.as_str() {
-            "day-two" => Some(SoakImage::Release),
-            "gitea" => Some(SoakImage::Gitea),
-            "backup-on-kind" => Some(SoakImage::SeaweedFs),
-            _ => None,
-        };
-        return test::run(
-            workspace,
-            &test::Options { name, seed, soak_image, ..test::Options::for_tier(tier) },
-        );
+    let progress = workspace.progress();
+    let fails = |name: &&str| {
+        let result = progress.step(&format!("soak {name}"), || run_suite(workspace, soak, name));
+        result.inspect_err(|error| progress.note(format_args!("error: {error:#}"))).is_err()
+    };
+    let failed: Vec<&str> = each_suite().map(|(name, _)| name).filter(fails).collect();
+    ensure!(failed.is_empty(), "these suites failed: {}", failed.join(", "));
+    Ok(())
+}
+
+fn run_suite(workspace: &Workspace, soak: &Soak, name: &str) -> Result<()> {
+    let seed = soak.seed.unwrap_or_else(fresh_seed);
+    if let Some(suite) = SUITES.iter().find(|suite| suite.name == name) {
+        return test::run(workspace, &test::Options::for_suite(suite, seed));
     }
-    if soak.sim {
-        return sim(workspace, Profile::Release, soak.seeds, soak.from.unwrap_or_else(fresh_seed));
+    match name {
+        "fuzz" => {
+            let time = soak.minutes.unwrap_or(Duration::from_secs(60));
+            let programs = soak.programs.as_deref();
+            fuzz::run(workspace, &fuzz::Options { targets: &soak.target, time, seed, programs })
+        }
+        "sim" => sim(workspace, Profile::Release, soak.seeds, soak.from.unwrap_or(seed)),
+        "msrv" => audit::msrv(workspace),
+        _ => run_workloads(workspace, soak, name == "upgrade"),
     }
+}
+
+fn run_workloads(workspace: &Workspace, soak: &Soak, is_upgrade: bool) -> Result<()> {
     let programs = match &soak.programs {
         Some(programs) => programs.clone(),
         None => build(workspace, soak)?,
@@ -145,7 +160,9 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
     let workloads = &soak.workload;
     if is_upgrade {
         let run = workload(&format!("--workload {workloads} --nemesis upgrade --level any"));
-        return run_interactive(run.arg("--upgrade-from").path(&released::binary(workspace)?));
+        return run_interactive(
+            run.arg("--upgrade-from").path(&released::binary(workspace, soak.release)?),
+        );
     }
     if soak.control {
         run_interactive(workload(&format!("--on postgres --workload {workloads}")))?;

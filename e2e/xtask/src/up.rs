@@ -10,8 +10,9 @@ use crdb_kind::{Cluster, ClusterConfig, Cmd, Host, HostPort, Progress};
 use serde_json::json;
 
 use crate::images;
+use crate::profile::Profile;
 use crate::test;
-use crate::workspace::{Profile, Workspace, run_interactive};
+use crate::workspace::{Workspace, run_interactive};
 
 /// The name of the kind cluster.
 const CLUSTER: &str = "crdb";
@@ -29,8 +30,8 @@ const AVAILABLE_S: u64 = 300;
 pub(crate) fn up(workspace: &Workspace, profile: Profile, workers_per_zone: u8) -> Result<()> {
     let progress = workspace.progress();
     let host = Host::find(workspace.cache(), progress)?;
-    // The cluster starts after the build: idle it would take CPU time from the compilers, and beside
-    // them its API server times out.
+    // The cluster starts after the build: idle it would take CPU time from the compilers, and
+    // beside them its API server times out.
     let build = || {
         let workspace = workspace.with_libraries(profile)?;
         progress.step("build the binaries", || run_interactive(workspace.build_binaries(profile)))

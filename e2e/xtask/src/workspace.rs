@@ -8,6 +8,7 @@ use crdb_kind::cache::Cache;
 use crdb_kind::{Cmd, Progress, Timeout};
 
 use crate::native::Libraries;
+use crate::profile::Profile;
 
 /// The timeout of a command that a person can interrupt. Its work may happen in other processes.
 const INTERACTIVE_TIMEOUT: Timeout = Timeout::Idle(Duration::from_secs(3600));
@@ -21,31 +22,6 @@ pub(crate) const TEST_SELECTION: &str = "--workspace --features crdb/test-clock"
 
 /// The binaries of the product.
 pub(crate) const BINARIES: &[&str] = &["crdb", "crdb-operator", "kubectl-crdb"];
-
-/// A Cargo profile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
-pub(crate) enum Profile {
-    /// For `make up`, `make demo`, `make build` and the tests, which so share one build.
-    Dev,
-    /// Lightly optimised, and much faster to build than `Release`.
-    Quick,
-    /// For benchmarks and soak tests.
-    Release,
-    /// For published binaries and images: `Release` with link-time and profile-guided optimisation.
-    Lto,
-}
-
-impl Profile {
-    /// Returns the profile's directory in the target directory.
-    pub(crate) fn dir(self) -> &'static str {
-        match self {
-            Profile::Dev => "debug",
-            Profile::Quick => "quick",
-            Profile::Release => "release",
-            Profile::Lto => "lto",
-        }
-    }
-}
 
 /// The repository on this machine.
 #[derive(Clone, Debug)]

@@ -38,7 +38,7 @@ async fn split(node: &Node, splits: Range<u32>) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a benchmark, which docs/internals/performance.md describes"]
+#[ignore = "a benchmark: cargo xtask soak console"]
 async fn pages_of_a_large_cluster() -> Result<()> {
     let mut browser = Browser::start()?;
     let cluster = TestCluster::start(3).await?;

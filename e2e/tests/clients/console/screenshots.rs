@@ -89,7 +89,7 @@ async fn shoot_all(browser: &mut Browser, node: &Node, prefix: &str) -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes files: cargo xtask test clients screenshots"]
+#[ignore = "writes files: cargo xtask soak console"]
 async fn of_three_nodes() -> Result<()> {
     let (mut browser, cluster) = (Browser::start()?, start(&["eu"]).await?);
     let [first, second, _] = &cluster.nodes[..] else { anyhow::bail!("no three nodes") };
@@ -106,7 +106,7 @@ async fn of_three_nodes() -> Result<()> {
 
 /// One node is down, and another is being decommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "writes files: cargo xtask test clients screenshots"]
+#[ignore = "writes files: cargo xtask soak console"]
 async fn of_three_regions_during_a_failure() -> Result<()> {
     let (mut browser, mut cluster) = (Browser::start()?, start(&["ap", "eu", "us"]).await?);
     let [first, _, leaving, _, _, _, gateway, victim, _] = &mut cluster.nodes[..] else {

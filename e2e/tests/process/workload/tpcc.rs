@@ -46,7 +46,7 @@ async fn runs_on_three_nodes() -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "needs a PostgreSQL server: cargo xtask test process runs_on_postgresql"]
+#[ignore = "needs a PostgreSQL server: cargo xtask soak nodes"]
 async fn runs_on_postgresql_with_the_other_workloads() -> Result<()> {
     let postgres = Postgres::start(0).await?;
     let workload =

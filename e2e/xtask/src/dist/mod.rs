@@ -13,14 +13,16 @@ use crdb_kind::docker::Docker;
 use serde_json::{Value, json};
 
 use crate::images::{self, VERSION};
-use crate::machine;
-use crate::workspace::{Profile, Workspace};
+use crate::profile::Profile;
+use crate::workspace::Workspace;
+use crate::{machine, notices};
 
 /// This machine's architecture, as Go and container images name it.
 const ARCH: &str = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
 /// The files and directories that are copied as they are: their source, and their name.
-const COPIED: [(&str, &str); 8] = [
+const COPIED: [(&str, &str); 9] = [
     ("LICENSE", "LICENSE"),
+    ("SECURITY.md", "SECURITY.md"),
     ("docs", "docs"),
     ("deploy/install.yaml", "install.yaml"),
     ("deploy/samples", "samples"),
@@ -59,6 +61,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     for (from, to) in COPIED {
         Cmd::new("cp").arg("-R").path(&root.join(from)).path(&out.join(to)).run()?;
     }
+    fs::write(out.join(notices::FILE), images::notices(workspace, options.profile)?)?;
     for chart in ["charts/crdb-operator-crds", "charts/crdb-operator"] {
         Cmd::new(&helm).args_of(&["package", chart, "--destination"]).path(&out).dir(root).run()?;
     }
@@ -84,14 +87,17 @@ fn archive_name(binary: &str) -> String {
     format!("{binary}-{VERSION}-linux-{ARCH}.tar.gz")
 }
 
-/// Writes an archive of the stripped binary and the licence.
+/// Writes an archive of the stripped binary, the licence and the third-party notices.
 fn archive(binary: &Path, out: &Path, archive: &str) -> Result<()> {
     let name = binary.file_name().context("a file name")?;
     let staged = tempfile::tempdir()?;
     Cmd::new("strip").arg("-o").path(&staged.path().join(name)).path(binary).run()?;
-    fs::copy(out.join("LICENSE"), staged.path().join("LICENSE"))?;
+    let legal = ["LICENSE", notices::FILE];
+    for file in legal {
+        fs::copy(out.join(file), staged.path().join(file))?;
+    }
     let tar = Cmd::new("tar").words("--owner=0 --group=0 --numeric-owner -czf");
-    tar.path(&out.join(archive)).arg(name.display()).arg("LICENSE").dir(staged.path()).run()
+    tar.path(&out.join(archive)).arg(name.display()).args_of(&legal).dir(staged.path()).run()
 }
 
 fn save_images(docker: &Docker, dir: &Path) -> Result<()> {

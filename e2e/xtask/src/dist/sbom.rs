@@ -7,14 +7,12 @@ use crdb_kind::Cmd;
 use serde_json::{Value, json};
 
 use crate::images::VERSION;
-use crate::proxies;
-use crate::workspace::{BINARIES, Workspace};
+use crate::workspace::Workspace;
+use crate::{notices, proxies};
 
 /// Lists the crates that are linked into the binaries, and the proxies in the images.
 pub(super) fn of_product(workspace: &Workspace) -> Result<Value> {
-    let tree = workspace.cargo("tree --locked --edges normal,no-proc-macro --prefix none");
-    let tree = BINARIES.iter().fold(tree, |tree, name| tree.args_of(&["--package", name]));
-    let mut components = crates(&tree.args_of(&["--format", "{p}|{l}|"]).output()?);
+    let mut components = crates(&notices::linked_crates(workspace, "{p}|{l}|")?);
     let [envoy, haproxy] = proxies::binaries(workspace)?;
     let programs = [
         ("envoy", envoy, "--version", "Apache-2.0"),

@@ -14,7 +14,7 @@ use crdb_kind::tools::in_path;
 use crdb_kind::{Cmd, Progress, Timeout};
 
 use super::sources::Sources;
-use crate::workspace::Profile;
+use crate::profile::Profile;
 
 const PIECES: usize = 12;
 /// One compiler needs up to 2.1 GB.

@@ -16,7 +16,7 @@ use crdb_kind::cache::Cache;
 use crdb_kind::{Cmd, Progress};
 
 use self::sources::Sources;
-use crate::workspace::Profile;
+use crate::profile::Profile;
 
 /// The paths of Debian's static jemalloc.
 const SYSTEM_JEMALLOC: [&str; 2] =

@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use crdb_kind::Cmd;
 
-use crate::workspace::{Profile, Workspace, run_interactive};
+use crate::profile::Profile;
+use crate::workspace::{Workspace, run_interactive};
 
 /// The compiler wrapper. Its path is part of the symbol names, by which a profile finds its
 /// functions, so both builds use the same file.

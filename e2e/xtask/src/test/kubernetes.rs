@@ -4,12 +4,15 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
+use crdb_kind::artifact::Artifact;
 use crdb_kind::docker::Docker;
 use crdb_kind::tools::in_path;
 use crdb_kind::{ClusterConfig, Host, TestEnvironment, conda};
 
 use super::tiers::Env;
-use crate::workspace::{Profile, Workspace};
+use crate::profile::Profile;
+use crate::released::Release;
+use crate::workspace::Workspace;
 use crate::{images, released};
 
 /// The name of the test cluster, which differs from that of `cargo xtask up`.
@@ -22,13 +25,15 @@ const CRASHING_IMAGE: &str = "crdb-node:v9.0.0-crash";
 
 /// The stand-in for Gitea's own image, which may not be reachable.
 const GITEA_IMAGE: &str = "crdb-test-gitea:local";
-/// The S3 server of the backup test.
+/// The S3 server of `make test`, which needs no conda client.
+const S3_IMAGE: &str = "crdb-test-s3:local";
+/// The S3 server of the backup soak.
 const SEAWEEDFS_IMAGE: &str = "crdb-test-seaweedfs:local";
 
 /// An image that takes too long to build for `make test`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SoakImage {
-    /// The released binary, from which the upgrade tests then start.
+pub(super) enum SoakImage {
+    /// The last release's binary, from which the upgrade tests then start.
     Release,
     Gitea,
     SeaweedFs,
@@ -53,6 +58,16 @@ fn build_gitea(workspace: &Workspace, docker: &Docker) -> Result<()> {
     build_on_node_image(docker, context.path(), GITEA_IMAGE)
 }
 
+/// Builds the image of the S3 server, which is one static binary.
+fn build_s3_server(workspace: &Workspace, docker: &Docker) -> Result<()> {
+    let context = tempfile::tempdir()?;
+    let server = Artifact::S3Server.make(workspace.cache(), workspace.progress())?;
+    let dir = context.path().join("root/usr/local/bin");
+    fs::create_dir_all(&dir)?;
+    fs::copy(server.join("s3-server"), dir.join("s3-server"))?;
+    build_on_node_image(docker, context.path(), S3_IMAGE)
+}
+
 /// Builds an image with SeaweedFS.
 fn build_seaweedfs(workspace: &Workspace, docker: &Docker) -> Result<()> {
     let context = tempfile::tempdir()?;
@@ -69,12 +84,12 @@ fn build_on_node_image(docker: &Docker, context: &Path, name: &str) -> Result<()
     build.arg(name).path(context).run()
 }
 
-/// Builds the images of the upgrade tests from the current node image. The old one has the released
-/// binary, or else today's, which then acts as that release.
+/// Builds the images of the upgrade tests from the current node image. The old one has the last
+/// release's binary, or else today's, which then acts as that release.
 fn build_variants(workspace: &Workspace, docker: &Docker, with_release: bool) -> Result<()> {
     let context = tempfile::tempdir()?;
     let old = if with_release {
-        fs::copy(released::binary(workspace)?, context.path().join("crdb"))?;
+        fs::copy(released::binary(workspace, Release::default())?, context.path().join("crdb"))?;
         "COPY crdb /usr/local/bin/crdb"
     } else {
         "ENV CRDB_TEST_NEWEST_VERSION=0.1-10"
@@ -97,8 +112,9 @@ pub(super) fn start(
 ) -> Result<Env> {
     let docker = images::package(workspace, Profile::Dev)?;
     build_variants(workspace, &docker, soak_image == Some(SoakImage::Release))?;
+    build_s3_server(workspace, &docker)?;
     let mut names = images::TARGETS.map(images::name).to_vec();
-    names.extend([OLD_IMAGE, CRASHING_IMAGE].map(str::to_owned));
+    names.extend([OLD_IMAGE, CRASHING_IMAGE, S3_IMAGE].map(str::to_owned));
     if soak_image == Some(SoakImage::Gitea) {
         build_gitea(workspace, &docker)?;
         names.push(GITEA_IMAGE.to_owned());

@@ -9,6 +9,17 @@ use std::time::Duration;
 
 use super::results::Results;
 
+/// Returns the name and reason of a test that a line reports as ignored.
+pub(super) fn ignored(line: &str) -> Option<(&str, &str)> {
+    let (name, reason) = line.strip_prefix("test ")?.split_once(" ... ignored")?;
+    Some((name, reason.trim_start_matches([',', ' '])))
+}
+
+/// Returns the names in the output of `--list`.
+pub(super) fn listed(list: &str) -> impl Iterator<Item = &str> {
+    list.lines().filter_map(|line| line.strip_suffix(": test"))
+}
+
 /// The parser for one run of a test binary. Times are measured from the start of that run.
 pub(super) struct Parser {
     binary: String,
@@ -21,8 +32,7 @@ pub(super) struct Parser {
 impl Parser {
     /// Creates a parser from the output of `--list` and the number of test threads.
     pub(super) fn new(binary: &str, list: &str, threads: usize) -> Parser {
-        let names = list.lines().filter_map(|line| line.strip_suffix(": test"));
-        let mut queued: VecDeque<String> = names.map(str::to_owned).collect();
+        let mut queued: VecDeque<String> = listed(list).map(str::to_owned).collect();
         let first = queued.drain(..threads.min(queued.len()));
         let running = first.map(|name| (name, Duration::ZERO)).collect();
         Parser { binary: binary.to_owned(), queued, running, results: Results::default() }
@@ -117,6 +127,13 @@ mod tests {
             "did not finish: bin: c",
         ];
         assert_eq!(results.problems, expected);
+    }
+
+    #[test]
+    fn an_ignored_test_has_a_reason_or_none() {
+        assert_eq!(ignored("test a::b ... ignored, slow: x"), Some(("a::b", "slow: x")));
+        assert_eq!(ignored("test a ... ignored"), Some(("a", "")));
+        assert_eq!(ignored("test a ... ok"), None);
     }
 
     #[test]

@@ -1,11 +1,13 @@
 //! The schedule of a test run.
 //!
 //! ```text
-//! RocksDB ─ build ─┬─ unit ─ process ─ lab ─ clients ─ operator ─ start kind ─┬─ e2e ─ summary
-//! prerequisites ───┴─ check ─ sim (at low priority) ──────────────────────────┘
+//! build ─────────┬─ unit ──┬─ process ─ lab ─ clients ─ operator ─ start kind ─┬─ e2e ─ summary
+//! prerequisites ─┴─ check ─┴─ sim (at low priority) ───────────────────────────┘
 //! ```
 //!
-//! The background tiers end before `e2e` begins, because a priority has no effect on containers.
+//! On two cores every tier is bound by CPU time, so more overlap would only starve tests. The
+//! simulator takes what the others leave idle. It ends before `e2e` begins, because a priority has
+//! no effect on containers.
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -17,12 +19,14 @@ use clap::{Args, ValueEnum as _};
 use crdb_kind::Cmd;
 
 use super::build::{TestBinary, build};
-use super::kubernetes::{self, SoakImage};
+use super::kubernetes;
 use super::results::{Results, TierRun, summary};
 use super::runner::Runner;
+use super::suite::Suite;
 use super::tiers::{Env, Tier};
 use crate::machine;
-use crate::workspace::{Profile, Workspace};
+use crate::profile::Profile;
+use crate::workspace::Workspace;
 
 /// The arguments of `cargo xtask test`.
 #[derive(Args, Debug)]
@@ -40,21 +44,34 @@ pub(crate) struct Options {
     /// Seed of all random choices [default: derived from the commit]
     #[arg(long, env = "CRDB_SEED")]
     pub(crate) seed: Option<u64>,
-    /// An image for a soak on kind.
+    /// The soak suite to run instead of a tier.
     #[arg(skip)]
-    pub(crate) soak_image: Option<SoakImage>,
+    pub(crate) suite: Option<&'static Suite>,
 }
 
 impl Options {
     /// Returns the options for one run of one tier.
     pub(crate) fn for_tier(tier: Tier) -> Options {
+        Options { tier: Some(tier), name: None, repeat: 1, keep: false, seed: None, suite: None }
+    }
+
+    /// Returns the options for one run of a soak suite.
+    pub(crate) fn for_suite(suite: &'static Suite, seed: u64) -> Options {
         Options {
-            tier: Some(tier),
+            tier: None,
             name: None,
             repeat: 1,
             keep: false,
-            seed: None,
-            soak_image: None,
+            seed: Some(seed),
+            suite: Some(suite),
+        }
+    }
+
+    fn tiers(&self) -> Vec<Tier> {
+        match (self.tier, self.suite) {
+            (Some(tier), _) => vec![tier],
+            (None, Some(suite)) => suite.tiers.to_vec(),
+            (None, None) => Tier::value_variants().to_vec(),
         }
     }
 }
@@ -62,7 +79,7 @@ impl Options {
 /// Runs the selected tiers and prints the summary.
 pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     let progress = workspace.progress();
-    let tiers = options.tier.map_or_else(|| Tier::value_variants().to_vec(), |tier| vec![tier]);
+    let tiers = options.tiers();
     if tiers.iter().any(|tier| matches!(tier, Tier::Operator | Tier::E2e)) {
         machine::ready_for_kubernetes(progress)?;
     } else {
@@ -126,22 +143,36 @@ struct Schedule<'a> {
 
 impl Schedule<'_> {
     fn run(&self) -> Vec<TierRun> {
-        let in_background = |tier: Tier| tier.is_cpu_bound() && self.envs.len() > 1;
-        let run_lane = |background: bool| -> Vec<TierRun> {
-            let tiers = self.envs.iter().filter(|(tier, _)| **tier != Tier::E2e);
-            let tiers = tiers.filter(|(tier, _)| in_background(**tier) == background);
-            tiers.flat_map(|(tier, env)| self.run_tier(*tier, env.as_ref(), background)).collect()
+        let run_lane = |tiers: &[Tier], in_background: bool| -> Vec<TierRun> {
+            let selected = self.envs.iter().filter(|(tier, _)| tiers.contains(tier));
+            let run = |(tier, env): (&Tier, &Result<Env>)| {
+                self.run_tier(*tier, env.as_ref(), in_background)
+            };
+            selected.flat_map(run).collect()
         };
+        let mut runs = std::thread::scope(|scope| {
+            let check = scope.spawn(|| run_lane(&[Tier::Check], false));
+            let mut runs = run_lane(&[Tier::Unit], false);
+            runs.extend(join(check));
+            runs
+        });
         let keep = self.options.keep;
-        let (mut runs, cluster) = std::thread::scope(|scope| {
-            let background = scope.spawn(|| run_lane(true));
-            let mut runs = run_lane(false);
+        let cluster = std::thread::scope(|scope| {
+            let background = scope.spawn(|| run_lane(&[Tier::Sim], self.envs.len() > 1));
+            runs.extend(run_lane(
+                &[Tier::Process, Tier::Lab, Tier::Clients, Tier::Operator],
+                false,
+            ));
             let cluster = self.envs.get(&Tier::E2e).map(|prepared| match prepared {
-                Ok(_) => kubernetes::start(self.workspace, keep, self.options.soak_image),
+                Ok(_) => kubernetes::start(
+                    self.workspace,
+                    keep,
+                    self.options.suite.and_then(|it| it.image),
+                ),
                 Err(error) => Err(anyhow::anyhow!("{error:#}")),
             });
             runs.extend(join(background));
-            (runs, cluster)
+            cluster
         });
         if let Some(env) = cluster {
             runs.extend(self.run_tier(Tier::E2e, env.as_ref(), false));
@@ -163,8 +194,8 @@ impl Schedule<'_> {
             Err(error) => return vec![self.failure(tier, "set-up", error)],
         };
         let Schedule { workspace, options, ref binaries, seed, .. } = *self;
-        let filter = options.name.as_deref();
-        let runner = Runner { workspace, tier, binaries, env, filter, seed, in_background };
+        let (filter, suite) = (options.name.as_deref(), options.suite);
+        let runner = Runner { workspace, tier, binaries, env, filter, suite, seed, in_background };
         let seeds = (0..options.repeat).map(|round| seed.wrapping_add(round.into()));
         seeds.map(|seed| Runner { seed, ..runner }.run()).collect()
     }

@@ -7,10 +7,13 @@ use anyhow::Result;
 use crdb_kind::{Cmd, Stderr, Timeout};
 
 use super::build::TestBinary;
-use super::libtest::Parser;
+use super::libtest::{self, Parser};
 use super::results::{Results, TierRun};
+use super::suite::Suite;
 use super::tiers::{Env, Tier};
-use crate::workspace::{Profile, TEST_SELECTION, Workspace};
+use crate::audit;
+use crate::profile::Profile;
+use crate::workspace::{TEST_SELECTION, Workspace};
 
 /// The number of simulator seeds in a run.
 const SIM_SEEDS: u64 = 500;
@@ -31,6 +34,7 @@ pub(super) struct Runner<'a> {
     pub(super) binaries: &'a [TestBinary],
     pub(super) env: &'a Env,
     pub(super) filter: Option<&'a str>,
+    pub(super) suite: Option<&'static Suite>,
     pub(super) seed: u64,
     /// Whether the tier runs at low priority, concurrently with other tiers.
     pub(super) in_background: bool,
@@ -41,7 +45,14 @@ impl Runner<'_> {
     pub(super) fn run(&self) -> TierRun {
         let (tier, progress) = (self.tier, self.workspace.progress());
         let started = progress.elapsed();
-        progress.note(format_args!("tier {} with CRDB_SEED={} ...", tier.name(), self.seed));
+        let title = format!("tier {} with CRDB_SEED={}", tier.name(), self.seed);
+        let results = progress.activity(&title, || self.run_all());
+        progress.note(format_args!("tier {}: {results}", tier.name()));
+        TierRun { tier, seed: self.seed, took: progress.elapsed().saturating_sub(started), results }
+    }
+
+    fn run_all(&self) -> Results {
+        let progress = self.workspace.progress();
         let mut results = Results::default();
         for (name, command) in self.commands() {
             let passed = progress.step(name, || {
@@ -51,8 +62,7 @@ impl Runner<'_> {
             results += self.or_failure(name, passed.map(|()| Results::of_step(name, true)));
         }
         results += self.run_binaries();
-        progress.note(format_args!("tier {}: {results}", tier.name()));
-        TierRun { tier, seed: self.seed, took: progress.elapsed().saturating_sub(started), results }
+        results
     }
 
     /// Returns the tier's commands that pass or fail as a whole.
@@ -69,8 +79,10 @@ impl Runner<'_> {
                 // the dependencies that clippy checked.
                 let bins = STANDALONE_BINARIES.map(|name| format!("--bin {name}")).join(" ");
                 let doc = format!("doc {TEST_SELECTION} --no-deps --lib --examples {bins}");
+                let deny = "--locked --offline check --deny warnings bans licenses sources";
                 vec![
                     ("rustfmt", cargo("fmt --all --check")),
+                    ("cargo-deny", audit::cargo_deny(self.workspace, deny)),
                     ("clippy", cargo(&clippy)),
                     ("rustdoc", cargo(&doc).env("RUSTDOCFLAGS", "-D warnings")),
                 ]
@@ -107,25 +119,52 @@ impl Runner<'_> {
     }
 
     fn run_binary(&self, binary: &TestBinary) -> Result<Results> {
-        let mut command = Cmd::new(&binary.path)
+        let command = Cmd::new(&binary.path)
             .dir(&binary.package_dir)
             .env(concat!("CARGO_MANIFEST", "_DIR"), binary.package_dir.display())
             .env("CRDB_SEED", self.seed)
             .env("PROPTEST_RNG_SEED", self.seed)
             .envs(self.env)
             .with_timeout(TEST_TIMEOUT);
-        if let Some(name) = self.filter {
-            // Tests that are too long for a whole tier run when they are named.
-            command = command.arg("--include-ignored").arg(name).with_timeout(LONG_TIMEOUT);
-        }
         let cores = std::thread::available_parallelism()?.get();
         let threads = self.tier.threads(cores);
-        let Some(module) = self.tier.cpu_bound_module().filter(|_| self.filter.is_none()) else {
-            return self.run_tests(binary, command, threads);
-        };
-        let mut results = self.run_tests(binary, command.clone().arg(module), cores)?;
-        results += self.run_tests(binary, command.arg("--skip").arg(module), threads)?;
+        let ignored = self.ignored_tests(&command)?;
+        let mut results = Results::default();
+        for (name, _) in ignored.iter().filter(|(_, suite)| suite.is_none()) {
+            let problem = format!("{}: {name} is ignored, but names no soak suite", binary.name);
+            results += Results::of_step(&problem, false);
+        }
+        if self.suite.is_some() {
+            let members = ignored.iter().filter(|(_, suite)| *suite == self.suite);
+            let members: Vec<&str> = members.map(|(name, _)| name.as_str()).collect();
+            if !members.is_empty() {
+                let command = command.words("--ignored --exact").args_of(&members);
+                results += self.run_tests(binary, command.with_timeout(LONG_TIMEOUT), threads)?;
+            }
+        } else if let Some(name) = self.filter {
+            let command = command.arg("--include-ignored").arg(name).with_timeout(LONG_TIMEOUT);
+            results += self.run_tests(binary, command, threads)?;
+        } else if let Some(module) = self.tier.cpu_bound_module() {
+            results += self.run_tests(binary, command.clone().arg(module), cores)?;
+            results += self.run_tests(binary, command.arg("--skip").arg(module), threads)?;
+        } else {
+            results += self.run_tests(binary, command, threads)?;
+        }
         Ok(results)
+    }
+
+    /// Returns a binary's ignored tests, each with the suite that runs it.
+    fn ignored_tests(&self, command: &Cmd) -> Result<Vec<(String, Option<&'static Suite>)>> {
+        let list = command.clone().words("--list --ignored").output()?;
+        let names: Vec<&str> = libtest::listed(&list).collect();
+        if names.is_empty() {
+            return Ok(Vec::new());
+        }
+        // Only a run prints the reasons. This one selects nothing but ignored tests.
+        let output = command.clone().arg("--exact").args_of(&names).output()?;
+        let reason = |name| output.lines().filter_map(libtest::ignored).find(|it| it.0 == name);
+        let suite = |name| Suite::of_reason(reason(name)?.1, self.tier);
+        Ok(names.into_iter().map(|name| (name.to_owned(), suite(name))).collect())
     }
 
     fn run_tests(&self, binary: &TestBinary, command: Cmd, threads: usize) -> Result<Results> {
@@ -148,7 +187,7 @@ impl Runner<'_> {
     fn execute(&self, command: Cmd, mut on_line: impl FnMut(&str)) -> bool {
         let progress = self.workspace.progress();
         let command = if self.in_background { command.low_priority() } else { command };
-        let buffered = self.in_background || self.tier == Tier::Unit;
+        let buffered = self.in_background || matches!(self.tier, Tier::Check | Tier::Unit);
         let mut output = format!("$ {command}\n");
         let flush = |output: &mut String| {
             // A closed stdout must not abort the run: the exit status still reports the result.

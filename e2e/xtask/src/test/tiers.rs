@@ -5,16 +5,17 @@ use clap::ValueEnum;
 use crdb_kind::artifact::Artifact;
 use crdb_kind::{ControlPlane, Host};
 
-use crate::workspace::{Profile, Workspace};
-use crate::{machine, proxies};
+use crate::profile::Profile;
+use crate::workspace::Workspace;
+use crate::{audit, machine, proxies};
 
 /// Environment variables, as names and values.
 pub(super) type Env = Vec<(String, String)>;
 
-/// A group of tests with the same prerequisites. Tiers run in this order.
+/// A group of tests with the same prerequisites. The summary lists tiers in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 pub(crate) enum Tier {
-    /// rustfmt, clippy, rustdoc and the tidy rules
+    /// rustfmt, clippy, rustdoc, cargo-deny and the tidy rules
     Check,
     /// Unit, golden and property tests
     Unit,
@@ -77,11 +78,6 @@ impl Tier {
         (self == Tier::Process).then_some("anomalies::")
     }
 
-    /// Whether the tier needs only CPU time, so that it can use what the waiting tiers leave idle.
-    pub(super) fn is_cpu_bound(self) -> bool {
-        matches!(self, Tier::Check | Tier::Sim)
-    }
-
     /// Installs the tier's prerequisites and returns the environment of its tests.
     pub(super) fn prepare(self, workspace: &Workspace) -> Result<Env> {
         let (cache, progress) = (workspace.cache(), workspace.progress());
@@ -91,7 +87,8 @@ impl Tier {
         set("CRDB_BIN", bin_dir.join("crdb").display().to_string());
         set("CRDB_E2E_BIN_DIR", bin_dir.display().to_string());
         match self {
-            Tier::Check | Tier::Unit | Tier::Sim => {}
+            Tier::Check => drop(audit::install_cargo_deny(workspace)?),
+            Tier::Unit | Tier::Sim => {}
             Tier::Process => {
                 machine::ready_for_processes(progress)?;
                 set("PATH", proxies::search_path(workspace)?);
@@ -104,7 +101,10 @@ impl Tier {
                 set("CRDB_E2E_HELM", helm.display().to_string());
                 env.extend(ControlPlane::install(cache, progress)?.to_env());
             }
-            Tier::E2e => Host::find(cache, progress)?.prepare()?,
+            Tier::E2e => {
+                Host::find(cache, progress)?.prepare()?;
+                Artifact::S3Server.make(cache, progress)?;
+            }
         }
         Ok(env)
     }

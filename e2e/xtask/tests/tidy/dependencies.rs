@@ -1,6 +1,6 @@
-//! Rules about dependencies, from `cargo metadata`.
+//! Rules about dependencies, from `cargo metadata`. `deny.toml` has those about other crates.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Command;
 
@@ -96,22 +96,6 @@ const ONLY: &[(&str, &[&str])] = &[
         &["crdb-operator", "crdb-operator-core", "crdb-api", "kubectl-crdb", "crdb-e2e"],
     ),
 ];
-/// The licences allowed for dependencies.
-const LICENCES: &[&str] = &[
-    "Apache-2.0",
-    "Apache-2.0 WITH LLVM-exception",
-    "BSD-2-Clause",
-    "BSD-3-Clause",
-    "BSL-1.0",
-    "CDLA-Permissive-2.0",
-    "ISC",
-    "MIT",
-    "Unicode-3.0",
-    "Unlicense",
-    "Zlib",
-];
-/// The packages that may have several versions, one per line with a reason.
-const DUPLICATES: &str = include_str!("duplicates.txt");
 
 struct Metadata(Value);
 
@@ -134,19 +118,6 @@ impl Metadata {
     /// Returns the workspace's packages, which are those without a source.
     fn ours(&self) -> Vec<&Value> {
         self.packages().into_iter().filter(|package| package["source"].is_null()).collect()
-    }
-
-    /// Returns the IDs of the packages that are compiled on Linux.
-    fn resolved(&self) -> BTreeSet<String> {
-        let output = Command::new(std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned()))
-            .args(["metadata", "--format-version", "1", "--locked", "--offline"])
-            .args(["--filter-platform", "x86_64-unknown-linux-gnu"])
-            .current_dir(root())
-            .output()
-            .expect("cargo is there");
-        let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo prints JSON");
-        let nodes = metadata["resolve"]["nodes"].as_array().expect("there is a graph");
-        nodes.iter().map(|node| text(node, "id")).collect()
     }
 }
 
@@ -233,122 +204,16 @@ fn the_database_knows_nothing_of_kubernetes() {
     none("no crate under node/ knows Kubernetes", &offences);
 }
 
+/// Clippy checks our own use of the standard library, and `cargo xtask msrv` compiles everything.
 #[test]
-fn everything_comes_from_crates_io() {
+fn no_dependency_needs_a_newer_rust_than_we_promise() {
+    let minor = |version: &str| version.split('.').nth(1)?.parse::<u32>().ok();
+    let ours = minor(env!("CARGO_PKG_RUST_VERSION"));
     let offences: Vec<String> = Metadata::read()
         .packages()
         .into_iter()
-        .filter(|package| !package["source"].is_null())
-        .filter(|package| !text(package, "source").contains("github.com/rust-lang/crates.io-index"))
-        .map(|package| format!("{} from {}", text(package, "name"), text(package, "source")))
+        .filter(|package| minor(&text(package, "rust_version")) > ours)
+        .map(|package| format!("{} needs {}", text(package, "name"), package["rust_version"]))
         .collect();
-    none("dependencies come from crates.io", &offences);
-}
-
-/// Whether an SPDX expression can be met with the licences above.
-fn licence_is_fine(expression: &str) -> bool {
-    // `A/B` is an old way to write `A OR B`.
-    let expression = expression.replace('/', " OR ");
-    let words = expression.replace('(', " ( ").replace(')', " ) ");
-    let words: Vec<&str> = words.split_whitespace().collect();
-    let mut position = 0;
-    either(&words, &mut position) && position == words.len()
-}
-
-fn either(words: &[&str], position: &mut usize) -> bool {
-    let mut fine = both(words, position);
-    while words.get(*position) == Some(&"OR") {
-        *position += 1;
-        fine |= both(words, position);
-    }
-    fine
-}
-
-fn both(words: &[&str], position: &mut usize) -> bool {
-    let mut fine = one(words, position);
-    while words.get(*position) == Some(&"AND") {
-        *position += 1;
-        fine &= one(words, position);
-    }
-    fine
-}
-
-fn one(words: &[&str], position: &mut usize) -> bool {
-    let Some(&word) = words.get(*position) else { return false };
-    *position += 1;
-    if word == "(" {
-        let fine = either(words, position);
-        *position += 1; // the closing bracket
-        return fine;
-    }
-    let mut name = word.to_owned();
-    if words.get(*position) == Some(&"WITH") {
-        name = format!("{word} WITH {}", words.get(*position + 1).unwrap_or(&""));
-        *position += 2;
-    }
-    LICENCES.contains(&name.as_str())
-}
-
-#[test]
-fn licence_expressions_are_understood() {
-    for fine in [
-        "MIT",
-        "MIT OR GPL-3.0",
-        "MIT/Apache-2.0",
-        "(MIT OR GPL-2.0) AND Unicode-3.0",
-        "Apache-2.0 WITH LLVM-exception",
-    ] {
-        assert!(licence_is_fine(fine), "{fine}");
-    }
-    for not in ["GPL-3.0", "MIT AND GPL-3.0", "", "MIT MIT"] {
-        assert!(!licence_is_fine(not), "{not}");
-    }
-}
-
-#[test]
-fn licences_are_permissive() {
-    let offences: Vec<String> = Metadata::read()
-        .packages()
-        .into_iter()
-        .filter(|package| !licence_is_fine(&text(package, "license")))
-        .map(|package| format!("{}: {:?}", text(package, "name"), text(package, "license")))
-        .collect();
-    none("every dependency is available under an allowed licence", &offences);
-}
-
-#[test]
-fn there_is_one_version_of_each_dependency() {
-    let metadata = Metadata::read();
-    let resolved = metadata.resolved();
-    let mut versions = BTreeMap::<String, BTreeSet<String>>::new();
-    for package in metadata.packages() {
-        if resolved.contains(&text(package, "id")) {
-            let major = major_of(&text(package, "version"));
-            versions.entry(text(package, "name")).or_default().insert(major);
-        }
-    }
-    versions.retain(|_, majors| majors.len() > 1);
-    let tolerated: BTreeMap<&str, &str> = DUPLICATES
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'))
-        .map(|line| line.split_once(": ").expect("a line is `name: reason`"))
-        .collect();
-    let mut offences = Vec::new();
-    for (name, majors) in &versions {
-        if !tolerated.contains_key(name.as_str()) {
-            let majors: Vec<&str> = majors.iter().map(String::as_str).collect();
-            offences.push(format!("{name} in versions {}", majors.join(" and ")));
-        }
-    }
-    for name in tolerated.keys().filter(|name| !versions.contains_key(**name)) {
-        offences.push(format!("{name} has one version now: remove it from duplicates.txt"));
-    }
-    none("one major version of each dependency, or a reason in duplicates.txt", &offences);
-}
-
-/// The part of a version that a new release must change to be incompatible.
-fn major_of(version: &str) -> String {
-    let mut numbers = version.split('.');
-    let (major, minor) = (numbers.next().unwrap_or("0"), numbers.next().unwrap_or("0"));
-    if major == "0" { format!("0.{minor}") } else { major.to_owned() }
+    none("every dependency builds with the `rust-version` of Cargo.toml", &offences);
 }

@@ -114,7 +114,7 @@ fn any_change_during_a_resize_or_a_stop_converges() {
 }
 
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask soak operator"]
 fn each_operation_survives_a_crash_at_every_point() {
     for operation in OPERATIONS {
         let begun = Situation::Of(operation).begin();

@@ -348,7 +348,7 @@ fn any_change_after_a_volume_loss_converges() {
 
 /// Covers every point: thousands of runs, which need an optimized build.
 #[test]
-#[ignore = "takes minutes"]
+#[ignore = "takes minutes: cargo xtask soak operator"]
 fn any_change_at_any_point_converges() {
     use Situation::{Bootstrap, Displacement, Loss, Removal, Replacement};
     let all = [Bootstrap, Removal, Replacement, Loss, Displacement];
