@@ -292,6 +292,7 @@ async fn a_demo_stops_and_starts_nodes_and_regions() -> Result<()> {
     let more = ["\\demo start n1", "\\demo stop 2", "TABLE t", "\\demo stop us ap"];
     arguments.extend(commands.iter().chain(&more).flat_map(|command| ["-e", command]));
     let demo = run(dir.path(), &arguments).await?;
+    ensure!(demo.stdout.starts_with("SELECT 1\n"), "the tag counts the new table's rows: {demo:?}");
     let stopped = demo.stdout.lines().find(|line| line.contains("| us"));
     ensure!(stopped.is_some_and(|line| line.contains("stopped")), "{demo:?}");
     ensure!(demo.stdout.contains("k\n7\nn1 is running\nn2 is stopped\nk\n7\n"), "{demo:?}");

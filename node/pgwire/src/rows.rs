@@ -57,11 +57,14 @@ impl PendingRows {
     }
 }
 
-/// Returns the command tag. That of a SELECT or FETCH counts the `sent` rows.
+/// Returns the command tag. That of a SELECT or FETCH counts the `sent` rows. CREATE TABLE AS has
+/// the tag of a SELECT too, but returns no rows.
 pub(crate) fn tag(result: &ExecResult, sent: usize) -> Cow<'_, str> {
     let (command, count) = result.tag.split_once(' ').unwrap_or((&result.tag, ""));
     match command {
-        "SELECT" | "FETCH" if count.parse() != Ok(sent) => format!("{command} {sent}").into(),
+        "SELECT" | "FETCH" if result.columns.is_some() && count.parse() != Ok(sent) => {
+            format!("{command} {sent}").into()
+        }
         _ => result.tag.as_str().into(),
     }
 }
