@@ -126,8 +126,10 @@ async fn compare(cluster: &mut TestCluster, positions: &[usize], by: &[String]) 
             lines.find(|cells| cells.get(2) == Some(&&*name)).and_then(|it| it.get(3).copied());
         ensure!(effect == expected.effect, "{name}: {effect:?}, not {:?}", expected.effect);
         if effect == Some("loses quorum") {
-            let read = rows(client, &format!("SELECT * FROM {name}")).await;
-            ensure!(read.is_err(), "{name} was read without its quorum");
+            // A surviving leaseholder serves reads until its lease expires.
+            let query = format!("SELECT * FROM {name}");
+            let fails = async || Ok(rows(client, &query).await.err());
+            until(&format!("{name} cannot be read without its quorum"), fails).await?;
         } else if is_cluster_up {
             node.execute_retrying(&format!("UPDATE {name} SET v = v + 1")).await?;
         }
