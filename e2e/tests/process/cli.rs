@@ -49,7 +49,7 @@ pub(crate) struct Detached {
 }
 
 impl Detached {
-    fn pid(&self) -> Option<Pid> {
+    pub(crate) fn pid(&self) -> Option<Pid> {
         let text = fs::read_to_string(&self.pid_file).ok()?;
         Pid::from_raw(text.trim().parse().ok()?)
     }

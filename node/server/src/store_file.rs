@@ -88,6 +88,31 @@ pub struct LockOwner {
     pub pid: u32,
     /// Value of `--listen-addr` with defaults filled in.
     pub listen_address: String,
+    /// The version of its binary, or empty if it records none.
+    pub build_tag: String,
+    /// The last state that it recorded.
+    pub state: OwnerState,
+}
+
+/// The state of the process that uses a data directory, in the order in which it passes them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnerState {
+    /// It does not accept SQL yet.
+    Starting,
+    /// It accepts SQL.
+    Serving,
+    /// It will exit.
+    Stopping,
+}
+
+impl OwnerState {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Starting => "starting",
+            Self::Serving => "serving",
+            Self::Stopping => "stopping",
+        }
+    }
 }
 
 /// The identity of a store.
@@ -157,9 +182,10 @@ impl StoreDir {
         }
     }
 
-    /// Records `owner` in the lock file.
+    /// Records `owner` in the lock file. Older versions read only its first two lines.
     pub fn announce(&mut self, owner: &LockOwner) -> Result<(), StoreDirError> {
-        let text = format!("{}\n{}\n", owner.pid, owner.listen_address);
+        let LockOwner { pid, listen_address, build_tag, state } = owner;
+        let text = format!("{pid}\n{listen_address}\n{build_tag}\n{}\n", state.name());
         let write = |file: &mut File| -> io::Result<()> {
             file.set_len(0)?;
             file.seek(SeekFrom::Start(0))?;
@@ -167,6 +193,13 @@ impl StoreDir {
         };
         write(&mut self.lock)
             .map_err(|source| StoreDirError::Io { path: self.path.clone(), source })
+    }
+
+    /// Appends the owner's new state to the lock file. It is only a hint, so a failure is logged.
+    pub fn announce_state(&self, state: OwnerState) {
+        if let Err(error) = (&self.lock).write_all(format!("{}\n", state.name()).as_bytes()) {
+            tracing::warn!(%error, "cannot record the state in the lock file");
+        }
     }
 
     /// The directory.
@@ -264,7 +297,11 @@ fn read_owner(lock: &File) -> Option<LockOwner> {
     lock.take(4096).read_to_string(&mut text).ok()?;
     let mut lines = text.lines();
     let pid = lines.next()?.parse().ok()?;
-    Some(LockOwner { pid, listen_address: lines.next()?.to_owned() })
+    let (listen_address, build_tag) = (lines.next()?.to_owned(), lines.next().unwrap_or_default());
+    let is_recorded = |state: &OwnerState| lines.clone().any(|line| line == state.name());
+    let state = [OwnerState::Stopping, OwnerState::Serving].into_iter().find(is_recorded);
+    let state = state.unwrap_or(OwnerState::Starting);
+    Some(LockOwner { pid, listen_address, build_tag: build_tag.to_owned(), state })
 }
 
 fn ident_to_json(ident: &StoreIdent) -> Value {
@@ -347,11 +384,20 @@ mod tests {
     fn a_directory_is_locked_by_one_process() {
         let dir = tempfile::tempdir().unwrap();
         let mut store = StoreDir::open(dir.path()).unwrap();
-        let owner = LockOwner { pid: 7, listen_address: "localhost:26257".into() };
+        let owner = LockOwner {
+            pid: 7,
+            listen_address: "localhost:26257".into(),
+            build_tag: "v1".into(),
+            state: OwnerState::Starting,
+        };
         store.announce(&owner).unwrap();
         let error = StoreDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().ends_with("is in use by another process (pid 7)"), "{error}");
-        assert_eq!(StoreDir::owner(dir.path()), Some(owner));
+        assert_eq!(StoreDir::owner(dir.path()), Some(owner.clone()));
+        store.announce_state(OwnerState::Stopping);
+        store.announce_state(OwnerState::Serving);
+        let stopping = LockOwner { state: OwnerState::Stopping, ..owner };
+        assert_eq!(StoreDir::owner(dir.path()), Some(stopping));
         drop(store);
         assert_eq!(StoreDir::owner(dir.path()), None);
         StoreDir::open(dir.path()).unwrap();

@@ -27,6 +27,7 @@ mod node_status;
 mod output;
 #[cfg(test)]
 mod reference;
+mod running;
 mod signals;
 mod sql;
 mod start;

@@ -18,7 +18,7 @@ use super::output::{format_time, notice, wall_clock};
 use super::signals::{Signals, exit_code};
 use super::start_security::{ClientOptions, SecurityArgs, print_warnings};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
-use super::{background, limits};
+use super::{background, limits, running};
 use crate::logging;
 
 /// The time without serving after which troubleshooting hints are printed.
@@ -190,8 +190,8 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         );
         return Err(Failure::bad_flag(text));
     }
-    if let Some(code) = check_already_running(&config)? {
-        return Ok(code);
+    if running::is_already_running(&config)? {
+        return Ok(ExitCode::SUCCESS);
     }
     if args.background && !background::is_child() {
         return background::start(&config.store.join("logs"));
@@ -263,24 +263,6 @@ fn config(
         build_tag: super::version::build_tag(),
         limits,
     }
-}
-
-/// Checks whether the store is in use. Repeating the command of a running node is not an error.
-fn check_already_running(config: &NodeConfig) -> Result<Option<ExitCode>, Failure> {
-    let Some(owner) = StoreDir::owner(&config.store) else { return Ok(None) };
-    if background::is_child() && owner.pid == std::process::id() {
-        return Ok(None);
-    }
-    if owner.listen_address == config.listen.to_string() && background::is_alive(owner.pid) {
-        notice(&format!("node already running (pid {})", owner.pid));
-        return Ok(Some(ExitCode::SUCCESS));
-    }
-    let store = config.store.display();
-    Err(Failure::new(format!(
-        "store {store} is in use by another process (pid {}, listening on {})",
-        owner.pid, owner.listen_address
-    ))
-    .hint("give each node a --store of its own"))
 }
 
 fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
@@ -369,7 +351,8 @@ async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
         () = node.blocked() => {
             notice(
                 "INFO: the node does not accept SQL yet.\n\
-                 It waits in the background for other nodes, or for `crdb init`.",
+                 It waits in the background for other nodes, or for `crdb init`.\n\
+                 Its log says what it waits for.",
             );
             return Ok(false);
         }

@@ -26,7 +26,7 @@ use crate::node::store::thread::StoreThread;
 use crate::node::{drain, listeners, services};
 use crate::open_files::FileBudget;
 use crate::security::Credentials;
-use crate::store_file::{LockOwner, StoreDir, StoreDirError, StoreIdent};
+use crate::store_file::{LockOwner, OwnerState, StoreDir, StoreDirError, StoreIdent};
 
 /// The timeout at shutdown for the store thread, and again for all tasks.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,8 +67,12 @@ impl Node {
         let load =
             |security| Credentials::load(security, &advertised.rpc.host, config.limits.server);
         let credentials = config.security.clone().map(load).transpose()?.map(Arc::new);
-        let listen_address = config.listen.to_string();
-        dir.announce(&LockOwner { pid: std::process::id(), listen_address })?;
+        dir.announce(&LockOwner {
+            pid: std::process::id(),
+            listen_address: config.listen.to_string(),
+            build_tag: config.build_tag.clone(),
+            state: OwnerState::Starting,
+        })?;
         let restarted = ident.is_some();
         let ident = ident.map_or_else(|| create_ident(&dir), Ok)?;
         let (stored, runtime) = ((&ident, restarted), io.handle().clone());
@@ -174,6 +178,7 @@ impl Node {
     /// Stops gracefully: lets clients finish, transfers the leases, and waits for peers to close
     /// their streams. Every wait has a timeout.
     pub async fn drain(&self) {
+        self.process.dir.announce_state(OwnerState::Stopping);
         let process = &self.process;
         process.drain.shutting_down.store(true, Ordering::Release);
         let mut drained = None;

@@ -15,7 +15,7 @@ use super::info::{StoreState, SurvivorInfo};
 use super::journal::{Journal, Stage};
 use super::plan::{Origin, Plan};
 use crate::clock::hybrid;
-use crate::store_file::{LockOwner, StoreDir};
+use crate::store_file::{LockOwner, OwnerState, StoreDir};
 
 /// The work that a plan has left on a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,7 +44,12 @@ impl Survivor {
             return Err(not_a_member());
         }
         let mut dir = StoreDir::open(path)?;
-        dir.announce(&LockOwner { pid: std::process::id(), listen_address: "no address".into() })?;
+        dir.announce(&LockOwner {
+            pid: std::process::id(),
+            listen_address: "no address".into(),
+            build_tag: String::new(),
+            state: OwnerState::Starting,
+        })?;
         let ident = dir.load()?.ok_or_else(not_a_member)?;
         let member = ident.member.ok_or_else(not_a_member)?;
         let (node_id, store_uuid) = (member.node_id, ident.store_uuid);

@@ -11,6 +11,7 @@ use crdb_proto::admin::{ClusterStatusResponse, Membership};
 
 use super::duplicate_node::peer_statuses;
 use crate::clock::elapsed;
+use crate::node::config::StartMode;
 use crate::node::member::MemberSlot;
 use crate::node::process::Process;
 
@@ -71,7 +72,7 @@ async fn probe(process: &Process, slot: &MemberSlot) -> Option<StartState> {
     }
     let responses = peer_statuses(process, NodeId(0)).await;
     let formation = process.forming.machine.lock();
-    if formation.is_member() {
+    if formation.is_member() || matches!(process.config.mode, StartMode::SingleNode) {
         None
     } else if responses.iter().any(|response| response.initialized) {
         Some(StartState::Joining)

@@ -28,7 +28,7 @@ use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
 use crate::node::store::thread::StoreThread;
 use crate::peer::Identity;
-use crate::store_file::StoreMembership;
+use crate::store_file::{OwnerState, StoreMembership};
 
 /// The interval at which start-up checks whether SQL can be served.
 const USABLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -85,6 +85,7 @@ impl Startup {
         wait_until_usable(member).await;
         // A store that was started with another cluster's `--join` list must never serve.
         process.forming.join_checked.notified().await;
+        process.dir.announce_state(OwnerState::Serving);
         process.lifecycle.set_serving(Serving { cluster_id, node_id, status });
         info!(node = %node_id, %status, "serving SQL");
         if status != StartStatus::Restarted {
