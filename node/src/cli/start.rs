@@ -191,6 +191,8 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         return Err(Failure::bad_flag(text));
     }
     if running::is_already_running(&config)? {
+        // A concurrent start may have won since the parent looked.
+        detach()?;
         return Ok(ExitCode::SUCCESS);
     }
     if args.background && !background::is_child() {
@@ -265,6 +267,10 @@ fn config(
     }
 }
 
+fn detach() -> Result<(), Failure> {
+    background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))
+}
+
 fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -324,7 +330,7 @@ async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failu
         if has_written_url {
             write_url()?;
         }
-        background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))?;
+        detach()?;
     }
     let serving = match wait_until_serving(&node, &mode, &mut signals).await? {
         StartupEvent::Serving(serving) => serving,
