@@ -6,9 +6,9 @@ help:
 	@cargo xtask help
 
 # The first line appears before xtask itself is compiled.
-build demo: FIRST = 8
-up: FIRST = 13
-test: FIRST = 60
+build demo: FIRST = 10
+up: FIRST = 17
+test: FIRST = 70
 
 build up demo test:
 	@echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
