@@ -47,7 +47,15 @@ async fn decommissioned(node: &Node) -> Result<Vec<u32>> {
 /// Waits until every range has exactly the voters `expected`, such as `{1,2,3}`.
 async fn wait_for_replicas(node: &Node, expected: &str) -> Result<()> {
     let sql = "SELECT DISTINCT voting_replicas FROM [SHOW CLUSTER RANGES]";
-    wait_for_rows(&node.connect().await?, sql, expected).await.with_context(|| node.output())
+    wait_for_rows(&node.connect().await?, sql, expected).await.with_context(|| node.output())?;
+    // The list includes the incoming voters of a joint configuration, whose quorum still depends
+    // on the old voters. Such a range counts as under-replicated.
+    until("no range is under-replicated", async || {
+        let ranges = node.status().await?.ranges;
+        Ok(ranges.filter(|ranges| ranges.total > 0 && ranges.under_replicated == 0))
+    })
+    .await
+    .map(drop)
 }
 
 /// With n3 down, every acknowledged write is in the log of n1, though not all are applied there.
@@ -95,7 +103,8 @@ async fn one_of_three_stores_brings_back_all_that_it_had() -> Result<()> {
     ensure!(decommissioned(cluster.node(1)?).await? == [2, 3]);
     cluster.node(1)?.kill();
     let (client, count) = (cluster.node(2)?.connect().await?, found.len().to_string());
-    wait_for_rows(&client, "SELECT count(*) FROM t", &count).await
+    let served = wait_for_rows(&client, "SELECT count(*) FROM t", &count).await;
+    served.with_context(|| cluster.nodes.iter().map(Node::output).collect::<String>())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
