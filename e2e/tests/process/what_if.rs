@@ -126,6 +126,8 @@ async fn compare(cluster: &mut TestCluster, positions: &[usize], by: &[String]) 
             lines.find(|cells| cells.get(2) == Some(&&*name)).and_then(|it| it.get(3).copied());
         ensure!(effect == expected.effect, "{name}: {effect:?}, not {:?}", expected.effect);
         if effect == Some("loses quorum") {
+            let write = rows(client, &format!("UPDATE {name} SET v = v + 1")).await;
+            ensure!(write.is_err(), "{name} was written without its quorum");
             // A surviving leaseholder serves reads until its lease expires.
             let query = format!("SELECT * FROM {name}");
             let fails = async || Ok(rows(client, &query).await.err());
