@@ -68,3 +68,15 @@ pub(crate) fn tag(result: &ExecResult, sent: usize) -> Cow<'_, str> {
         _ => result.tag.as_str().into(),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_result_with_columns_counts_the_sent_rows() {
+        let created = ExecResult { tag: "SELECT 3".into(), ..ExecResult::default() };
+        assert_eq!(tag(&created, 0), "SELECT 3");
+        assert_eq!(tag(&ExecResult { columns: Some([].into()), ..created }, 2), "SELECT 2");
+    }
+}
