@@ -2,6 +2,7 @@
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_testkit::Timeout;
+use rustix::process::Signal;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
@@ -128,6 +129,14 @@ async fn start_reports_a_running_node_a_locked_store_and_a_used_port() -> Result
 
     let (code, text) = run(&[&base[..], &[&store, "--listen-addr=127.0.0.1:0"]].concat()).await?;
     ensure!(code == Some(1) && text.contains("is in use by another process"), "{code:?}: {text}");
+
+    let (code, text) = run(&[&again[..], &["--locality=region=new"]].concat()).await?;
+    ensure!(code == Some(0) && text.contains("started with other flags"), "{code:?}: {text}");
+
+    node.signal(Signal::STOP)?;
+    let (code, text) = run(&again).await?;
+    node.signal(Signal::CONT)?;
+    ensure!(code == Some(1) && text.contains("does not respond"), "{code:?}: {text}");
 
     let other = format!("--store={}", dir.path().join("other").display());
     let (code, text) = run(&[&base[..], &[&other, &listen]].concat()).await?;

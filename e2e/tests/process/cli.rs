@@ -9,6 +9,7 @@ use std::process::Stdio;
 use anyhow::{Context as _, Result, ensure};
 use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
+use futures::future::try_join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
@@ -130,6 +131,23 @@ async fn start_three(dir: &Path, ports: [u16; 3]) -> Result<Vec<Detached>> {
     let known = format!("node already running (pid {})", pid.as_raw_nonzero());
     ensure!(again.code == Some(0) && again.stderr.contains(&known), "{}", again.stderr);
     Ok(nodes)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn concurrent_starts_of_one_node_all_succeed() -> Result<()> {
+    let (dir, port) = (tempfile::tempdir()?, reserve_port()?);
+    let node = Detached { pid_file: dir.path().join("pid") };
+    let line = format!(
+        "start-single-node --insecure --listen-addr=127.0.0.1:{port} --http-addr=127.0.0.1:0 \
+         --pid-file=pid --background"
+    );
+    let command: Vec<&str> = line.split(' ').collect();
+    let starts = try_join_all((0..4).map(|_| run(dir.path(), &command))).await?;
+    ensure!(starts.iter().all(|start| start.code == Some(0)), "{starts:?}");
+    let known = format!("already running (pid {})", node.pid().context("no pid")?.as_raw_nonzero());
+    ensure!(starts.iter().filter(|start| start.stderr.contains(&known)).count() == 3, "{starts:?}");
+    ensure!(!starts.iter().any(|start| start.stderr.contains("other flags")), "{starts:?}");
+    stop(vec![node]).await
 }
 
 /// Checks that each node has the address it was given, and that ids follow the order of `--join`.
@@ -343,7 +361,9 @@ async fn the_demo_of_the_readme_survives_the_loss_of_a_region() -> Result<()> {
         let (input, output) = step.split_once('\n').context("no output")?;
         // The next prompt names a port, which may differ here.
         let output = output.lines().filter(|line| !line.starts_with("root@"));
-        let expected: Vec<&str> = output.chain([PROMPT]).collect();
+        // With its line break, a line cannot match the echo of the input.
+        let lines: Vec<String> = output.map(|line| format!("{line}\r\n")).collect();
+        let expected: Vec<&str> = lines.iter().map(String::as_str).chain([PROMPT]).collect();
         terminal.enter(&format!("{input}\r"), &expected).await?;
     }
     terminal.enter("\\q\r", &[]).await?;

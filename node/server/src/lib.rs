@@ -37,6 +37,7 @@ pub mod fuzz;
 mod history;
 mod http;
 mod limits;
+pub mod lock_owner;
 pub mod metrics;
 mod net;
 pub mod node;

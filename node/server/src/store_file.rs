@@ -1,7 +1,7 @@
 //! The data directory of a node: its lock and its `STORE` file.
 //!
 //! Layout: `STORE` (the store's identity, as JSON), `LOCK` (locked by the process that uses the
-//! directory; contains its pid and listen address), `db/` (the storage engine), `logs/`, `temp/`
+//! directory; see [`crate::lock_owner`]), `db/` (the storage engine), `logs/`, `temp/`
 //! (spilled rows) and `auxiliary/EMERGENCY_BALLAST` (space to free when the disk is full).
 //!
 //! Invariants:
@@ -17,6 +17,8 @@ use crdb_settings::{Version, VersionError};
 use fs4::fs_std::FileExt;
 use serde_json::{Value, json};
 
+use crate::lock_owner::{LockOwner, OwnerState};
+
 /// The newest `STORE` format that this binary reads. Format 1 implies the first cluster version.
 /// Format 2 records the version, so that a binary that is too old for it refuses to start.
 pub const FORMAT_VERSION: u64 = 2;
@@ -31,12 +33,12 @@ pub(crate) const PEERS_FILE: &str = "PEERS";
 #[derive(Debug, thiserror::Error)]
 pub enum StoreDirError {
     /// Another process uses the directory.
-    #[error("store {path} is in use by another process{}", holder(.owner))]
+    #[error("store {path} is in use by another process{}", holder(*.pid))]
     Locked {
         /// The directory.
         path: PathBuf,
-        /// The process that holds the lock, if the lock file is readable.
-        owner: Option<LockOwner>,
+        /// The id of the process that holds the lock, if the lock file is readable.
+        pid: Option<u32>,
     },
     /// The `STORE` file is missing or malformed.
     #[error(
@@ -77,42 +79,8 @@ pub enum StoreDirError {
     },
 }
 
-fn holder(owner: &Option<LockOwner>) -> String {
-    owner.as_ref().map(|owner| format!(" (pid {})", owner.pid)).unwrap_or_default()
-}
-
-/// The process that uses a data directory.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LockOwner {
-    /// Process id.
-    pub pid: u32,
-    /// Value of `--listen-addr` with defaults filled in.
-    pub listen_address: String,
-    /// The version of its binary, or empty if it records none.
-    pub build_tag: String,
-    /// The last state that it recorded.
-    pub state: OwnerState,
-}
-
-/// The state of the process that uses a data directory, in the order in which it passes them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum OwnerState {
-    /// It does not accept SQL yet.
-    Starting,
-    /// It accepts SQL.
-    Serving,
-    /// It will exit.
-    Stopping,
-}
-
-impl OwnerState {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Starting => "starting",
-            Self::Serving => "serving",
-            Self::Stopping => "stopping",
-        }
-    }
+fn holder(pid: Option<u32>) -> String {
+    pid.map(|pid| format!(" (pid {pid})")).unwrap_or_default()
 }
 
 /// The identity of a store.
@@ -167,7 +135,9 @@ impl StoreDir {
             .map_err(io)?;
         match FileExt::try_lock_exclusive(&lock) {
             Ok(true) => Ok(Self { path, lock }),
-            Ok(false) => Err(StoreDirError::Locked { owner: read_owner(&lock), path }),
+            Ok(false) => {
+                Err(StoreDirError::Locked { pid: read_owner(&lock).map(|it| it.pid), path })
+            }
             Err(source) => Err(StoreDirError::Io { path, source }),
         }
     }
@@ -182,10 +152,9 @@ impl StoreDir {
         }
     }
 
-    /// Records `owner` in the lock file. Older versions read only its first two lines.
+    /// Records `owner` in the lock file.
     pub fn announce(&mut self, owner: &LockOwner) -> Result<(), StoreDirError> {
-        let LockOwner { pid, listen_address, build_tag, state } = owner;
-        let text = format!("{pid}\n{listen_address}\n{build_tag}\n{}\n", state.name());
+        let text = owner.to_string();
         let write = |file: &mut File| -> io::Result<()> {
             file.set_len(0)?;
             file.seek(SeekFrom::Start(0))?;
@@ -197,7 +166,7 @@ impl StoreDir {
 
     /// Appends the owner's new state to the lock file. It is only a hint, so a failure is logged.
     pub fn announce_state(&self, state: OwnerState) {
-        if let Err(error) = (&self.lock).write_all(format!("{}\n", state.name()).as_bytes()) {
+        if let Err(error) = (&self.lock).write_all(state.to_string().as_bytes()) {
             tracing::warn!(%error, "cannot record the state in the lock file");
         }
     }
@@ -295,13 +264,7 @@ impl StoreDir {
 fn read_owner(lock: &File) -> Option<LockOwner> {
     let mut text = String::new();
     lock.take(4096).read_to_string(&mut text).ok()?;
-    let mut lines = text.lines();
-    let pid = lines.next()?.parse().ok()?;
-    let (listen_address, build_tag) = (lines.next()?.to_owned(), lines.next().unwrap_or_default());
-    let is_recorded = |state: &OwnerState| lines.clone().any(|line| line == state.name());
-    let state = [OwnerState::Stopping, OwnerState::Serving].into_iter().find(is_recorded);
-    let state = state.unwrap_or(OwnerState::Starting);
-    Some(LockOwner { pid, listen_address, build_tag: build_tag.to_owned(), state })
+    LockOwner::parse(&text)
 }
 
 fn ident_to_json(ident: &StoreIdent) -> Value {
@@ -384,12 +347,8 @@ mod tests {
     fn a_directory_is_locked_by_one_process() {
         let dir = tempfile::tempdir().unwrap();
         let mut store = StoreDir::open(dir.path()).unwrap();
-        let owner = LockOwner {
-            pid: 7,
-            listen_address: "localhost:26257".into(),
-            build_tag: "v1".into(),
-            state: OwnerState::Starting,
-        };
+        let owner =
+            LockOwner { pid: 7, listen_address: "localhost:26257".into(), ..LockOwner::default() };
         store.announce(&owner).unwrap();
         let error = StoreDir::open(dir.path()).unwrap_err();
         assert!(error.to_string().ends_with("is in use by another process (pid 7)"), "{error}");

@@ -24,15 +24,6 @@ pub(crate) fn is_child() -> bool {
     std::env::var_os(CHILD).is_some()
 }
 
-/// Whether the process `pid` exists.
-pub(crate) fn is_alive(pid: u32) -> bool {
-    let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
-    // EPERM means that it exists and belongs to another user.
-    pid.is_some_and(|pid| {
-        !matches!(rustix::process::test_kill_process(pid), Err(rustix::io::Errno::SRCH))
-    })
-}
-
 /// Starts the child and waits until it detaches or exits.
 pub(crate) fn start(logs: &Path) -> Result<ExitCode, Failure> {
     let failed =

@@ -190,15 +190,17 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         );
         return Err(Failure::bad_flag(text));
     }
-    if running::is_already_running(&config)? {
-        // A concurrent start may have won since the parent looked.
-        detach()?;
-        return Ok(ExitCode::SUCCESS);
-    }
     if args.background && !background::is_child() {
+        if running::is_already_running(&config)? {
+            return Ok(ExitCode::SUCCESS);
+        }
         return background::start(&config.store.join("logs"));
     }
-    serve(&args, config).map_err(|failure| super::disk_full::explain(failure, &args.store))
+    let explain = |failure| super::disk_full::explain(failure, &args.store);
+    match running::lock_store(&config).map_err(explain)? {
+        Some(store) => serve(&args, config, store).map_err(explain),
+        None => detach().map(|()| ExitCode::SUCCESS),
+    }
 }
 
 fn locality(args: &NodeArgs) -> Result<Vec<(String, String)>, Failure> {
@@ -271,24 +273,27 @@ fn detach() -> Result<(), Failure> {
     background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))
 }
 
-fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
+fn serve(args: &NodeArgs, config: NodeConfig, store: StoreDir) -> Result<ExitCode, Failure> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
-    let code = runtime.block_on(run_node(args, config));
+    let code = runtime.block_on(run_node(args, config, store));
     // Do not let threads that are blocked on DNS or disk delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     code
 }
 
-async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
+async fn run_node(
+    args: &NodeArgs,
+    config: NodeConfig,
+    store: StoreDir,
+) -> Result<ExitCode, Failure> {
     let began = wall_clock();
     let listen = config.listen.clone();
     let mode = config.mode.clone();
     let locality = config.locality.clone();
     let security = config.security.clone();
-    let store = StoreDir::open(&config.store).map_err(|error| Failure::new(error.to_string()))?;
     let _log = logging::start(&store.logs(), args.logtostderr)
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");

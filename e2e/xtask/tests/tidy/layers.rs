@@ -77,6 +77,7 @@ const SERVER: Layers = &[
         "quorum",
         "resource_usage",
         "status_detail",
+        "lock_owner",
         "store_file",
     ],
     &["backup_gauges", "history", "survey", "transfers"],

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::address::{Address, JoinList, PartialAddress};
 use crate::limits::AllLimits;
+use crate::lock_owner::{FlagDigests, LockOwner};
 use crate::security::SecurityConfig;
 
 /// The configuration of a node, built from the flags of `crdb start`.
@@ -50,6 +51,27 @@ pub struct NodeConfig {
     pub build_tag: String,
     /// The limits of all crates.
     pub limits: AllLimits,
+}
+
+impl NodeConfig {
+    /// Returns the content of the lock file for a process with this configuration.
+    #[must_use]
+    pub fn lock_owner(&self) -> LockOwner {
+        // A directory has many spellings, and the limit on open files is no flag.
+        let other = Self { store: PathBuf::new(), open_files: 0, security: None, ..self.clone() };
+        let mut security = self.security.clone();
+        if let Some(dir) = security.as_mut().map(|it| &mut it.certs_dir) {
+            *dir = dir.canonicalize().unwrap_or_else(|_| dir.clone());
+        }
+        let digest = |value: &dyn std::fmt::Debug| crc32fast::hash(format!("{value:?}").as_bytes());
+        LockOwner {
+            pid: std::process::id(),
+            listen_address: self.listen.to_string(),
+            build_tag: self.build_tag.clone(),
+            flags: FlagDigests { security: digest(&security), other: digest(&other) },
+            ..LockOwner::default()
+        }
+    }
 }
 
 /// The listen address for HTTP.

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use uuid::Uuid;
 
 use crate::address::Address;
+use crate::lock_owner::{LockOwner, OwnerState};
 use crate::net::bind::AddressLock;
 use crate::node::config::NodeConfig;
 use crate::node::error::{NodeError, StartError};
@@ -26,7 +27,7 @@ use crate::node::store::thread::StoreThread;
 use crate::node::{drain, listeners, services};
 use crate::open_files::FileBudget;
 use crate::security::Credentials;
-use crate::store_file::{LockOwner, OwnerState, StoreDir, StoreDirError, StoreIdent};
+use crate::store_file::{StoreDir, StoreDirError, StoreIdent};
 
 /// The timeout at shutdown for the store thread, and again for all tasks.
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -67,12 +68,8 @@ impl Node {
         let load =
             |security| Credentials::load(security, &advertised.rpc.host, config.limits.server);
         let credentials = config.security.clone().map(load).transpose()?.map(Arc::new);
-        dir.announce(&LockOwner {
-            pid: std::process::id(),
-            listen_address: config.listen.to_string(),
-            build_tag: config.build_tag.clone(),
-            state: OwnerState::Starting,
-        })?;
+        let http_address = Some(listeners.http.local);
+        dir.announce(&LockOwner { http_address, ..config.lock_owner() })?;
         let restarted = ident.is_some();
         let ident = ident.map_or_else(|| create_ident(&dir), Ok)?;
         let (stored, runtime) = ((&ident, restarted), io.handle().clone());

@@ -15,7 +15,8 @@ use super::info::{StoreState, SurvivorInfo};
 use super::journal::{Journal, Stage};
 use super::plan::{Origin, Plan};
 use crate::clock::hybrid;
-use crate::store_file::{LockOwner, OwnerState, StoreDir};
+use crate::lock_owner::LockOwner;
+use crate::store_file::StoreDir;
 
 /// The work that a plan has left on a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,8 +48,7 @@ impl Survivor {
         dir.announce(&LockOwner {
             pid: std::process::id(),
             listen_address: "no address".into(),
-            build_tag: String::new(),
-            state: OwnerState::Starting,
+            ..LockOwner::default()
         })?;
         let ident = dir.load()?.ok_or_else(not_a_member)?;
         let member = ident.member.ok_or_else(not_a_member)?;

@@ -21,6 +21,7 @@ use uuid::Uuid;
 use super::{assemble, duplicate_node, formation_driver, loops, recovery, upgrade};
 use crate::clock::elapsed;
 use crate::formation::Action;
+use crate::lock_owner::OwnerState;
 use crate::node::config::StartMode;
 use crate::node::error::NodeError;
 use crate::node::lifecycle::{Phase, Serving, StartStatus};
@@ -28,7 +29,7 @@ use crate::node::member::{Member, MemberSlot};
 use crate::node::process::Process;
 use crate::node::store::thread::StoreThread;
 use crate::peer::Identity;
-use crate::store_file::{OwnerState, StoreMembership};
+use crate::store_file::StoreMembership;
 
 /// The interval at which start-up checks whether SQL can be served.
 const USABLE_POLL_INTERVAL: Duration = Duration::from_millis(20);
