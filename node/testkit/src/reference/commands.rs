@@ -86,7 +86,12 @@ fn extract(group: SharedFlags, sections: &mut [Section]) -> String {
 impl Section {
     fn markdown(&mut self) -> String {
         let about = self.command.get_long_about().or(self.command.get_about());
-        let about = prose(&about.map(ToString::to_string).unwrap_or_default());
+        let about = about.map(ToString::to_string).unwrap_or_default();
+        // The summary line has no full stop.
+        let about = prose(&match about.split_once("\n\n") {
+            Some((summary, rest)) => format!("{}. {rest}", summary.trim_end_matches('.')),
+            None => about,
+        });
         let mut out = format!("\n## {}\n\n{}.", self.path, about.trim_end_matches('.'));
         if !self.links.is_empty() {
             out.push_str(&format!(" It takes the {}.", self.links.join(" and the ")));
