@@ -1,6 +1,6 @@
-//! The released interfaces that files define: CRDs, chart values, metrics, routes, the admin API
-//! and the crate `operator/api`. The binaries' own tests check their flags, and the `process` tier
-//! SQL.
+//! The released interfaces that files define: CRDs, chart values, metrics, routes, the plugin's
+//! tables, the admin API and the crate `operator/api`. The binaries' own tests check their flags,
+//! and the `process` tier SQL.
 
 mod rust;
 
@@ -97,6 +97,30 @@ fn routes() {
         }
     }
     assert_compatible("routes", lines);
+}
+
+/// Returns the columns of an array's content, if it is a table's header.
+fn header(array: &str) -> Option<Vec<&str>> {
+    let cells = array.split(',').map(str::trim).filter(|cell| !cell.is_empty());
+    let names: Vec<&str> =
+        cells.map(|cell| cell.strip_prefix('"')?.strip_suffix('"')).collect::<Option<_>>()?;
+    let is_column = |name: &&str| {
+        name.len() > 1 && name.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '-' | ' '))
+    };
+    (names.len() > 1 && names.iter().all(is_column)).then_some(names)
+}
+
+/// Every prefix of a header is a fact, so a table can gain columns only at its end.
+#[test]
+fn plugin_tables() {
+    let mut lines = Vec::new();
+    for file in files_in("operator/kubectl-crdb/src") {
+        let code = file.text.split("#[cfg(test)]\nmod tests").next().unwrap_or_default();
+        for names in code.split('[').filter_map(|rest| header(rest.split_once(']')?.0)) {
+            lines.extend((1..=names.len()).filter_map(|end| Some(names.get(..end)?.join(", "))));
+        }
+    }
+    assert_compatible("plugin-tables", lines);
 }
 
 /// Generated clients use the names, which the check of wire formats allows to change.
