@@ -170,6 +170,11 @@ impl Host {
     /// it.
     pub fn down(&self, name: &str) -> Result<()> {
         self.delete(name)?;
+        self.release()
+    }
+
+    /// Stops the docker daemon if this crate started it and no cluster is left.
+    pub fn release(&self) -> Result<()> {
         let left = self.clusters()?;
         if left.is_empty() {
             return self.docker.release(&self.progress);

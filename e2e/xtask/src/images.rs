@@ -8,8 +8,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_kind::Cmd;
 use crdb_kind::docker::Docker;
+use crdb_kind::{Cmd, Host};
 
 use crate::notices::{self, Notices};
 use crate::profile::Profile;
@@ -68,6 +68,13 @@ pub(crate) fn package(workspace: &Workspace, profile: Profile) -> Result<Docker>
         })?;
     }
     Ok(docker)
+}
+
+/// Stops the private docker daemon, unless a cluster runs on it.
+pub(crate) fn release_daemon(workspace: &Workspace, docker: Docker) -> Result<()> {
+    // The handle holds a lock that marks the daemon as used.
+    drop(docker);
+    Host::find_running(workspace.cache(), workspace.progress())?.iter().try_for_each(Host::release)
 }
 
 /// Pushes the built images to `registry`.

@@ -212,7 +212,9 @@ fn run(verb: &Verb, workspace: &Workspace) -> Result<()> {
             machine::ready_for_images(progress)?;
             let profile = if *release { Profile::Lto } else { Profile::Dev };
             let docker = images::build(&workspace.with_libraries(profile)?, profile)?;
-            push.iter().try_for_each(|registry| images::push(&docker, registry))
+            let Some(registry) = push else { return Ok(()) };
+            images::push(&docker, registry)?;
+            images::release_daemon(workspace, docker)
         }
     }
 }

@@ -69,6 +69,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
         archive(&workspace.bin_dir(options.profile).join(name), &out, &archive_name(name))?;
     }
     progress.step("save the images", || save_images(&docker, &out.join("images")))?;
+    images::release_daemon(workspace, docker)?;
     let url = options.url.clone().unwrap_or_else(|| format!("file://{}", out.display()));
     let plugin = archive_name("kubectl-crdb");
     let digest = Cmd::new("sha256sum").arg(&plugin).dir(&out).output()?;
