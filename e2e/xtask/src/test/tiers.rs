@@ -87,7 +87,11 @@ impl Tier {
         set("CRDB_BIN", bin_dir.join("crdb").display().to_string());
         set("CRDB_E2E_BIN_DIR", bin_dir.display().to_string());
         match self {
-            Tier::Check => drop(audit::install_cargo_deny(workspace)?),
+            Tier::Check => {
+                audit::install_cargo_deny(workspace)?;
+                // cargo-deny runs offline, and also reads the crates of features that are off.
+                workspace.cargo("fetch --quiet --locked").run_with_retries(progress)?;
+            }
             Tier::Unit | Tier::Sim => {}
             Tier::Process => {
                 machine::ready_for_processes(progress)?;
