@@ -30,6 +30,7 @@ pub(crate) struct Workspace {
     target: PathBuf,
     cache: Cache,
     progress: Progress,
+    profile: Profile,
     libraries: Option<Libraries>,
 }
 
@@ -44,7 +45,7 @@ impl Workspace {
             None => cache.root().join("target"),
         };
         let (root, progress) = (root.to_owned(), progress.clone());
-        Ok(Workspace { root, target, cache, progress, libraries: None })
+        Ok(Workspace { root, target, cache, progress, profile: Profile::Dev, libraries: None })
     }
 
     /// Returns a workspace whose builds link the native libraries of `profile`, which are installed
@@ -53,7 +54,7 @@ impl Workspace {
         let metadata = self.cargo("metadata --format-version 1 --locked");
         let metadata = metadata.output_with_retries(&self.progress)?;
         let libraries = Libraries::install(&metadata, profile, &self.cache, &self.progress)?;
-        Ok(Workspace { libraries: Some(libraries), ..self.clone() })
+        Ok(Workspace { profile, libraries: Some(libraries), ..self.clone() })
     }
 
     /// Returns the top directory.
@@ -92,6 +93,13 @@ impl Workspace {
             .dir(&self.root)
             .env("CARGO_TARGET_DIR", self.target.display())
             .with_timeout(Timeout::BUILD);
+        let cargo = match self.profile {
+            // Thin-local LTO is not worth its time here. With `lto = "off"` in the profile instead,
+            // the hash of a build script's dependency would depend on whether a test uses it too,
+            // and the tests would compile nearly everything again.
+            Profile::Dev => cargo.env("CARGO_BUILD_RUSTFLAGS", "-Clto=off"),
+            _ => cargo,
+        };
         match &self.libraries {
             Some(libraries) => libraries.link(cargo),
             None => cargo,

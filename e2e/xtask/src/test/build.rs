@@ -1,5 +1,6 @@
 //! Builds the test binaries of the selected tiers in one cargo invocation.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 use std::path::PathBuf;
 
@@ -8,6 +9,7 @@ use crdb_kind::Stderr;
 use serde::Deserialize;
 
 use super::tiers::Tier;
+use crate::profile::Profile;
 use crate::workspace::{TEST_SELECTION, Workspace};
 
 /// A built test binary.
@@ -46,7 +48,8 @@ pub(super) fn build(workspace: &Workspace, tiers: &[Tier]) -> Result<Vec<TestBin
     // Naming a test makes cargo resolve the same features for every selection of tiers.
     let line = "--message-format json-render-diagnostics --test tidy";
     let mut cargo = workspace.cargo(&format!("build {TEST_SELECTION} {line}"));
-    if tiers.iter().any(|tier| !matches!(tier, Tier::Check | Tier::Unit)) {
+    let needs_product = tiers.iter().any(|tier| !matches!(tier, Tier::Check | Tier::Unit));
+    if needs_product {
         cargo = cargo.arg("--bins");
     }
     if tiers.contains(&Tier::Unit) {
@@ -55,19 +58,42 @@ pub(super) fn build(workspace: &Workspace, tiers: &[Tier]) -> Result<Vec<TestBin
     for target in tiers.iter().flat_map(|tier| tier.targets()) {
         cargo = cargo.args_of(&["--test", target]);
     }
-    let mut binaries = Vec::new();
+    let (mut binaries, mut built) = (Vec::new(), BTreeSet::new());
     let status = cargo.status_with_lines(Stderr::Inherit, |line| {
         binaries.extend(parse(line, workspace.root()));
+        built.extend(files_of(line));
         if !line.starts_with('{') {
             writeln!(std::io::stderr(), "{line}").ok();
         }
     })?;
     ensure!(status.success(), "`{cargo}` failed");
+    if needs_product {
+        ensure_shared_with_up(workspace, &built)?;
+    }
     // Size is a fair estimate of run time, and starting long binaries first shortens the tail.
     let size = |binary: &TestBinary| binary.path.metadata().map_or(0, |file| file.len());
     binaries.sort_by_key(|binary| std::cmp::Reverse(size(binary)));
     binaries.dedup();
     Ok(binaries)
+}
+
+/// Fails unless the tests have `built` all that `make up` builds. A change of features or profiles
+/// can break that silently, and double the time on a fresh machine.
+fn ensure_shared_with_up(workspace: &Workspace, built: &BTreeSet<PathBuf>) -> Result<()> {
+    let up = workspace.build_binaries(Profile::Dev).words("--message-format json").output()?;
+    let own: Vec<PathBuf> =
+        up.lines().flat_map(files_of).filter(|it| !built.contains(it)).collect();
+    ensure!(own.is_empty(), "`make up` and the tests must share one build, but differ in {own:?}");
+    Ok(())
+}
+
+/// Returns the files that a line of cargo's JSON output announces.
+fn files_of(line: &str) -> Vec<PathBuf> {
+    #[derive(Deserialize)]
+    struct Message {
+        filenames: Vec<PathBuf>,
+    }
+    serde_json::from_str(line).map(|it: Message| it.filenames).unwrap_or_default()
 }
 
 /// Returns the test binary that a line of cargo's JSON output announces, if any.
