@@ -17,6 +17,7 @@ use crate::render::{self, Column};
 use crate::session::{EarlyExit, Outcome, Session};
 use crate::split::Splitter;
 use crate::target::{Target, parse_address};
+use crate::wire::TransactionState;
 
 /// The maximum nesting depth of included files.
 const INCLUDE_DEPTH_MAX: usize = 16;
@@ -304,7 +305,12 @@ impl Shell {
         self.session.print_message(&format!("the shell moves to the node on port {port}"))?;
         // If that node has no quorum, the next statement tries it again.
         self.session.target.port = port;
+        let transaction = self.session.connection.transaction();
         self.session.connection.mark_broken();
+        if transaction != TransactionState::Idle {
+            // A script must not go on and commit the rest of the transaction.
+            return self.fail("the open transaction is rolled back, because its node has stopped");
+        }
         Ok(Flow::Continue)
     }
 

@@ -339,6 +339,7 @@ impl Connection {
     /// Makes the next statement open a new connection.
     pub(crate) fn mark_broken(&mut self) {
         self.broken = true;
+        self.transaction = TransactionState::Idle;
     }
 
     /// Marks the connection as unusable, for a caller that stops waiting for a pending response.
