@@ -13,7 +13,7 @@ use futures::future::try_join_all;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
-use crate::cluster::{Node, binary, until};
+use crate::cluster::{Node, TestCluster, binary, until};
 use crate::terminal::Terminal;
 
 /// The exit code and output of a finished command.
@@ -148,6 +148,38 @@ async fn concurrent_starts_of_one_node_all_succeed() -> Result<()> {
     ensure!(starts.iter().filter(|start| start.stderr.contains(&known)).count() == 3, "{starts:?}");
     ensure!(!starts.iter().any(|start| start.stderr.contains("other flags")), "{starts:?}");
     stop(vec![node]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_start_on_an_older_copy_of_the_store_succeeds_only_if_the_node_stays() -> Result<()> {
+    let (mut cluster, dir) = (TestCluster::start(3).await?, tempfile::tempdir()?);
+    cluster.wait_replicated(3).await?;
+    let (node, copy) = (cluster.node(3)?, dir.path().join("copy"));
+    node.terminate()?;
+    node.exit().await?;
+    ensure!(Command::new("cp").arg("-a").args([&node.store, &copy]).status().await?.success());
+    node.start()?;
+    node.execute_retrying("CREATE TABLE IF NOT EXISTS t (k INT)").await?;
+    cluster.wait_replicated(3).await?;
+    let join = format!("--join={}", cluster.node(1)?.address());
+    let node = cluster.node(3)?;
+    node.terminate()?;
+    node.exit().await?;
+
+    let detached = Detached { pid_file: dir.path().join("pid") };
+    let line = format!(
+        "start --insecure --store=copy --listen-addr={} --http-addr=127.0.0.1:0 {join} \
+         --pid-file=pid --background",
+        node.address()
+    );
+    let started = run(dir.path(), &line.split(' ').collect::<Vec<_>>()).await?;
+    if started.code == Some(0) {
+        // New leaders know nothing of what the node had acknowledged, and let it catch up.
+        cluster.wait_replicated(3).await?;
+        return stop(vec![detached]).await;
+    }
+    ensure!(started.code == Some(7) && started.stderr.contains("had acknowledged"), "{started:?}");
+    Ok(())
 }
 
 /// Checks that each node has the address it was given, and that ids follow the order of `--join`.
@@ -317,6 +349,18 @@ async fn a_demo_stops_and_starts_nodes_and_regions() -> Result<()> {
     ensure!(demo.stderr.contains("Web console: http://127.0.0.1:"), "{demo:?}");
     ensure!(demo.code == Some(1) && demo.stderr.contains("needs one running node"), "{demo:?}");
     ensure!(fs::read_dir(dir.path())?.next().is_none(), "the demo left files behind");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_demo_script_ends_when_it_stops_the_node_of_its_transaction() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut arguments = vec!["demo", "--nodes=3"];
+    let commands = ["BEGIN", "\\demo stop 1", "SELECT 40 + 2"];
+    arguments.extend(commands.iter().flat_map(|command| ["-e", command]));
+    let demo = run(dir.path(), &arguments).await?;
+    ensure!(demo.code == Some(1) && demo.stderr.contains("is rolled back"), "{demo:?}");
+    ensure!(!demo.stdout.contains("42"), "{demo:?}");
     Ok(())
 }
 

@@ -89,7 +89,7 @@ pub(crate) struct NodeArgs {
     /// nodes share. Without it, such URIs are refused
     #[arg(long, value_name = "DIR")]
     external_io_dir: Option<PathBuf>,
-    /// Maximum clock offset allowed between any two nodes
+    /// Maximum clock offset allowed between any two nodes; give all nodes the same value
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_max_offset)]
     max_offset: Duration,
     /// Never start the finalization of an upgrade; wait for `crdb node finalize-upgrade`
@@ -176,7 +176,8 @@ pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
     run(args, StartMode::SingleNode)
 }
 
-/// The time that `--background` waits for the replication of a new cluster that already serves.
+/// The time that `--background` waits, once the node serves, for the replication of a new cluster
+/// or for the check of a restarted store.
 const BACKGROUND_SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
@@ -192,6 +193,7 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     }
     if args.background && !background::is_child() {
         if running::is_already_running(&config)? {
+            warn_of_unwritten_files(&args);
             return Ok(ExitCode::SUCCESS);
         }
         return background::start(&config.store.join("logs"));
@@ -199,7 +201,20 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     let explain = |failure| super::disk_full::explain(failure, &args.store);
     match running::lock_store(&config).map_err(explain)? {
         Some(store) => serve(&args, config, store).map_err(explain),
-        None => detach().map(|()| ExitCode::SUCCESS),
+        None => {
+            warn_of_unwritten_files(&args);
+            detach().map(|()| ExitCode::SUCCESS)
+        }
+    }
+}
+
+/// Warns if the node that already runs has not written the files that `args` ask for.
+fn warn_of_unwritten_files(args: &NodeArgs) {
+    let pid = StoreDir::owner(&args.store).map(|owner| format!("{}\n", owner.pid));
+    let pid_file = args.pid_file.as_ref().filter(|path| std::fs::read_to_string(path).ok() != pid);
+    let url_file = args.listening_url_file.as_ref().filter(|path| !path.exists());
+    for path in pid_file.into_iter().chain(url_file) {
+        notice(&format!("WARNING: the running node has not written {}.", path.display()));
     }
 }
 
@@ -311,6 +326,10 @@ async fn run_node(
     if let Some(moved) = node.http_port_notice() {
         notice(&format!("WARNING: {moved}"));
     }
+    // Scripts wait for this file, so that of an earlier process must go. A pipe must stay.
+    if let Some(path) = args.listening_url_file.as_ref().filter(|path| is_regular_file(path)) {
+        drop(std::fs::remove_file(path));
+    }
     if let Some(path) = &args.pid_file {
         write_file(path, &format!("{}\n", std::process::id()))?;
     }
@@ -368,9 +387,18 @@ async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
             return Ok(false);
         }
     }
-    if is_new {
-        // If this node completes the cluster, the user's next command should find every node.
-        drop(tokio::time::timeout(BACKGROUND_SETTLE_TIMEOUT, node.settled()).await);
+    let settled = async {
+        if is_new {
+            // If this node completes the cluster, the user's next command should find every node.
+            node.settled().await;
+        } else {
+            node.logs_checked().await;
+        }
+    };
+    tokio::select! {
+        biased;
+        error = node.failed() => return Err(fatal(error)),
+        _ = tokio::time::timeout(BACKGROUND_SETTLE_TIMEOUT, settled) => {}
     }
     Ok(true)
 }
@@ -455,6 +483,10 @@ fn failure(error: StartError) -> Failure {
 fn fatal(error: impl std::fmt::Display) -> Failure {
     tracing::error!(%error, "fatal error; the node is stopping");
     Failure::new(error.to_string()).exit_code(7)
+}
+
+fn is_regular_file(path: &Path) -> bool {
+    path.symlink_metadata().is_ok_and(|metadata| metadata.is_file())
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), Failure> {

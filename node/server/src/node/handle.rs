@@ -21,6 +21,7 @@ use crate::node::lifecycle::Serving;
 use crate::node::member::MemberSlot;
 use crate::node::process::Process;
 use crate::node::startup::blocked::wait_until_blocked;
+use crate::node::startup::log_check::wait_until_logs_checked;
 use crate::node::startup::recovery;
 use crate::node::startup::sequence::{Startup, wait_until_settled};
 use crate::node::store::thread::StoreThread;
@@ -115,6 +116,14 @@ impl Node {
     /// to be called. Meant to race with [`Self::serving`].
     pub async fn blocked(&self) {
         Box::pin(wait_until_blocked(&self.process, &self.slot)).await;
+    }
+
+    /// Waits until the leaders have accepted the store's raft logs. Meant to race with
+    /// [`Self::failed`], which reports a store that is older than what the node has acknowledged.
+    pub async fn logs_checked(&self) {
+        if let Some(member) = self.slot.member() {
+            wait_until_logs_checked(member).await;
+        }
     }
 
     /// Waits for a fatal error of the node.

@@ -5,6 +5,7 @@ mod assemble;
 pub(super) mod blocked;
 mod duplicate_node;
 mod formation_driver;
+pub(super) mod log_check;
 mod loops;
 pub(super) mod recovery;
 mod sampler;
