@@ -395,10 +395,21 @@ async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
             node.logs_checked().await;
         }
     };
-    tokio::select! {
+    let is_late = tokio::select! {
         biased;
         error = node.failed() => return Err(fatal(error)),
-        _ = tokio::time::timeout(BACKGROUND_SETTLE_TIMEOUT, settled) => {}
+        result = tokio::time::timeout(BACKGROUND_SETTLE_TIMEOUT, settled) => result.is_err(),
+    };
+    if is_late && is_new {
+        notice(
+            "INFO: the node accepts SQL, but not all ranges are fully replicated yet.\n\
+             Check `crdb node status --ranges` before you stop a node.",
+        );
+    } else if is_late {
+        notice(
+            "WARNING: the node accepts SQL, but the other nodes have not accepted its raft logs \
+             yet.\nIf its store was put back from an older copy, it will stop, and log why.",
+        );
     }
     Ok(true)
 }
