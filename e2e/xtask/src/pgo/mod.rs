@@ -13,8 +13,9 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use crdb_kind::Cmd;
+use crdb_kind::tools::in_path;
 
 use crate::profile::Profile;
 use crate::workspace::{Workspace, run_interactive};
@@ -74,10 +75,44 @@ fn packages(workspace: &Workspace) -> Result<Vec<String>> {
 fn profile_merger() -> Result<PathBuf> {
     let libraries = Cmd::new("rustc").words("--print target-libdir").output()?;
     let merger = Path::new(libraries.trim()).with_file_name("bin/llvm-profdata");
-    ensure!(
-        merger.exists() || Cmd::new("rustup").words("component add llvm-tools").run().is_ok(),
-        "{} is missing: install it with `rustup component add llvm-tools`",
-        merger.display()
-    );
+    if merger.exists() {
+        return Ok(merger);
+    }
+    let compiler = Cmd::new("rustc").arg("-vV").output()?;
+    let major = llvm_major(&compiler).context("`rustc -vV` names no LLVM version")?;
+    let has_same_llvm = |tool: &PathBuf| {
+        let version = Cmd::new(tool).arg("--version").output();
+        version.is_ok_and(|version| llvm_major(&version) == Some(major))
+    };
+    let names = [format!("llvm-profdata-{major}"), "llvm-profdata".to_owned()];
+    if let Some(tool) = names.iter().filter_map(|name| in_path(name)).find(has_same_llvm) {
+        return Ok(tool);
+    }
+    Cmd::new("rustup").words("component add llvm-tools").run().with_context(|| {
+        format!("put llvm-profdata of LLVM {major} in PATH, or add rustup's component llvm-tools")
+    })?;
     Ok(merger)
+}
+
+/// Returns the major LLVM version in the version output of rustc or of an LLVM tool.
+fn llvm_major(output: &str) -> Option<u32> {
+    let (_, version) = output.split_once("LLVM version")?;
+    version.trim_start_matches([':', ' ']).split('.').next()?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_llvm_version_is_read_from_each_tool() {
+        for (output, major) in [
+            ("rustc 1.95.0\nrelease: 1.95.0\nLLVM version: 22.1.2\n", Some(22)),
+            ("LLVM (http://llvm.org/):\n  LLVM version 22.1.2\n  Optimized build.\n", Some(22)),
+            ("Debian LLVM version 19.1.7\n", Some(19)),
+            ("llvm-profdata: Unknown command!\n", None),
+        ] {
+            assert_eq!(llvm_major(output), major, "{output}");
+        }
+    }
 }
