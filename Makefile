@@ -9,13 +9,17 @@ help:
 build demo: FIRST = 10
 up: FIRST = 17
 test: FIRST = 70
+dist images: FIRST = 90
 
-build up demo test:
-	@echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
+ANNOUNCE = echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
+
+build up demo test dist:
+	@$(ANNOUNCE)
 	@cargo xtask $@
 
-down check dist:
+down check:
 	@cargo xtask $@
 
 images:
+	@$(ANNOUNCE)
 	@cargo xtask image --release --push '$(REGISTRY)'
