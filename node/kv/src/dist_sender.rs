@@ -2,7 +2,7 @@
 //!
 //! The sender looks the range up in the cache or in the meta range. It tries the cached
 //! leaseholder, then the local node, then the other replicas in turn, and follows `NotLeaseholder`
-//! and `RangeMismatch` errors.
+//! and `RangeMismatch` errors. While no replica serves the batch, it looks the range up again.
 //!
 //! Invariants:
 //! 1. At most one copy of a batch with writes is in flight. It is resent only after a response or a
@@ -14,12 +14,13 @@
 //!
 //! For a batch that spans several ranges, see `multi_range` and `batch_splitter`.
 
+mod background_lookup;
 mod classify;
 mod lock_timeout;
 
 use std::cmp::Reverse;
 use std::future::poll_fn;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -32,6 +33,7 @@ use crdb_proto::kv::{
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
 
+use self::background_lookup::BackgroundLookup;
 use self::classify::NextAction;
 use self::lock_timeout::LockTimeout;
 #[cfg(feature = "planted-bugs")]
@@ -187,7 +189,8 @@ impl DistSender {
         let writes = batch.has_writes();
         let mut locks = LockTimeout::new(batch, self.config.timeout / 2);
         let nearest = !writes && batch.header.as_ref().is_some_and(is_nearest);
-        let fail_at = self.transport.elapsed() + self.config.timeout;
+        let now = self.transport.elapsed();
+        let (fail_at, mut lookup) = (now + self.config.timeout, BackgroundLookup::new(self, now));
         let backoff = self.config.backoff_min;
         let mut round = RoutingState { backoff, nearest, fail_at, ..RoutingState::default() };
         let mut reason = String::from("no replica of the range is known");
@@ -200,9 +203,9 @@ impl DistSender {
             set_routing_header(batch, &range.descriptor, self.transport.local_node());
             locks.apply(batch);
             let outcome = if writes {
-                self.attempt_write(batch, &range, &mut round).await
+                self.attempt_write(batch, &range, &mut round, &mut lookup).await
             } else {
-                self.attempt_read(batch, &range, &mut round).await
+                self.attempt_read(batch, &range, &mut round, &mut lookup).await
             };
             match outcome {
                 Some(NextAction::Done(response)) => {
@@ -231,10 +234,12 @@ impl DistSender {
                     // stale.
                     if std::mem::take(&mut round.moved) {
                         self.forget(&range.descriptor);
+                    } else {
+                        lookup.start(batch);
                     }
                     round.tried.clear();
                     round.hint = None;
-                    self.transport.sleep(round.backoff).await;
+                    lookup.drive(pin!(self.transport.sleep(round.backoff))).await;
                     round.backoff = (round.backoff * 2).min(self.config.backoff_max);
                 }
             }
@@ -298,6 +303,7 @@ impl DistSender {
         batch: &BatchRequest,
         range: &CachedRange,
         round: &mut RoutingState,
+        lookup: &mut BackgroundLookup<'_>,
     ) -> Option<NextAction> {
         let node = self.next_replica(range, round, &[])?;
         let (keepalive, ticket) = (LastKeepalive::default(), SendTicket::default());
@@ -312,7 +318,9 @@ impl DistSender {
         // The deadline for the silent node's response, once another node serves the range.
         let mut outcome_deadline = Duration::ZERO;
         loop {
-            match self.next_event(&mut flight, &mut probes, &mut timer).await {
+            let event =
+                lookup.drive(pin!(self.next_event(&mut flight, &mut probes, &mut timer))).await;
+            match event {
                 WriteEvent::TransportResult(node, answer) => {
                     return Some(self.classify(node, answer, range, round, true));
                 }
@@ -351,6 +359,9 @@ impl DistSender {
                     return Some(NextAction::Fail(SendError::Ambiguous { message }));
                 }
                 WriteEvent::Silence => {
+                    if lookup.on_silence(batch, range) && ticket.take() {
+                        return Some(self.classify(node, withdrawn(), range, round, true));
+                    }
                     timer = None;
                     probes = FuturesUnordered::new();
                     for other in range.descriptor.replicas.iter().map(|r| NodeId(r.node_id)) {
@@ -405,6 +416,7 @@ impl DistSender {
         batch: &BatchRequest,
         range: &CachedRange,
         round: &mut RoutingState,
+        lookup: &mut BackgroundLookup<'_>,
     ) -> Option<NextAction> {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         let mut pending: Vec<NodeId> = Vec::new();
@@ -419,7 +431,9 @@ impl DistSender {
                 None if flight.is_empty() => return None,
                 _ => {}
             }
-            match self.next_response(&mut flight, self.config.probe_after).await {
+            let timeout = self.config.probe_after;
+            let response = lookup.drive(pin!(self.next_response(&mut flight, timeout))).await;
+            match response {
                 Some((node, answer)) => {
                     pending.retain(|n| *n != node);
                     match self.classify(node, answer, range, round, false) {
@@ -431,6 +445,10 @@ impl DistSender {
                     }
                 }
                 None if self.is_alive(&keepalive, round) => {}
+                None if lookup.on_silence(batch, range) => {
+                    let reason = "no replica answered, and the range has changed".to_owned();
+                    return Some(NextAction::Next { reason, hint: None, rerouted: true });
+                }
                 None if self.transport.elapsed() >= round.fail_at => {
                     let reason = "no replica answered in time".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: false });

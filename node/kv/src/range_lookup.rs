@@ -90,7 +90,7 @@ impl DistSender {
     }
 
     /// Caches the first descriptor of a span of the meta range.
-    async fn read_meta(&self, span: Span) -> Result<(), SendError> {
+    pub(crate) async fn read_meta(&self, span: Span) -> Result<(), SendError> {
         let mut rest = ResumeSpan::Remaining(span.into());
         let row = loop {
             let ResumeSpan::Remaining(span) = rest else {

@@ -434,6 +434,50 @@ async fn a_range_that_moved_away_is_looked_up_again() {
     assert!(script.elapsed() < Duration::from_secs(1), "{:?}", script.elapsed());
 }
 
+/// Returns a gateway that caches the range on the nodes 1 to 3, and the meta range on node 5. The
+/// range has moved to node 4.
+fn stale_cache(former: &Behaviour) -> (Arc<Script>, DistSender) {
+    let on = |node, range| RangeDescriptor { replicas: vec![replica(node)], ..range };
+    let (script, sender) = cluster([1, 2, 3].map(|_| former.clone()));
+    script.set(4, Behaviour::Serves);
+    script.set(5, Behaviour::Meta(on(4, range(4, "a", "z", 7))));
+    sender.cache().insert(on(5, range(1, "\x02", "\x03", 1)));
+    (script, sender)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_range_is_found_although_its_cached_replicas_are_down() {
+    for (former, seconds) in [(Behaviour::Refuses, 1), (Behaviour::Connecting, 4)] {
+        for batch in [get("b"), put("b")] {
+            let (script, sender) = stale_cache(&former);
+            sender.send(batch).await.unwrap();
+            assert!(script.elapsed() < Duration::from_secs(seconds), "{:?}", script.elapsed());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_write_sent_to_a_former_replica_is_ambiguous_but_corrects_the_cache() {
+    let (script, sender) = stale_cache(&Behaviour::Silent);
+    assert!(matches!(sender.send(put("b")).await, Err(SendError::Ambiguous { .. })));
+    assert_eq!(script.writes_sent_to(), [1]);
+    sender.send(put("b")).await.unwrap();
+    assert_eq!(script.writes_sent_to(), [1, 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_silent_meta_range_does_not_delay_a_failover() {
+    let (script, sender) = stale_cache(&Behaviour::NotLeaseholder(None));
+    script.set(5, Behaviour::Silent);
+    let elected = async {
+        tokio::time::sleep(Duration::from_millis(400)).await;
+        script.set(2, Behaviour::Serves);
+    };
+    tokio::join!(sender.send(put("b")), elected).0.unwrap();
+    assert!(script.elapsed() <= Duration::from_millis(450), "{:?}", script.elapsed());
+    assert!(script.sent.lock().contains(&(5, false)), "the meta range was not read");
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_meta_lookup_is_retried_during_a_split() {
     // The right side has its entry already, where the entry of the whole range was.
