@@ -42,6 +42,7 @@ mod service;
 mod spilling;
 mod terminal;
 mod transactions;
+mod type_ahead;
 mod upgrade;
 mod what_if;
 mod workload;

@@ -135,10 +135,15 @@ pub(crate) fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
     (start, found.map(cased).collect())
 }
 
-/// The line editor's completion hook.
-pub(crate) struct SqlHelper;
+/// The line editor's completion hook: the effect of the tab key.
+pub(crate) enum Completion {
+    /// Completes keywords and commands.
+    Sql,
+    /// Inserts a tab, which separates the columns of a COPY.
+    Tab,
+}
 
-impl Completer for SqlHelper {
+impl Completer for Completion {
     type Candidate = String;
 
     fn complete(
@@ -147,19 +152,22 @@ impl Completer for SqlHelper {
         pos: usize,
         _ctx: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
-        Ok(candidates(line, pos))
+        Ok(match self {
+            Self::Sql => candidates(line, pos),
+            Self::Tab => (pos, vec!["\t".to_owned()]),
+        })
     }
 }
 
-impl Hinter for SqlHelper {
+impl Hinter for Completion {
     type Hint = String;
 }
 
-impl Highlighter for SqlHelper {}
+impl Highlighter for Completion {}
 
-impl Validator for SqlHelper {}
+impl Validator for Completion {}
 
-impl Helper for SqlHelper {}
+impl Helper for Completion {}
 
 #[cfg(test)]
 mod tests {

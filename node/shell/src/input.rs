@@ -7,18 +7,18 @@
 use std::fs::File;
 use std::io::{self, Read, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 
 use crdb_text::Lines;
 use crdb_text::limits::{CHUNK_BYTES, LINE_BYTES_MAX};
 use tokio::sync::mpsc;
 
+use crate::complete::Completion;
+use crate::editor::{Input, LineEditor};
 use crate::interrupt::Interrupt;
 
 /// The number of chunks that the reader thread may read ahead.
 const READ_AHEAD_CHUNKS: usize = 4;
-
-/// The length at which Linux truncates a typed line.
-const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 
 /// The prompt for the rows of a COPY.
 const COPY_PROMPT: &str = ">> ";
@@ -96,6 +96,12 @@ pub(crate) fn check_encoding(reader: impl Read) -> io::Result<()> {
     skip(&mut lines)
 }
 
+/// The origin of a [`Script`]'s lines.
+enum Reader {
+    Stream(Chunks),
+    Terminal(LineEditor),
+}
+
 /// A source of lines: statements, commands, and the rows that follow a `COPY ... FROM STDIN`.
 pub(crate) struct Script {
     /// The name of the source in messages.
@@ -103,19 +109,18 @@ pub(crate) struct Script {
     /// The path of the file, against which `\ir` resolves relative paths.
     pub(crate) path: Option<PathBuf>,
     lines: Lines,
-    /// `None` for the terminal.
-    chunks: Option<Chunks>,
+    reader: Reader,
     /// Whether a read failed. The error has been returned once, and later reads return `None`.
     exhausted: bool,
 }
 
 impl Script {
-    fn new(name: String, path: Option<PathBuf>, chunks: Option<Chunks>) -> Self {
-        Self { name, path, lines: Lines::new(LINE_BYTES_MAX), chunks, exhausted: false }
+    fn new(name: String, path: Option<PathBuf>, reader: Reader) -> Self {
+        Self { name, path, lines: Lines::new(LINE_BYTES_MAX), reader, exhausted: false }
     }
 
     pub(crate) fn stream(name: &str, reader: impl Read + Send + 'static) -> Self {
-        Self::new(name.to_owned(), None, Some(Chunks::new(reader)))
+        Self::new(name.to_owned(), None, Reader::Stream(Chunks::new(reader)))
     }
 
     pub(crate) fn file(path: &Path) -> Self {
@@ -129,22 +134,30 @@ impl Script {
             }
             Ok(Box::new(file))
         }));
-        Self::new(path.display().to_string(), Some(path.to_owned()), Some(chunks))
+        Self::new(path.display().to_string(), Some(path.to_owned()), Reader::Stream(chunks))
     }
 
     /// Creates the script for the terminal. The interactive shell feeds it through [`Self::enter`];
     /// it prompts by itself only for COPY rows.
-    pub(crate) fn terminal() -> Self {
-        Self::new("the terminal".to_owned(), None, None)
+    pub(crate) fn terminal(editor: LineEditor) -> Self {
+        Self::new("the terminal".to_owned(), None, Reader::Terminal(editor))
+    }
+
+    /// Returns the line editor, if this is the terminal.
+    pub(crate) fn editor(&self) -> Option<&LineEditor> {
+        match &self.reader {
+            Reader::Stream(_) => None,
+            Reader::Terminal(editor) => Some(editor),
+        }
     }
 
     pub(crate) fn is_terminal(&self) -> bool {
-        self.chunks.is_none()
+        self.editor().is_some()
     }
 
     /// Replaces the pending lines of the terminal with typed or pasted text.
     pub(crate) fn enter(&mut self, text: &str) {
-        *self = Self::terminal();
+        (self.lines, self.exhausted) = (Lines::new(LINE_BYTES_MAX), false);
         self.lines.push(format!("{text}\n").as_bytes());
         self.lines.finish();
     }
@@ -165,38 +178,39 @@ impl Script {
             if let Some(line) = self.buffered_line()? {
                 return Ok(Some(line.to_owned()));
             }
-            match &mut self.chunks {
-                None => match prompt().await? {
+            match &mut self.reader {
+                Reader::Terminal(editor) => match prompt(editor).await? {
                     Some(text) => self.enter(&text),
                     None => return Ok(None),
                 },
-                Some(_) if self.exhausted || self.lines.is_finished() => return Ok(None),
-                Some(chunks) => match chunks.next().await.inspect_err(|_| self.exhausted = true)? {
-                    Some(chunk) => self.lines.push(&chunk),
-                    None => self.lines.finish(),
-                },
+                Reader::Stream(_) if self.exhausted || self.lines.is_finished() => return Ok(None),
+                Reader::Stream(chunks) => {
+                    match chunks.next().await.inspect_err(|_| self.exhausted = true)? {
+                        Some(chunk) => self.lines.push(&chunk),
+                        None => self.lines.finish(),
+                    }
+                }
             }
         }
     }
 }
 
 /// Prompts for a row of a COPY. Returns `None` for Ctrl-D.
-///
-/// This bypasses the line editor, which would swallow tabs and lines that are typed ahead.
-async fn prompt() -> io::Result<Option<String>> {
-    write!(io::stderr(), "{COPY_PROMPT}")?;
-    let mut reading = tokio::task::spawn_blocking(|| io::stdin().lines().next().transpose());
-    let line = tokio::select! {
-        line = &mut reading => line??,
+async fn prompt(editor: &LineEditor) -> io::Result<Option<String>> {
+    let mut reading = pin!(editor.read(COPY_PROMPT.to_owned(), Completion::Tab));
+    let input = tokio::select! {
+        input = &mut reading => input?,
+        // Ctrl-C is a signal only on a terminal without line editing.
         () = Interrupt::Signal.wait() => {
             // The read cannot be cancelled, and would otherwise consume the next statement.
             write!(io::stderr(), "\nPress Enter to continue.")?;
             drop(reading.await);
-            return Err(io::Error::other("canceled by the user"));
+            Input::Interrupted
         }
     };
-    if line.as_ref().is_some_and(|line| line.len() >= TERMINAL_LINE_BYTES_MAX) {
-        return Err(io::Error::other("the row exceeds the line length of a terminal; use a file"));
+    match input {
+        Input::Text(text) => Ok(Some(text)),
+        Input::Interrupted => Err(io::Error::other("canceled by the user")),
+        Input::End => Ok(None),
     }
-    Ok(line)
 }

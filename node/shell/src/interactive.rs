@@ -1,60 +1,48 @@
-//! The interactive shell: prompt, line editing and history.
+//! The interactive shell: its prompt and its loop.
 
-use std::path::PathBuf;
+use std::path::Path;
 
-use rustyline::Editor;
-use rustyline::config::{CompletionType, Config};
-use rustyline::error::ReadlineError;
-use rustyline::history::FileHistory;
-
-use crate::complete::SqlHelper;
-use crate::password::may_contain_password;
+use crate::complete::Completion;
+use crate::editor::{Input, LineEditor};
 use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
 
-/// The maximum number of entries in the history.
-const HISTORY_ENTRIES_MAX: usize = 10_000;
-
 /// Reads and runs statements from the terminal until the user quits.
-pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Result<(), EarlyExit> {
+pub(crate) async fn interact(
+    shell: &mut Shell,
+    editor: &LineEditor,
+    history: Option<&Path>,
+) -> Result<(), EarlyExit> {
     greet(&mut shell.session).await?;
-    let mut editor = Some(open_editor().map_err(terminal_error)?);
-    if let (Some(path), Some(editor)) = (&history, &mut editor) {
-        // Treat an unreadable history as empty. On the first start there is none.
-        editor.load_history(path).unwrap_or_default();
+    if let Some(path) = history {
+        editor.load_history(path);
     }
     let mut entered = String::new();
     loop {
-        let prompt = prompt(shell);
-        let Some(mut owned) = editor.take() else { return Ok(()) };
-        // `readline` blocks, so keep it off the runtime's worker threads.
-        let reading = tokio::task::spawn_blocking(move || {
-            let line = owned.readline(&prompt);
-            (owned, line)
-        });
-        let (mut returned, line) = reading.await.map_err(std::io::Error::from)?;
-        let flow = match line {
-            Ok(line) => {
-                entered.push_str(&line);
-                let flow = lines(shell, &line).await;
+        let flow = match editor.read(prompt(shell), Completion::Sql).await? {
+            Input::Text(text) => {
+                entered.push_str(&text);
+                let flow = lines(shell, &text).await;
                 if shell.is_mid_statement() {
                     entered.push('\n');
                 } else {
-                    add_to_history(&mut returned, history.as_ref(), &entered);
+                    editor.add_to_history(history, &entered);
                     entered.clear();
                 }
                 flow
             }
-            Err(ReadlineError::Interrupted) => {
+            Input::Interrupted => {
                 shell.buffer.clear();
                 entered.clear();
                 Ok(Flow::Continue)
             }
-            Err(ReadlineError::Eof) => Ok(Flow::Quit),
-            Err(error) => return Err(terminal_error(error).into()),
+            Input::End => Ok(Flow::Quit),
         };
-        editor = Some(returned);
+        // Ctrl-C cancels the statements that are queued, as the terminal does with its own buffer.
+        if std::mem::take(&mut shell.session.was_interrupted) {
+            editor.discard_input()?;
+        }
         match flow {
             Ok(Flow::Continue) => refresh_database(&mut shell.session).await,
             Ok(Flow::Quit | Flow::Failed) => return Ok(()),
@@ -71,48 +59,11 @@ async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, EarlyExit> {
     shell.stdin.enter(text);
     while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
         let flow = shell.line(&line).await?;
-        if flow != Flow::Continue {
+        if flow != Flow::Continue || shell.session.was_interrupted {
             return Ok(flow);
         }
     }
     Ok(Flow::Continue)
-}
-
-fn open_editor() -> rustyline::Result<Editor<SqlHelper, FileHistory>> {
-    let config = Config::builder()
-        .max_history_size(HISTORY_ENTRIES_MAX)?
-        .history_ignore_space(true)
-        .history_ignore_dups(true)?
-        .completion_type(CompletionType::List)
-        .auto_add_history(false)
-        .build();
-    let mut editor = Editor::with_config(config)?;
-    editor.set_helper(Some(SqlHelper));
-    Ok(editor)
-}
-
-fn terminal_error(error: ReadlineError) -> std::io::Error {
-    match error {
-        ReadlineError::Io(error) => error,
-        error => std::io::Error::other(error.to_string()),
-    }
-}
-
-fn add_to_history(
-    editor: &mut Editor<SqlHelper, FileHistory>,
-    path: Option<&PathBuf>,
-    entry: &str,
-) {
-    let entry = entry.trim();
-    if entry.is_empty() || may_contain_password(entry) {
-        return;
-    }
-    // A history that cannot be written must not disturb the session.
-    if editor.add_history_entry(entry).unwrap_or(false)
-        && let Some(path) = path
-    {
-        editor.append_history(path).unwrap_or_default();
-    }
 }
 
 fn prompt(shell: &Shell) -> String {

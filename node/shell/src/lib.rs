@@ -6,7 +6,7 @@
 //! ```text
 //! flags, environment, URL -> Target            (target, security)
 //! Target                  -> connection        (connect; transport, authentication, password)
-//! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell; interactive, complete)
+//! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell; interactive, editor, complete)
 //! lines                   -> statements        (split)  or commands (meta, help)
 //! statement               -> Session -> wire   (session, wire)
 //! \copy, data of a COPY   -> Session           (copy)
@@ -26,6 +26,7 @@ mod complete;
 mod connect;
 mod copy;
 mod demo;
+mod editor;
 mod help;
 mod input;
 mod interactive;

@@ -8,6 +8,7 @@ use tokio::sync::mpsc::Sender;
 
 use crate::connect::{ConnectError, connect};
 use crate::demo::DemoRequest;
+use crate::editor::LineEditor;
 use crate::input::Script;
 use crate::interactive::interact;
 use crate::interrupt::Interrupt;
@@ -102,8 +103,14 @@ async fn run_on_standard_streams(
     let streams =
         Streams { out: Box::new(BufWriter::new(io::stdout())), err: Box::new(io::stderr()) };
     let settings = Settings::new(interactive, terminal_output);
-    let input =
-        if interactive { Script::terminal() } else { Script::stream("the input", io::stdin()) };
+    let input = match interactive.then(LineEditor::open).transpose() {
+        Ok(Some(editor)) => Script::terminal(editor),
+        Ok(None) => Script::stream("the input", io::stdin()),
+        Err(error) => {
+            drop(writeln!(io::stderr(), "ERROR: cannot use the terminal: {error}"));
+            return ShellExit::Failure;
+        }
+    };
     match run_with(args, target, settings, streams, Interrupt::Signal, input, demo).await {
         Ok(exit) => exit,
         Err(EarlyExit::Interrupted) => ShellExit::Interrupted,
@@ -154,8 +161,8 @@ async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit
         shell.file(path).await?;
         return Ok(());
     }
-    if shell.stdin.is_terminal() {
-        interact(shell, history_path()).await?;
+    if let Some(editor) = shell.stdin.editor().cloned() {
+        interact(shell, &editor, history_path().as_deref()).await?;
         // An interactive user has seen the errors, so they do not affect the exit status.
         shell.failed &= shell.session.settings.errexit;
     } else {

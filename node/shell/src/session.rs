@@ -63,6 +63,8 @@ pub(crate) struct Session {
     pub(crate) connection: Connection,
     /// Whether a statement may have changed the current database since it was last queried.
     pub(crate) database_may_have_changed: bool,
+    /// Whether Ctrl-C has interrupted a statement since the last prompt.
+    pub(crate) was_interrupted: bool,
     interrupt: Interrupt,
     /// Whether the server is still assumed to support the [`SERVER_TIME`] query.
     server_times: bool,
@@ -85,6 +87,7 @@ impl Session {
             streams,
             connection,
             database_may_have_changed,
+            was_interrupted: false,
             interrupt,
             server_times: true,
         }
@@ -148,6 +151,7 @@ impl Session {
                 biased;
                 () = &mut interrupted => {
                     interrupts += 1;
+                    self.was_interrupted = true;
                     // The first interrupt only cancels, so that the server still reports the
                     // outcome.
                     if interrupts > 1 {
