@@ -353,6 +353,18 @@ async fn a_demo_stops_and_starts_nodes_and_regions() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_demo_survives_the_loss_of_the_region_of_its_first_nodes() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut arguments = vec!["demo", "--nodes=5", "--regions=us,eu,ap", "--format=tsv"];
+    let commands =
+        ["CREATE TABLE t (k INT)", "\\demo stop us", "INSERT INTO t VALUES (7)", "TABLE t"];
+    arguments.extend(commands.iter().flat_map(|command| ["-e", command]));
+    let demo = run(dir.path(), &arguments).await?;
+    ensure!(demo.code == Some(0) && demo.stdout.ends_with("k\n7\n"), "{demo:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_demo_script_ends_when_it_stops_the_node_of_its_transaction() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut arguments = vec!["demo", "--nodes=3"];

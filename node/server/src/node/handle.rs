@@ -27,6 +27,7 @@ use crate::node::startup::sequence::{Startup, wait_until_settled};
 use crate::node::store::thread::StoreThread;
 use crate::node::{drain, listeners, services};
 use crate::open_files::FileBudget;
+use crate::quorum::has_quorum;
 use crate::security::Credentials;
 use crate::store_file::{StoreDir, StoreDirError, StoreIdent};
 
@@ -124,6 +125,13 @@ impl Node {
         if let Some(member) = self.slot.member() {
             wait_until_logs_checked(member).await;
         }
+    }
+
+    /// Whether the meta range shows that every range keeps a quorum without `nodes`.
+    pub async fn survives_loss_of(&self, nodes: &[u32]) -> bool {
+        let Some(member) = self.slot.member() else { return false };
+        let Ok(ranges) = member.sql.range_descriptors().await else { return false };
+        ranges.iter().all(|range| has_quorum(range, |node| !nodes.contains(&node.get())))
     }
 
     /// Waits for a fatal error of the node.

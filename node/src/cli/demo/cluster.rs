@@ -1,5 +1,6 @@
 //! The nodes of a demo, and the commands that stop and start them.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crdb_shell::render::{Column, Format, render};
 use tokio::time::Instant;
 
 use crate::cli::failure::Failure;
+use crate::cli::output::notice;
 use crate::cli::{limits, version};
 
 /// The preferred SQL port of the first node. If it is in use, any free port is taken.
@@ -19,6 +21,9 @@ const RESTART_TIMEOUT: Duration = Duration::from_secs(30);
 const UNLOCK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for ranges to get their replicas before a stop. Some layouts never allow it.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(20);
+/// The timeout for a new cluster to spread its replicas over the regions.
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(60);
+const SPREAD_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The shape of a demo cluster.
 pub(super) struct Layout {
@@ -68,7 +73,32 @@ impl DemoCluster {
                 node.serving().await.map_err(|error| Failure::new(error.to_string()))?;
             }
         }
+        if tokio::time::timeout(SPREAD_TIMEOUT, self.spread_over_regions()).await.is_err() {
+            notice("WARNING: some ranges do not survive the loss of a region yet.");
+        }
         Ok(())
+    }
+
+    /// Waits until any one region may fail, if there are enough regions. The first nodes get the
+    /// first replicas, and may all be in one region.
+    async fn spread_over_regions(&self) {
+        let mut regions = BTreeMap::<_, Vec<u32>>::new();
+        for node in &self.0 {
+            regions.entry(node.config.locality.first()).or_default().push(node.id.into());
+        }
+        let can_spread = regions.len() >= 3 && regions.len() < self.0.len();
+        let Some(node) = self.running().last().filter(|_| can_spread) else { return };
+        node.settled().await;
+        let mut ticks = tokio::time::interval(SPREAD_POLL_INTERVAL);
+        'poll: loop {
+            ticks.tick().await;
+            for region in regions.values() {
+                if !node.survives_loss_of(region).await {
+                    continue 'poll;
+                }
+            }
+            return;
+        }
     }
 
     fn join_mode(&self) -> Result<StartMode, String> {
