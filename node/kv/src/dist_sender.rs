@@ -14,7 +14,6 @@
 //!
 //! For a batch that spans several ranges, see `multi_range` and `batch_splitter`.
 
-mod background_lookup;
 mod classify;
 mod lock_timeout;
 
@@ -33,11 +32,11 @@ use crdb_proto::kv::{
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
 
-use self::background_lookup::BackgroundLookup;
 use self::classify::NextAction;
 use self::lock_timeout::LockTimeout;
 #[cfg(feature = "planted-bugs")]
 use crate::PlantedTxnBug;
+use crate::background_lookup::BackgroundLookup;
 use crate::batch_splitter::{drop_resume_spans, is_complete};
 use crate::range_cache::{CachedRange, RangeCache, holds_replica};
 use crate::span::BatchSpan;
@@ -190,7 +189,7 @@ impl DistSender {
         let mut locks = LockTimeout::new(batch, self.config.timeout / 2);
         let nearest = !writes && batch.header.as_ref().is_some_and(is_nearest);
         let now = self.transport.elapsed();
-        let (fail_at, mut lookup) = (now + self.config.timeout, BackgroundLookup::new(self, now));
+        let (fail_at, mut lookup) = (now + self.config.timeout, BackgroundLookup::new(now));
         let backoff = self.config.backoff_min;
         let mut round = RoutingState { backoff, nearest, fail_at, ..RoutingState::default() };
         let mut reason = String::from("no replica of the range is known");
@@ -235,7 +234,7 @@ impl DistSender {
                     if std::mem::take(&mut round.moved) {
                         self.forget(&range.descriptor);
                     } else {
-                        lookup.start(batch);
+                        self.look_up_again(batch, &mut lookup);
                     }
                     round.tried.clear();
                     round.hint = None;
@@ -298,12 +297,12 @@ impl DistSender {
 
     /// Sends a write to one replica. While that replica is silent, probes the others to see whether
     /// the lease has moved.
-    async fn attempt_write(
-        &self,
+    async fn attempt_write<'a>(
+        &'a self,
         batch: &BatchRequest,
         range: &CachedRange,
         round: &mut RoutingState,
-        lookup: &mut BackgroundLookup<'_>,
+        lookup: &mut BackgroundLookup<'a>,
     ) -> Option<NextAction> {
         let node = self.next_replica(range, round, &[])?;
         let (keepalive, ticket) = (LastKeepalive::default(), SendTicket::default());
@@ -359,7 +358,7 @@ impl DistSender {
                     return Some(NextAction::Fail(SendError::Ambiguous { message }));
                 }
                 WriteEvent::Silence => {
-                    if lookup.on_silence(batch, range) && ticket.take() {
+                    if self.has_silent_range_changed(batch, range, lookup) && ticket.take() {
                         return Some(self.classify(node, withdrawn(), range, round, true));
                     }
                     timer = None;
@@ -411,12 +410,12 @@ impl DistSender {
     }
 
     /// Sends a read to one replica after another, `probe_after` apart, while they stay silent.
-    async fn attempt_read(
-        &self,
+    async fn attempt_read<'a>(
+        &'a self,
         batch: &BatchRequest,
         range: &CachedRange,
         round: &mut RoutingState,
-        lookup: &mut BackgroundLookup<'_>,
+        lookup: &mut BackgroundLookup<'a>,
     ) -> Option<NextAction> {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         let mut pending: Vec<NodeId> = Vec::new();
@@ -445,7 +444,7 @@ impl DistSender {
                     }
                 }
                 None if self.is_alive(&keepalive, round) => {}
-                None if lookup.on_silence(batch, range) => {
+                None if self.has_silent_range_changed(batch, range, lookup) => {
                     let reason = "no replica answered, and the range has changed".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: true });
                 }

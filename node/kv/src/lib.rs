@@ -7,11 +7,12 @@
 //!
 //! Invariants:
 //! * A batch that may have been proposed is never resent; it fails with [`SendError::Ambiguous`].
-//! * The range cache is only a hint, which the range corrects with `RangeMismatch`.
+//! * The range cache is only a hint, which `RangeMismatch` or a new lookup corrects.
 //! * A returned response carries no error: every error from a range becomes a [`SendError`].
 //! * A response is complete unless the caller set a limit, in which case it may carry a resume
 //!   span.
 
+mod background_lookup;
 mod batch_splitter;
 mod budget;
 pub mod contention;

@@ -9,6 +9,7 @@ use crdb_keys::{Span, layout};
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, Request, ScanRequest, request};
 use prost::Message as _;
 
+use crate::background_lookup::BackgroundLookup;
 use crate::dist_sender::DistSender;
 use crate::range_cache::{CachedRange, RangeCache};
 use crate::resume_span::ResumeSpan;
@@ -40,6 +41,40 @@ impl DistSender {
         if !layout::meta_span().contains_key(&range.start_key) {
             self.cache.evict(&range.start_key);
         }
+    }
+
+    /// Starts a background lookup of the batch's range, at most once per `probe_after`.
+    pub(crate) fn look_up_again<'a>(
+        &'a self,
+        batch: &BatchRequest,
+        lookup: &mut BackgroundLookup<'a>,
+    ) {
+        let now = self.transport.elapsed();
+        let Ok(BatchSpan { start: key, .. }) = BatchSpan::of(batch) else { return };
+        // The meta range's own descriptor arrives by gossip.
+        if !lookup.is_due(now) || layout::meta_span().contains_key(key) {
+            return;
+        }
+        let span = layout::meta_lookup_span(key);
+        // A failed lookup leaves the cache as it is, and the call reports its own range's error.
+        let read = async move { drop(self.read_meta(span).await) };
+        lookup.start(Box::pin(read), now + self.config.probe_after);
+    }
+
+    /// Whether the cache has a newer descriptor than `range`, whose replicas are silent. It is
+    /// looked up again only after `keepalive_timeout`, so that slow links cause no lookups.
+    pub(crate) fn has_silent_range_changed<'a>(
+        &'a self,
+        batch: &BatchRequest,
+        range: &CachedRange,
+        lookup: &mut BackgroundLookup<'a>,
+    ) -> bool {
+        if self.transport.elapsed() < lookup.began + self.config.keepalive_timeout {
+            return false;
+        }
+        self.look_up_again(batch, lookup);
+        let cached = BatchSpan::of(batch).ok().and_then(|span| self.cache.lookup(span.start));
+        cached.is_some_and(|it| it.descriptor.generation > range.descriptor.generation)
     }
 
     /// Reads the meta range for the range that holds `key`.
@@ -90,7 +125,7 @@ impl DistSender {
     }
 
     /// Caches the first descriptor of a span of the meta range.
-    pub(crate) async fn read_meta(&self, span: Span) -> Result<(), SendError> {
+    async fn read_meta(&self, span: Span) -> Result<(), SendError> {
         let mut rest = ResumeSpan::Remaining(span.into());
         let row = loop {
             let ResumeSpan::Remaining(span) = rest else {
