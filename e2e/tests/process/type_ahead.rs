@@ -36,3 +36,15 @@ async fn ctrl_c_discards_the_rest_of_a_paste() -> Result<()> {
     }
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_line_that_the_terminal_truncated_is_not_run() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    // On this terminal the kernel edits every line, as it does elsewhere while a statement runs.
+    let mut terminal = Terminal::open(dir.path(), "TERM=dumb exec $CRDB demo --nodes=1")?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
+    let delete = format!("DELETE FROM t{}WHERE k = 2\r", " ".repeat(4200));
+    terminal.enter(&delete, &["truncated", PROMPT]).await?;
+    terminal.enter(";\rSELECT concat('<', count(*), '>') FROM t;\r", &["<1>"]).await
+}

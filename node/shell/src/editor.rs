@@ -17,6 +17,9 @@ use crate::password::may_contain_password;
 /// The maximum number of entries in the history.
 const HISTORY_ENTRIES_MAX: usize = 10_000;
 
+/// The length at which Linux truncates a line that arrives while the editor is not reading.
+pub(crate) const TERMINAL_LINE_BYTES_MAX: usize = 4095;
+
 /// The result of a prompt.
 pub(crate) enum Input {
     /// One line, or several from a bracketed paste.

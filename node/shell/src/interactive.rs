@@ -3,10 +3,13 @@
 use std::path::Path;
 
 use crate::complete::Completion;
-use crate::editor::{Input, LineEditor};
+use crate::editor::{Input, LineEditor, TERMINAL_LINE_BYTES_MAX};
 use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
+
+const TRUNCATED_LINE: &str = "the terminal may have truncated this line at 4095 bytes, so its \
+    statement is discarded; use a file, or add a space if the line was complete";
 
 /// Reads and runs statements from the terminal until the user quits.
 pub(crate) async fn interact(
@@ -21,6 +24,12 @@ pub(crate) async fn interact(
     let mut entered = String::new();
     loop {
         let flow = match editor.read(prompt(shell), Completion::Sql).await? {
+            // The rest of a truncated line may have held a WHERE clause.
+            Input::Text(text) if text.len() == TERMINAL_LINE_BYTES_MAX => {
+                shell.buffer.clear();
+                entered.clear();
+                shell.fail(TRUNCATED_LINE)
+            }
             Input::Text(text) => {
                 entered.push_str(&text);
                 let flow = lines(shell, &text).await;

@@ -210,7 +210,7 @@ impl Shell {
     }
 
     /// Prints an error of the shell itself.
-    fn fail(&mut self, message: &str) -> Result<Flow, EarlyExit> {
+    pub(crate) fn fail(&mut self, message: &str) -> Result<Flow, EarlyExit> {
         self.session.print_message(&format!("ERROR: {message}"))?;
         Ok(self.record_outcome(Outcome::Failed))
     }
