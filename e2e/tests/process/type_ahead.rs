@@ -5,6 +5,7 @@ use anyhow::Result;
 use crate::terminal::Terminal;
 
 const PROMPT: &str = "defaultdb> ";
+const COUNT: &str = "SELECT concat('<', count(*), '>') FROM t;\r";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_line_of_an_unbracketed_paste_is_run() -> Result<()> {
@@ -32,7 +33,7 @@ async fn ctrl_c_discards_the_rest_of_a_paste() -> Result<()> {
     for (start, end) in [("", "\r"), ("\x1b[200~", "\x1b[201~\r")] {
         terminal.enter(&format!("{start}{slow}\rDELETE FROM t;{end}"), &["====="]).await?;
         terminal.enter("\x03", &["ERROR", PROMPT]).await?;
-        terminal.enter("SELECT concat('<', count(*), '>') FROM t;\r", &["<1>", PROMPT]).await?;
+        terminal.enter(COUNT, &["<1>", PROMPT]).await?;
     }
     Ok(())
 }
@@ -40,11 +41,48 @@ async fn ctrl_c_discards_the_rest_of_a_paste() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_line_that_the_terminal_truncated_is_not_run() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    // On this terminal the kernel edits every line, as it does elsewhere while a statement runs.
+    // On this terminal the kernel edits every line.
     let mut terminal = Terminal::open(dir.path(), "TERM=dumb exec $CRDB demo --nodes=1")?;
     terminal.enter("", &[PROMPT]).await?;
     terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
-    let delete = format!("DELETE FROM t{}WHERE k = 2\r", " ".repeat(4200));
-    terminal.enter(&delete, &["truncated", PROMPT]).await?;
-    terminal.enter(";\rSELECT concat('<', count(*), '>') FROM t;\r", &["<1>"]).await
+    terminal.enter(&long_delete(), &["truncated", "resumes"]).await?;
+    terminal.enter("DELETE FROM t;\r\\r\r", &[PROMPT]).await?;
+    terminal.enter(COUNT, &["<1>"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn input_that_arrives_during_a_statement_is_not_altered() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut terminal = Terminal::open(dir.path(), "mkfifo gate; exec $CRDB demo --nodes=1")?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter("CREATE TABLE t AS SELECT 'a' AS k;\r", &["Time:", PROMPT]).await?;
+    // The shell is busy until the named pipe is closed.
+    terminal.enter("\\i gate\r", &["gate", "\n"]).await?;
+    let gate = tokio::fs::File::options().write(true).open(dir.path().join("gate")).await?;
+    let input = [
+        &long_delete(),
+        "INSERT INTO t VALUES ('sel\t\r\nfro\t');\r\n",
+        "COPY t FROM STDIN;\r\nb\r\n\x04",
+        "DELETE FROM t\x03",
+        "SELECT concat('<', string_agg(to_json(k)::TEXT, '' ORDER BY k), '>') FROM t;\r",
+    ];
+    terminal.enter(&input.concat(), &[]).await?;
+    drop(gate);
+    terminal.enter("", &[r#"<"a""b""sel\t\nfro\t">"#]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_programs_get_the_terminal_in_its_original_mode() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let compare = "stty -g | cmp - mode && echo same' 'mode";
+    let line = format!("stty -g > mode; $CRDB demo --nodes=1; {compare}");
+    let mut terminal = Terminal::open(dir.path(), &line)?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter(&format!("\\! {compare}\r"), &["same mode", PROMPT]).await?;
+    terminal.enter("\\q\r", &["same mode"]).await
+}
+
+/// Returns a statement that deletes nothing, unless it is cut at the line limit of a terminal.
+fn long_delete() -> String {
+    format!("DELETE FROM t{}WHERE false\r;\r", " ".repeat(4200))
 }

@@ -6,6 +6,8 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper};
 
+use crate::split::split;
+
 /// The SQL keywords to complete, sorted.
 const KEYWORDS: &[&str] = &[
     "ALL",
@@ -111,7 +113,7 @@ const COMMANDS: &[&str] = &[
 /// Returns the start of the word that ends at `position`, and its completions.
 ///
 /// Keywords follow the typed case: `sel` completes to `select`, `SEL` to `SELECT`.
-pub(crate) fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
+fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
     let Some(before) = line.get(..position) else { return (position, Vec::new()) };
     let is_word = |c: char| c.is_alphanumeric() || matches!(c, '_' | '\\' | '+');
     let start = before
@@ -136,11 +138,30 @@ pub(crate) fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
 }
 
 /// The line editor's completion hook: the effect of the tab key.
+///
+/// A tab that completes nothing is inserted, because it may be part of an unbracketed paste.
 pub(crate) enum Completion {
-    /// Completes keywords and commands.
-    Sql,
-    /// Inserts a tab, which separates the columns of a COPY.
-    Tab,
+    /// Completes keywords and commands outside quotes and comments.
+    Sql {
+        /// The text of the quote or comment that earlier lines have left open.
+        open_quote: String,
+    },
+    /// Completes nothing, as in the rows of a COPY.
+    None,
+}
+
+impl Completion {
+    /// Returns the start of the text that a tab at `position` replaces, and its replacements.
+    fn replacements(&self, line: &str, position: usize) -> (usize, Vec<String>) {
+        let tab = (position, vec!["\t".to_owned()]);
+        let (Self::Sql { open_quote }, Some(before)) = (self, line.get(..position)) else {
+            return tab;
+        };
+        let (start, found) = candidates(line, position);
+        let is_complete = found.iter().any(|word| word.len() == position - start);
+        let is_quoted = || split(&format!("{open_quote}{before}")).open.is_some();
+        if found.is_empty() || is_complete || is_quoted() { tab } else { (start, found) }
+    }
 }
 
 impl Completer for Completion {
@@ -152,10 +173,7 @@ impl Completer for Completion {
         pos: usize,
         _ctx: &Context<'_>,
     ) -> rustyline::Result<(usize, Vec<String>)> {
-        Ok(match self {
-            Self::Sql => candidates(line, pos),
-            Self::Tab => (pos, vec!["\t".to_owned()]),
-        })
+        Ok(self.replacements(line, pos))
     }
 }
 
@@ -192,6 +210,25 @@ mod tests {
         assert_eq!(candidates("xyzzy", 5), (0, vec![]));
         assert_eq!(candidates("é", 1), (1, vec![]));
         assert_eq!(candidates("é", 2).1, Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_tab_that_completes_nothing_is_text() {
+        for (open_quote, line, replacement) in [
+            ("", "sel", "select"),
+            ("", "SELECT 'it''s' fro", "from"),
+            ("'a\n", "b' fro", "from"),
+            ("", "", "\t"),
+            ("", "SELECT", "\t"),
+            ("", "SELECT xyzzy", "\t"),
+            ("", "SELECT 'fro", "\t"),
+            ("", "SELECT e'\\' fro", "\t"),
+            ("", "SELECT \"fro", "\t"),
+            ("$a$\n", "$$ fro", "\t"),
+        ] {
+            let completion = Completion::Sql { open_quote: open_quote.to_owned() };
+            assert_eq!(completion.replacements(line, line.len()).1, [replacement], "{line}");
+        }
     }
 
     #[test]

@@ -6,24 +6,25 @@ use std::io;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rustyline::Editor;
 use rustyline::config::{CompletionType, Config};
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
+use rustyline::{Editor, Event, EventHandler};
 
 use crate::complete::Completion;
+use crate::keys::{Bindings, CTRL_C, CTRL_D};
 use crate::password::may_contain_password;
+use crate::terminal_mode::TerminalMode;
 
 /// The maximum number of entries in the history.
 const HISTORY_ENTRIES_MAX: usize = 10_000;
-
-/// The length at which Linux truncates a line that arrives while the editor is not reading.
-pub(crate) const TERMINAL_LINE_BYTES_MAX: usize = 4095;
 
 /// The result of a prompt.
 pub(crate) enum Input {
     /// One line, or several from a bracketed paste.
     Text(String),
+    /// A line whose end the terminal may have dropped.
+    Truncated,
     /// Ctrl-C.
     Interrupted,
     /// Ctrl-D.
@@ -32,20 +33,43 @@ pub(crate) enum Input {
 
 /// A shared handle of the line editor.
 #[derive(Clone)]
-pub(crate) struct LineEditor(Arc<Mutex<Editor<Completion, FileHistory>>>);
+pub(crate) struct LineEditor {
+    editor: Arc<Mutex<Editor<Completion, FileHistory>>>,
+    bindings: Bindings,
+    mode: Arc<Mutex<TerminalMode>>,
+}
+
+/// A guard that restores the user's terminal mode when it is dropped.
+pub(crate) struct RestoreMode<'a>(pub(crate) &'a LineEditor);
+
+impl Drop for RestoreMode<'_> {
+    fn drop(&mut self) {
+        // The terminal may be gone.
+        drop(self.0.mode().release());
+    }
+}
 
 impl LineEditor {
     pub(crate) fn open() -> io::Result<Self> {
-        let editor = config().and_then(Editor::with_config).map_err(terminal_error)?;
-        Ok(Self(Arc::new(Mutex::new(editor))))
+        let bindings = Bindings::default();
+        let editor = new_editor(None, &bindings).map_err(terminal_error)?;
+        let mode = Arc::new(Mutex::new(TerminalMode::new()));
+        Ok(Self { editor: Arc::new(Mutex::new(editor)), bindings, mode })
     }
 
     fn lock(&self) -> MutexGuard<'_, Editor<Completion, FileHistory>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.editor.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn mode(&self) -> MutexGuard<'_, TerminalMode> {
+        self.mode.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Prompts for input. The future must not be dropped, because its prompt would stay active.
+    ///
+    /// It leaves the terminal in the shell's mode, so a [`RestoreMode`] must exist.
     pub(crate) async fn read(&self, prompt: String, completion: Completion) -> io::Result<Input> {
+        self.mode().acquire()?;
         let handle = self.clone();
         // `readline` blocks, so keep it off the runtime's worker threads.
         let reading = tokio::task::spawn_blocking(move || {
@@ -53,20 +77,36 @@ impl LineEditor {
             editor.set_helper(Some(completion));
             editor.readline(&prompt)
         });
-        match reading.await? {
-            Ok(text) => Ok(Input::Text(text)),
-            Err(ReadlineError::Interrupted) => Ok(Input::Interrupted),
-            Err(ReadlineError::Eof) => Ok(Input::End),
-            Err(error) => Err(terminal_error(error)),
-        }
+        let input = match (reading.await?, self.bindings.last_key()) {
+            (Ok(_), Some(CTRL_C)) | (Err(ReadlineError::Interrupted), _) => Input::Interrupted,
+            (Ok(_), Some(CTRL_D)) | (Err(ReadlineError::Eof), _) => Input::End,
+            (Ok(text), _) if self.mode().may_have_truncated(&text) => Input::Truncated,
+            (Ok(text), _) => Input::Text(text),
+            (Err(error), _) => return Err(terminal_error(error)),
+        };
+        // A terminal that has hung up fails the next read too.
+        drop(self.mode().bracket_pastes());
+        Ok(input)
+    }
+
+    /// Runs `program` with the terminal in the user's mode.
+    pub(crate) async fn lend_terminal<T>(
+        &self,
+        program: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
+        self.mode().release()?;
+        let result = program.await;
+        let mut mode = self.mode();
+        mode.acquire()?;
+        mode.bracket_pastes()?;
+        result
     }
 
     /// Discards the input that was read ahead. Only a new editor has an empty buffer.
     pub(crate) fn discard_input(&self) -> io::Result<()> {
         let mut editor = self.lock();
         let history = std::mem::take(editor.history_mut());
-        let fresh = config().and_then(|config| Editor::with_history(config, history));
-        *editor = fresh.map_err(terminal_error)?;
+        *editor = new_editor(Some(history), &self.bindings).map_err(terminal_error)?;
         Ok(())
     }
 
@@ -89,14 +129,21 @@ impl LineEditor {
     }
 }
 
-fn config() -> rustyline::Result<Config> {
-    Ok(Config::builder()
+fn new_editor(
+    history: Option<FileHistory>,
+    bindings: &Bindings,
+) -> rustyline::Result<Editor<Completion, FileHistory>> {
+    let config = Config::builder()
         .max_history_size(HISTORY_ENTRIES_MAX)?
         .history_ignore_space(true)
         .history_ignore_dups(true)?
         .completion_type(CompletionType::List)
         .auto_add_history(false)
-        .build())
+        .build();
+    let history = history.unwrap_or_else(|| FileHistory::with_config(&config));
+    let mut editor = Editor::with_history(config, history)?;
+    editor.bind_sequence(Event::Any, EventHandler::Conditional(Box::new(bindings.clone())));
+    Ok(editor)
 }
 
 fn terminal_error(error: ReadlineError) -> io::Error {

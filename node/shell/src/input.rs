@@ -14,7 +14,7 @@ use crdb_text::limits::{CHUNK_BYTES, LINE_BYTES_MAX};
 use tokio::sync::mpsc;
 
 use crate::complete::Completion;
-use crate::editor::{Input, LineEditor, TERMINAL_LINE_BYTES_MAX};
+use crate::editor::{Input, LineEditor};
 use crate::interrupt::Interrupt;
 
 /// The number of chunks that the reader thread may read ahead.
@@ -197,7 +197,7 @@ impl Script {
 
 /// Prompts for a row of a COPY. Returns `None` for Ctrl-D.
 async fn prompt(editor: &LineEditor) -> io::Result<Option<String>> {
-    let mut reading = pin!(editor.read(COPY_PROMPT.to_owned(), Completion::Tab));
+    let mut reading = pin!(editor.read(COPY_PROMPT.to_owned(), Completion::None));
     let input = tokio::select! {
         input = &mut reading => input?,
         // Ctrl-C is a signal only on a terminal without line editing.
@@ -209,9 +209,7 @@ async fn prompt(editor: &LineEditor) -> io::Result<Option<String>> {
         }
     };
     match input {
-        Input::Text(text) if text.lines().any(|row| row.len() >= TERMINAL_LINE_BYTES_MAX) => {
-            Err(io::Error::other("the row exceeds the line length of a terminal; use a file"))
-        }
+        Input::Truncated => Err(io::Error::other("the terminal truncates long rows; use a file")),
         Input::Text(text) => Ok(Some(text)),
         Input::Interrupted => Err(io::Error::other("canceled by the user")),
         Input::End => Ok(None),

@@ -2,14 +2,17 @@
 
 use std::path::Path;
 
+use tokio::signal::unix::{Signal, SignalKind, signal};
+
 use crate::complete::Completion;
-use crate::editor::{Input, LineEditor, TERMINAL_LINE_BYTES_MAX};
+use crate::editor::{Input, LineEditor, RestoreMode};
 use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
 
-const TRUNCATED_LINE: &str = "the terminal may have truncated this line at 4095 bytes, so its \
-    statement is discarded; use a file, or add a space if the line was complete";
+const TRUNCATED_LINE: &str = "the terminal may have truncated this line at 4095 bytes; run it from \
+    a file. Its statement and all further input are discarded until you enter \\r";
+const SKIPPING_PROMPT: &str = "(discarding; \\r resumes) ";
 
 /// Reads and runs statements from the terminal until the user quits.
 pub(crate) async fn interact(
@@ -17,18 +20,24 @@ pub(crate) async fn interact(
     editor: &LineEditor,
     history: Option<&Path>,
 ) -> Result<(), EarlyExit> {
+    let _restore = RestoreMode(editor);
     greet(&mut shell.session).await?;
     if let Some(path) = history {
         editor.load_history(path);
     }
+    let mut interrupts = signal(SignalKind::interrupt())?;
     let mut entered = String::new();
     loop {
-        let flow = match editor.read(prompt(shell), Completion::Sql).await? {
-            // The rest of a truncated line may have held a WHERE clause.
-            Input::Text(text) if text.len() == TERMINAL_LINE_BYTES_MAX => {
+        let completion = Completion::Sql { open_quote: shell.buffer.open_text().to_owned() };
+        let flow = match editor.read(prompt(shell), completion).await? {
+            // The dropped part may have held a WHERE clause, a quote or the statement's end.
+            Input::Truncated => {
                 shell.buffer.clear();
                 entered.clear();
-                shell.fail(TRUNCATED_LINE)
+                match shell.fail(TRUNCATED_LINE)? {
+                    Flow::Continue => Ok(skip_until_reset(editor).await?),
+                    exit => Ok(exit),
+                }
             }
             Input::Text(text) => {
                 entered.push_str(&text);
@@ -48,16 +57,41 @@ pub(crate) async fn interact(
             }
             Input::End => Ok(Flow::Quit),
         };
+        if matches!(flow, Ok(Flow::Continue)) {
+            refresh_database(&mut shell.session).await;
+        }
         // Ctrl-C cancels the statements that are queued, as the terminal does with its own buffer.
-        if std::mem::take(&mut shell.session.was_interrupted) {
+        if std::mem::take(&mut shell.session.was_interrupted) | has_fired(&mut interrupts).await {
             editor.discard_input()?;
         }
         match flow {
-            Ok(Flow::Continue) => refresh_database(&mut shell.session).await,
+            Ok(Flow::Continue) => {}
             Ok(Flow::Quit | Flow::Failed) => return Ok(()),
             // The user abandoned the statement, not the shell.
             Err(EarlyExit::Interrupted) if !shell.session.settings.errexit => {}
             Err(stop) => return Err(stop),
+        }
+    }
+}
+
+/// Whether the signal has arrived since the last call.
+async fn has_fired(signal: &mut Signal) -> bool {
+    tokio::select! {
+        biased;
+        _ = signal.recv() => true,
+        () = std::future::ready(()) => false,
+    }
+}
+
+/// Discards input until `\r` or Ctrl-C.
+async fn skip_until_reset(editor: &LineEditor) -> std::io::Result<Flow> {
+    loop {
+        match editor.read(SKIPPING_PROMPT.to_owned(), Completion::None).await? {
+            Input::Text(text) if text.trim() == "\\r" => return Ok(Flow::Continue),
+            Input::Text(text) if text.trim() == "\\q" => return Ok(Flow::Quit),
+            Input::Text(_) | Input::Truncated => {}
+            Input::Interrupted => return Ok(Flow::Continue),
+            Input::End => return Ok(Flow::Quit),
         }
     }
 }

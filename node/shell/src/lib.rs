@@ -6,7 +6,8 @@
 //! ```text
 //! flags, environment, URL -> Target            (target, security)
 //! Target                  -> connection        (connect; transport, authentication, password)
-//! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell; interactive, editor, complete)
+//! terminal                -> prompt            (interactive; editor, terminal_mode, keys)
+//! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell)
 //! lines                   -> statements        (split)  or commands (meta, help)
 //! statement               -> Session -> wire   (session, wire)
 //! \copy, data of a COPY   -> Session           (copy)
@@ -32,6 +33,7 @@ mod input;
 mod interactive;
 mod interrupt;
 mod interval;
+mod keys;
 mod meta;
 pub mod names;
 mod password;
@@ -44,6 +46,7 @@ mod settings;
 mod shell;
 mod split;
 mod target;
+mod terminal_mode;
 #[cfg(test)]
 mod tests;
 mod transport;

@@ -3,7 +3,9 @@
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Read as _, Write as _};
 
-use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr};
+use rustix::termios::{
+    InputModes, LocalModes, OptionalActions, SpecialCodeIndex, tcgetattr, tcsetattr,
+};
 
 use crate::security::Password;
 
@@ -31,6 +33,7 @@ fn ask(mut terminal: &File, question: &str) -> io::Result<Option<Password>> {
     // Ctrl-C ends the line instead of raising a signal, so that the echo is always restored.
     silent.local_modes.remove(LocalModes::ECHO | LocalModes::ISIG);
     silent.local_modes.insert(LocalModes::ICANON);
+    silent.input_modes.insert(InputModes::ICRNL);
     silent.special_codes[SpecialCodeIndex::VEOL] = interrupt;
     tcsetattr(terminal, OptionalActions::Flush, &silent)?;
     let mut line = vec![0; LINE_BYTES_MAX];

@@ -359,6 +359,17 @@ impl Shell {
         }
     }
 
+    /// Runs a program, which may use the terminal.
+    async fn run_program<T: Send + 'static>(
+        &mut self,
+        program: impl FnOnce() -> std::io::Result<T> + Send + 'static,
+    ) -> std::io::Result<T> {
+        match self.stdin.editor() {
+            Some(editor) => editor.lend_terminal(run_blocking(program)).await,
+            None => run_blocking(program).await,
+        }
+    }
+
     /// Runs a shell command on the user's terminal.
     async fn run(&mut self, command: String) -> Result<Result<(), String>, EarlyExit> {
         self.session.streams.out.flush()?;
@@ -367,9 +378,8 @@ impl Shell {
         } else {
             command
         };
-        let status =
-            run_blocking(move || Command::new("sh").arg("-c").arg(&command).status()).await;
-        Ok(match status {
+        let program = move || Command::new("sh").arg("-c").arg(&command).status();
+        Ok(match self.run_program(program).await {
             Ok(status) if status.success() => Ok(()),
             Ok(status) => Err(format!("the command failed with {status}")),
             Err(error) => Err(format!("cannot run the command: {error}")),
@@ -379,10 +389,9 @@ impl Shell {
     async fn run_output(&mut self, command: &str) -> Result<Flow, EarlyExit> {
         self.session.streams.out.flush()?;
         let owned = command.to_owned();
-        let output = run_blocking(move || {
-            Command::new("sh").arg("-c").arg(&owned).stderr(Stdio::inherit()).output()
-        })
-        .await;
+        let program =
+            move || Command::new("sh").arg("-c").arg(&owned).stderr(Stdio::inherit()).output();
+        let output = self.run_program(program).await;
         let error = match output {
             Ok(output) if output.status.success() => match check_encoding(output.stdout.as_slice())
             {

@@ -120,6 +120,11 @@ impl Splitter {
         self.open
     }
 
+    /// The text of the unterminated quote or comment, which is empty if there is none.
+    pub(crate) fn open_text(&self) -> &str {
+        self.text.get(self.position..).unwrap_or_default()
+    }
+
     /// Discards the pending input.
     pub(crate) fn clear(&mut self) {
         *self = Self::default();
