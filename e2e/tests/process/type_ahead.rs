@@ -1,6 +1,7 @@
 //! Input that reaches the shell's terminal ahead of its prompt.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
+use tokio::io::AsyncWriteExt as _;
 
 use crate::terminal::Terminal;
 
@@ -80,6 +81,32 @@ async fn other_programs_get_the_terminal_in_its_original_mode() -> Result<()> {
     terminal.enter("", &[PROMPT]).await?;
     terminal.enter(&format!("\\! {compare}\r"), &["same mode", PROMPT]).await?;
     terminal.enter("\\q\r", &["same mode"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn ctrl_c_discards_an_incomplete_statement_on_every_terminal() -> Result<()> {
+    for (term, shown) in [("xterm", PROMPT), ("dumb", "^C")] {
+        let dir = tempfile::tempdir()?;
+        let line = format!("TERM={term} exec $CRDB demo --nodes=1");
+        let mut terminal = Terminal::open(dir.path(), &line)?;
+        terminal.enter("", &[PROMPT]).await?;
+        terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
+        terminal.enter("DELETE FROM t\r", &["-> "]).await?;
+        terminal.enter("\x03", &[shown]).await?;
+        terminal.enter(";\r", &[PROMPT]).await?;
+        terminal.enter(COUNT, &["<1>"]).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn input_that_is_not_utf8_is_discarded_and_the_shell_stays() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo --nodes=1")?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.script.stdin.as_mut().context("no input")?.write_all(b"SELECT 'caf\xe9';\r").await?;
+    terminal.enter("", &["not UTF-8", "resumes"]).await?;
+    terminal.enter("\\r\rSELECT 40 + 2;\r", &["42"]).await
 }
 
 /// Returns a statement that deletes nothing, unless it is cut at the line limit of a terminal.

@@ -140,6 +140,7 @@ fn candidates(line: &str, position: usize) -> (usize, Vec<String>) {
 /// The line editor's completion hook: the effect of the tab key.
 ///
 /// A tab that completes nothing is inserted, because it may be part of an unbracketed paste.
+#[derive(Clone)]
 pub(crate) enum Completion {
     /// Completes keywords and commands outside quotes and comments.
     Sql {

@@ -12,19 +12,22 @@ use rustyline::history::FileHistory;
 use rustyline::{Editor, Event, EventHandler};
 
 use crate::complete::Completion;
-use crate::keys::{Bindings, CTRL_C, CTRL_D};
+use crate::keys::{Bindings, CTRL_C, CTRL_D, CTRL_Z};
 use crate::password::may_contain_password;
 use crate::terminal_mode::TerminalMode;
 
 /// The maximum number of entries in the history.
 const HISTORY_ENTRIES_MAX: usize = 10_000;
 
+const TRUNCATED: &str = "the terminal may have truncated a line at 4095 bytes, so use a file";
+const NOT_UTF8: &str = "a line is not UTF-8, so check the encoding of the terminal";
+
 /// The result of a prompt.
 pub(crate) enum Input {
     /// One line, or several from a bracketed paste.
     Text(String),
-    /// A line whose end the terminal may have dropped.
-    Truncated,
+    /// A line of which a part may be missing, with the reason.
+    Damaged(&'static str),
     /// Ctrl-C.
     Interrupted,
     /// Ctrl-D.
@@ -69,24 +72,42 @@ impl LineEditor {
     ///
     /// It leaves the terminal in the shell's mode, so a [`RestoreMode`] must exist.
     pub(crate) async fn read(&self, prompt: String, completion: Completion) -> io::Result<Input> {
-        self.mode().acquire()?;
-        let handle = self.clone();
-        // `readline` blocks, so keep it off the runtime's worker threads.
-        let reading = tokio::task::spawn_blocking(move || {
-            let mut editor = handle.lock();
-            editor.set_helper(Some(completion));
-            editor.readline(&prompt)
-        });
-        let input = match (reading.await?, self.bindings.last_key()) {
+        let mut entered = self.edit(prompt.clone(), completion.clone(), String::new()).await?;
+        while let (Ok(text), Some(CTRL_Z)) = (&entered, self.bindings.last_key()) {
+            self.mode().suspend()?;
+            entered = self.edit(prompt.clone(), completion.clone(), text.clone()).await?;
+        }
+        let input = match (entered, self.bindings.last_key()) {
             (Ok(_), Some(CTRL_C)) | (Err(ReadlineError::Interrupted), _) => Input::Interrupted,
             (Ok(_), Some(CTRL_D)) | (Err(ReadlineError::Eof), _) => Input::End,
-            (Ok(text), _) if self.mode().may_have_truncated(&text) => Input::Truncated,
+            (Ok(text), _) if self.mode().may_have_truncated(&text) => Input::Damaged(TRUNCATED),
             (Ok(text), _) => Input::Text(text),
+            (Err(ReadlineError::Io(error)), _) if error.kind() == io::ErrorKind::InvalidData => {
+                Input::Damaged(NOT_UTF8)
+            }
             (Err(error), _) => return Err(terminal_error(error)),
         };
         // A terminal that has hung up fails the next read too.
         drop(self.mode().bracket_pastes());
         Ok(input)
+    }
+
+    /// Lets the user edit a line that begins as `initial`.
+    async fn edit(
+        &self,
+        prompt: String,
+        completion: Completion,
+        initial: String,
+    ) -> io::Result<rustyline::Result<String>> {
+        self.mode().acquire()?;
+        let handle = self.clone();
+        // `readline` blocks, so keep it off the runtime's worker threads.
+        let editing = tokio::task::spawn_blocking(move || {
+            let mut editor = handle.lock();
+            editor.set_helper(Some(completion));
+            editor.readline_with_initial(&prompt, (&initial, ""))
+        });
+        Ok(editing.await?)
     }
 
     /// Runs `program` with the terminal in the user's mode.

@@ -198,10 +198,12 @@ impl Script {
 /// Prompts for a row of a COPY. Returns `None` for Ctrl-D.
 async fn prompt(editor: &LineEditor) -> io::Result<Option<String>> {
     let mut reading = pin!(editor.read(COPY_PROMPT.to_owned(), Completion::None));
+    // The session's own source sees the interrupt too.
+    let interrupt = Interrupt::signal();
     let input = tokio::select! {
         input = &mut reading => input?,
         // Ctrl-C is a signal only on a terminal without line editing.
-        () = Interrupt::Signal.wait() => {
+        () = interrupt.wait() => {
             // The read cannot be cancelled, and would otherwise consume the next statement.
             write!(io::stderr(), "\nPress Enter to continue.")?;
             drop(reading.await);
@@ -209,7 +211,7 @@ async fn prompt(editor: &LineEditor) -> io::Result<Option<String>> {
         }
     };
     match input {
-        Input::Truncated => Err(io::Error::other("the terminal truncates long rows; use a file")),
+        Input::Damaged(reason) => Err(io::Error::other(reason)),
         Input::Text(text) => Ok(Some(text)),
         Input::Interrupted => Err(io::Error::other("canceled by the user")),
         Input::End => Ok(None),

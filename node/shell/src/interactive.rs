@@ -2,16 +2,13 @@
 
 use std::path::Path;
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
-
 use crate::complete::Completion;
 use crate::editor::{Input, LineEditor, RestoreMode};
 use crate::session::{EarlyExit, Session};
 use crate::shell::{Flow, Shell};
 use crate::wire::TransactionState;
 
-const TRUNCATED_LINE: &str = "the terminal may have truncated this line at 4095 bytes; run it from \
-    a file. Its statement and all further input are discarded until you enter \\r";
+const DISCARDING: &str = "its statement and all further input are discarded until you enter \\r";
 const SKIPPING_PROMPT: &str = "(discarding; \\r resumes) ";
 
 /// Reads and runs statements from the terminal until the user quits.
@@ -25,44 +22,42 @@ pub(crate) async fn interact(
     if let Some(path) = history {
         editor.load_history(path);
     }
-    let mut interrupts = signal(SignalKind::interrupt())?;
+    // From here on, Ctrl-C does not end the process.
+    shell.session.take_interrupt().await;
     let mut entered = String::new();
     loop {
         let completion = Completion::Sql { open_quote: shell.buffer.open_text().to_owned() };
-        let flow = match editor.read(prompt(shell), completion).await? {
+        let input = editor.read(prompt(shell), completion).await?;
+        // Without line editing, Ctrl-C at the prompt is a signal that does not end the read.
+        if shell.session.take_interrupt().await || !matches!(input, Input::Text(_)) {
+            shell.buffer.clear();
+            entered.clear();
+        }
+        let flow = match input {
             // The dropped part may have held a WHERE clause, a quote or the statement's end.
-            Input::Truncated => {
-                shell.buffer.clear();
-                entered.clear();
-                match shell.fail(TRUNCATED_LINE)? {
-                    Flow::Continue => Ok(skip_until_reset(editor).await?),
-                    exit => Ok(exit),
-                }
-            }
+            Input::Damaged(reason) => match shell.fail(&format!("{reason}; {DISCARDING}"))? {
+                Flow::Continue => Ok(skip_until_reset(editor).await?),
+                exit => Ok(exit),
+            },
             Input::Text(text) => {
                 entered.push_str(&text);
-                let flow = lines(shell, &text).await;
-                if shell.is_mid_statement() {
-                    entered.push('\n');
-                } else {
-                    editor.add_to_history(history, &entered);
-                    entered.clear();
-                }
-                flow
+                lines(shell, &text).await
             }
-            Input::Interrupted => {
-                shell.buffer.clear();
-                entered.clear();
-                Ok(Flow::Continue)
-            }
+            Input::Interrupted => Ok(Flow::Continue),
             Input::End => Ok(Flow::Quit),
         };
-        if matches!(flow, Ok(Flow::Continue)) {
+        if !matches!(flow, Ok(Flow::Quit | Flow::Failed)) {
             refresh_database(&mut shell.session).await;
         }
         // Ctrl-C cancels the statements that are queued, as the terminal does with its own buffer.
-        if std::mem::take(&mut shell.session.was_interrupted) | has_fired(&mut interrupts).await {
+        if shell.session.take_interrupt().await || matches!(flow, Err(EarlyExit::Interrupted)) {
+            shell.buffer.clear();
             editor.discard_input()?;
+        }
+        if shell.is_mid_statement() {
+            entered.push('\n');
+        } else {
+            editor.add_to_history(history, &std::mem::take(&mut entered));
         }
         match flow {
             Ok(Flow::Continue) => {}
@@ -74,22 +69,13 @@ pub(crate) async fn interact(
     }
 }
 
-/// Whether the signal has arrived since the last call.
-async fn has_fired(signal: &mut Signal) -> bool {
-    tokio::select! {
-        biased;
-        _ = signal.recv() => true,
-        () = std::future::ready(()) => false,
-    }
-}
-
 /// Discards input until `\r` or Ctrl-C.
 async fn skip_until_reset(editor: &LineEditor) -> std::io::Result<Flow> {
     loop {
         match editor.read(SKIPPING_PROMPT.to_owned(), Completion::None).await? {
             Input::Text(text) if text.trim() == "\\r" => return Ok(Flow::Continue),
             Input::Text(text) if text.trim() == "\\q" => return Ok(Flow::Quit),
-            Input::Text(_) | Input::Truncated => {}
+            Input::Text(_) | Input::Damaged(_) => {}
             Input::Interrupted => return Ok(Flow::Continue),
             Input::End => return Ok(Flow::Quit),
         }
@@ -102,7 +88,7 @@ async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, EarlyExit> {
     shell.stdin.enter(text);
     while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
         let flow = shell.line(&line).await?;
-        if flow != Flow::Continue || shell.session.was_interrupted {
+        if flow != Flow::Continue {
             return Ok(flow);
         }
     }

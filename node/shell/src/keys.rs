@@ -9,6 +9,7 @@ const CR: KeyEvent = KeyEvent(KeyCode::Enter, Modifiers::NONE);
 const LF: KeyEvent = KeyEvent(KeyCode::Char('J'), Modifiers::CTRL);
 pub(crate) const CTRL_C: KeyEvent = KeyEvent(KeyCode::Char('C'), Modifiers::CTRL);
 pub(crate) const CTRL_D: KeyEvent = KeyEvent(KeyCode::Char('D'), Modifiers::CTRL);
+pub(crate) const CTRL_Z: KeyEvent = KeyEvent(KeyCode::Char('Z'), Modifiers::CTRL);
 
 /// A handler of all keys, which remembers the last one.
 #[derive(Clone, Default)]
@@ -40,6 +41,8 @@ impl ConditionalEventHandler for Bindings {
             // The editor's own commands for these keys drop the input that it has read ahead.
             CTRL_C => Some(Cmd::AcceptLine),
             CTRL_D if context.line().is_empty() => Some(Cmd::AcceptLine),
+            // The editor would suspend the process without restoring the user's mode.
+            CTRL_Z => Some(Cmd::AcceptLine),
             _ => None,
         }
     }

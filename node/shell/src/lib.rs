@@ -21,6 +21,7 @@
 //! 1. A statement is sent at most once, whatever happens to the connection.
 //! 2. Results go to standard output, everything else to standard error.
 //! 3. When not interactive, the shell exits with a failure at the first error.
+//! 4. After Ctrl-C, no further statement of a script is sent.
 
 mod authentication;
 mod complete;
@@ -53,7 +54,6 @@ mod transport;
 mod wire;
 
 pub use demo::{DemoReply, DemoRequest};
-pub use interrupt::Interrupt;
 pub use interval::parse_duration;
 pub use query::{Client, QueryError, QueryResult};
 pub use run::{ShellArgs, ShellExit, run, run_demo};

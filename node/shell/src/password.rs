@@ -8,6 +8,7 @@ use rustix::termios::{
 };
 
 use crate::security::Password;
+use crate::terminal_mode::PASTE_BRACKETS;
 
 /// The longest line that a terminal delivers.
 const LINE_BYTES_MAX: usize = 4096;
@@ -45,6 +46,11 @@ fn ask(mut terminal: &File, question: &str) -> io::Result<Option<Password>> {
         return Err(io::ErrorKind::Interrupted.into());
     }
     line.pop_if(|last| *last == b'\n');
+    for bracket in PASTE_BRACKETS {
+        while let Some(at) = line.windows(bracket.len()).position(|it| it == bracket) {
+            line.drain(at..at + bracket.len());
+        }
+    }
     Ok((!line.is_empty()).then_some(Password(line)))
 }
 

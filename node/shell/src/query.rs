@@ -74,7 +74,7 @@ impl Client {
     /// The server is unreachable or refuses the login.
     pub async fn connect(target: &Target) -> Result<Self, QueryError> {
         let mut err: Box<dyn io::Write + Send> = Box::new(io::stderr());
-        match connect_retrying(&mut target.clone(), &Interrupt::Signal, &mut err).await {
+        match connect_retrying(&mut target.clone(), &Interrupt::signal(), &mut err).await {
             Ok(Ok(connection)) => Ok(Self::new(connection)),
             Ok(Err(error)) => Err(QueryError::of_connect(&error)),
             Err(stop) => Err(QueryError::new(stop.to_string())),

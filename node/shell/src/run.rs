@@ -111,7 +111,7 @@ async fn run_on_standard_streams(
             return ShellExit::Failure;
         }
     };
-    match run_with(args, target, settings, streams, Interrupt::Signal, input, demo).await {
+    match run_with(args, target, settings, streams, Interrupt::signal(), input, demo).await {
         Ok(exit) => exit,
         Err(EarlyExit::Interrupted) => ShellExit::Interrupted,
         // The reader of the output has exited, so there is nowhere to report this.
@@ -231,6 +231,7 @@ async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit> {
             return Ok(());
         }
         shell.session.streams.out.flush()?;
+        shell.session.stop_if_interrupted().await?;
         tokio::select! {
             () = tokio::time::sleep(interval) => {}
             () = interrupt.wait() => return Err(EarlyExit::Interrupted),

@@ -2,7 +2,7 @@
 //!
 //! For each statement it sends the text, prints rows and notices as they arrive, then the tag or
 //! the table, then the time. Ctrl-C sends a cancel request, which makes the statement fail with an
-//! ordinary error. A second Ctrl-C abandons the connection.
+//! ordinary error, and stops the script. A second Ctrl-C abandons the connection.
 //!
 //! Invariants:
 //! 1. A statement is sent once. If the connection breaks before the response, the shell reports
@@ -10,7 +10,6 @@
 //! 2. Results go to `out`. Errors, notices and the shell's own messages go to `err`.
 
 use std::io::{self, Write};
-use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use crate::connect::connect;
@@ -33,7 +32,7 @@ pub(crate) enum EarlyExit {
     /// The output stream failed.
     #[error("cannot print: {0}")]
     Output(#[from] io::Error),
-    /// The user pressed Ctrl-C in a non-interactive run, or twice during a statement.
+    /// The user pressed Ctrl-C. An interactive shell returns to its prompt.
     #[error("interrupted")]
     Interrupted,
 }
@@ -64,7 +63,7 @@ pub(crate) struct Session {
     /// Whether a statement may have changed the current database since it was last queried.
     pub(crate) database_may_have_changed: bool,
     /// Whether Ctrl-C has interrupted a statement since the last prompt.
-    pub(crate) was_interrupted: bool,
+    was_interrupted: bool,
     interrupt: Interrupt,
     /// Whether the server is still assumed to support the [`SERVER_TIME`] query.
     server_times: bool,
@@ -106,12 +105,27 @@ impl Session {
         Ok(())
     }
 
+    /// Returns whether Ctrl-C was pressed since the last call.
+    pub(crate) async fn take_interrupt(&mut self) -> bool {
+        self.interrupt.take().await | std::mem::take(&mut self.was_interrupted)
+    }
+
+    /// Fails after Ctrl-C, also if that came too late to cancel a statement.
+    pub(crate) async fn stop_if_interrupted(&mut self) -> Result<(), EarlyExit> {
+        if !self.take_interrupt().await {
+            return Ok(());
+        }
+        self.print_message("interrupted; the remaining input is not run")?;
+        Err(EarlyExit::Interrupted)
+    }
+
     /// Runs one statement and prints its results.
     pub(crate) async fn execute(
         &mut self,
         statement: &str,
         mut copy: CopyIo<'_, '_>,
     ) -> Result<Outcome, EarlyExit> {
+        self.stop_if_interrupted().await?;
         if self.settings.echo {
             self.print_message(&format!("> {statement}"))?;
         }
@@ -137,8 +151,6 @@ impl Session {
 
     async fn print_responses(&mut self, copy: &mut CopyIo<'_, '_>) -> Result<Outcome, EarlyExit> {
         let interrupt = self.interrupt.clone();
-        let mut interrupted = pin!(interrupt.wait());
-        let mut interrupts = 0;
         let mut state = StatementState {
             outcome: Outcome::Ok,
             result: None,
@@ -149,17 +161,12 @@ impl Session {
             // Check for the interrupt first, because events never pause during a large COPY.
             let event = tokio::select! {
                 biased;
-                () = &mut interrupted => {
-                    interrupts += 1;
-                    self.was_interrupted = true;
+                () = interrupt.wait() => {
                     // The first interrupt only cancels, so that the server still reports the
                     // outcome.
-                    if interrupts > 1 {
-                        self.print_message("stopped waiting for the statement; it may or may not have taken effect")?;
-                        self.connection.abandon();
-                        return Err(EarlyExit::Interrupted);
+                    if std::mem::replace(&mut self.was_interrupted, true) {
+                        return self.stop_waiting();
                     }
-                    interrupted.set(interrupt.wait());
                     state.wants_data = false;
                     self.connection.copy_fail("canceled by the user")?;
                     self.cancel().await?;
@@ -181,10 +188,19 @@ impl Session {
                 }
             }
         }
-        if interrupts > 0 && state.outcome == Outcome::Failed && self.settings.errexit {
+        if self.was_interrupted && state.outcome == Outcome::Failed && self.settings.errexit {
             return Err(EarlyExit::Interrupted);
         }
         Ok(state.outcome)
+    }
+
+    /// Abandons the connection in the middle of a statement.
+    fn stop_waiting<T>(&mut self) -> Result<T, EarlyExit> {
+        self.print_message(
+            "stopped waiting for the statement; it may or may not have taken effect",
+        )?;
+        self.connection.abandon();
+        Err(EarlyExit::Interrupted)
     }
 
     async fn handle(
@@ -278,7 +294,12 @@ impl Session {
         self.print_message(
             "attempting to cancel the statement; press Ctrl-C again to stop waiting",
         )?;
-        match tokio::time::timeout(CANCEL_TIMEOUT, Box::pin(key.cancel())).await {
+        let interrupt = self.interrupt();
+        let delivered = tokio::select! {
+            delivered = tokio::time::timeout(CANCEL_TIMEOUT, Box::pin(key.cancel())) => delivered,
+            () = interrupt.wait() => return self.stop_waiting(),
+        };
+        match delivered {
             Ok(Ok(())) => Ok(()),
             Ok(Err(error)) => {
                 self.print_message(&format!("warning: cannot deliver the cancel request: {error}"))

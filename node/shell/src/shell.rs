@@ -222,6 +222,7 @@ impl Shell {
     }
 
     async fn command(&mut self, command: MetaCommand) -> Result<Flow, EarlyExit> {
+        self.session.stop_if_interrupted().await?;
         let result = match command {
             MetaCommand::Unrestrict(key) => match self.restriction.take_if(|it| *it == key) {
                 Some(_) => Ok(()),

@@ -7,6 +7,7 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use rustix::io::ioctl_fionread;
+use rustix::process::{Signal, kill_current_process_group};
 use rustix::termios::{
     InputModes, LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr,
 };
@@ -15,6 +16,8 @@ use rustix::termios::{
 const CANONICAL_LINE_BYTES_MAX: usize = 4095;
 /// The values of `TERM` for which rustyline leaves the editing to the kernel.
 const TERMS_WITHOUT_EDITING: [&str; 3] = ["dumb", "cons25", "emacs"];
+/// The sequences that a terminal sends before and after a bracketed paste.
+pub(crate) const PASTE_BRACKETS: [&[u8]; 2] = [b"\x1b[200~", b"\x1b[201~"];
 const BRACKETED_PASTE_ON: &str = "\x1b[?2004h";
 const BRACKETED_PASTE_OFF: &str = "\x1b[?2004l";
 
@@ -68,6 +71,12 @@ impl TerminalMode {
         let Some(saved) = self.saved.take() else { return Ok(()) };
         tcsetattr(io::stdin(), OptionalActions::Now, &saved)?;
         send(BRACKETED_PASTE_OFF)
+    }
+
+    /// Restores the user's mode, and stops the job until it is continued.
+    pub(crate) fn suspend(&mut self) -> io::Result<()> {
+        self.release()?;
+        Ok(kill_current_process_group(Signal::TSTP)?)
     }
 
     /// Whether the kernel may have truncated a line of the text that was just read.

@@ -4,6 +4,7 @@
 //! each statement.
 
 mod files;
+mod stopping;
 
 use std::io::{Cursor, Read as _, Write};
 use std::net::{TcpListener, TcpStream};
@@ -72,8 +73,8 @@ enum Reply {
     Bytes(Vec<u8>),
     /// Closes the connection.
     Close,
-    /// Waits for a cancel request, then fails the statement.
-    AwaitCancel,
+    /// Interrupts the shell, waits for its cancel request, then sends these bytes.
+    AwaitCancel(Vec<u8>),
 }
 
 fn reply(statement: &str) -> Reply {
@@ -123,7 +124,11 @@ fn reply(statement: &str) -> Reply {
         "garbage" => vec![b'T', 0, 0, 0, 1],
         "huge" => vec![b'D', 0x7f, 255, 255, 255],
         "close" => return Reply::Close,
-        "wait" => return Reply::AwaitCancel,
+        "wait" => {
+            let failed = error_or_notice(b'E', "ERROR", "57014", "canceled", "-");
+            return Reply::AwaitCancel([failed, ready(b'I')].concat());
+        }
+        "outrun the cancel" => return Reply::AwaitCancel([complete("DO"), ready(b'I')].concat()),
         other => panic!("the script does not know {other:?}"),
     })
 }
@@ -132,6 +137,7 @@ fn reply(statement: &str) -> Reply {
 struct Server {
     port: u16,
     thread: JoinHandle<Vec<String>>,
+    interrupt: Interrupt,
 }
 
 impl Server {
@@ -139,17 +145,19 @@ impl Server {
     fn start(greetings: Vec<Vec<u8>>) -> Self {
         let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
+        let ctrl_c = Arc::new(Notify::new());
+        let interrupt = Interrupt::Notify(Arc::clone(&ctrl_c));
         let thread = std::thread::spawn(move || {
             let mut received = Vec::new();
             for greeting in greetings {
                 let (mut stream, _) = listener.accept().unwrap();
                 read_startup(&mut stream);
                 stream.write_all(&greeting).unwrap();
-                serve(&mut stream, &listener, &mut received);
+                serve(&mut stream, &listener, &ctrl_c, &mut received);
             }
             received
         });
-        Self { port, thread }
+        Self { port, thread, interrupt }
     }
 }
 
@@ -161,7 +169,12 @@ fn read_startup(stream: &mut TcpStream) -> Vec<u8> {
     body
 }
 
-fn serve(stream: &mut TcpStream, listener: &TcpListener, received: &mut Vec<String>) {
+fn serve(
+    stream: &mut TcpStream,
+    listener: &TcpListener,
+    ctrl_c: &Notify,
+    received: &mut Vec<String>,
+) {
     // The data received for the current COPY.
     let mut copied: Option<Vec<u8>> = None;
     loop {
@@ -196,13 +209,13 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, received: &mut Vec<Stri
         match reply(&text) {
             Reply::Bytes(bytes) => stream.write_all(&bytes).unwrap(),
             Reply::Close => return,
-            Reply::AwaitCancel => {
+            Reply::AwaitCancel(bytes) => {
+                ctrl_c.notify_one();
                 let (mut cancel, _) = listener.accept().unwrap();
                 let body = read_startup(&mut cancel);
                 received.push(format!("cancel with key {}", body[11]));
                 drop(cancel);
-                let failed = error_or_notice(b'E', "ERROR", "57014", "canceled", "-");
-                stream.write_all(&[failed, ready(b'I')].concat()).unwrap();
+                stream.write_all(&bytes).unwrap();
             }
         }
     }
@@ -266,8 +279,7 @@ async fn shell(
 /// received.
 async fn run(args: ShellArgs, stdin: impl AsRef<[u8]>, greetings: Vec<Vec<u8>>) -> String {
     let server = Server::start(greetings);
-    let interrupt = Interrupt::Notify(Arc::new(Notify::new()));
-    let printed = shell(args, stdin, server.port, interrupt).await;
+    let printed = shell(args, stdin, server.port, server.interrupt).await;
     let received = server.thread.join().unwrap();
     // Make tabs visible in the expected text.
     format!("{printed}-- saw [{}]\n", received.join(" | ")).replace('\t', "<tab>")
@@ -450,25 +462,6 @@ async fn a_copy_that_the_shell_did_not_expect_is_refused() {
     "#]],
     )
     .await;
-}
-
-#[tokio::test]
-async fn an_interrupt_cancels_the_statement() {
-    let server = Server::start(vec![greeting()]);
-    let notify = Arc::new(Notify::new());
-    notify.notify_one();
-    let printed =
-        shell(execute(&["wait", "create"]), "", server.port, Interrupt::Notify(notify)).await;
-    expect![[r#"
-        --
-        attempting to cancel the statement; press Ctrl-C again to stop waiting
-        ERROR: canceled
-        SQLSTATE: 57014
-        HINT: -
-        -- Interrupted
-        ["wait", "cancel with key 7"]
-    "#]]
-    .assert_eq(&format!("{printed}{:?}\n", server.thread.join().unwrap()));
 }
 
 #[tokio::test]
