@@ -365,14 +365,16 @@ async fn a_new_demo_survives_the_loss_of_the_region_of_its_first_nodes() -> Resu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_demo_script_ends_when_it_stops_the_node_of_its_transaction() -> Result<()> {
+async fn a_demo_script_ends_when_it_stops_the_node_of_its_transaction_or_settings() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut arguments = vec!["demo", "--nodes=3"];
-    let commands = ["BEGIN", "\\demo stop 1", "SELECT 40 + 2"];
-    arguments.extend(commands.iter().flat_map(|command| ["-e", command]));
-    let demo = run(dir.path(), &arguments).await?;
-    ensure!(demo.code == Some(1) && demo.stderr.contains("is rolled back"), "{demo:?}");
-    ensure!(!demo.stdout.contains("42"), "{demo:?}");
+    for (first, error) in [("BEGIN", "is rolled back"), ("SET search_path = a", "are lost with")] {
+        let mut arguments = vec!["demo", "--nodes=3"];
+        let commands = [first, "\\demo stop 1", "SELECT 40 + 2"];
+        arguments.extend(commands.iter().flat_map(|command| ["-e", command]));
+        let demo = run(dir.path(), &arguments).await?;
+        ensure!(demo.code == Some(1) && demo.stderr.contains(error), "{demo:?}");
+        ensure!(!demo.stdout.contains("42"), "{demo:?}");
+    }
     Ok(())
 }
 

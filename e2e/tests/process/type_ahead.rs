@@ -109,6 +109,32 @@ async fn input_that_is_not_utf8_is_discarded_and_the_shell_stays() -> Result<()>
     terminal.enter("\\r\rSELECT 40 + 2;\r", &["42"]).await
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_suspended_shell_restores_the_terminal_and_keeps_its_line() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let line =
+        "set -m; stty -g > mode; $CRDB demo --nodes=1; stty -g | cmp - mode && echo same && fg";
+    let mut terminal = Terminal::open(dir.path(), line)?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter("SELECT 40\x1a", &["same", PROMPT]).await?;
+    terminal.enter(" + 2;\r", &["42"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_file_or_paste_ends_when_its_session_is_lost() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let script = |node| format!("BEGIN;\n\\demo stop {node}\nDELETE FROM t;\nCOMMIT;\n");
+    std::fs::write(dir.path().join("stop.sql"), script(1))?;
+    let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo")?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
+    terminal.enter("\\i stop.sql\r", &["the rest of stop.sql is not run", PROMPT]).await?;
+    terminal.enter("\\demo start 1\r", &["is running", PROMPT]).await?;
+    let paste = format!("\x1b[200~{}\x1b[201~\r", script(2));
+    terminal.enter(&paste, &["the rest of the paste is not run", PROMPT]).await?;
+    terminal.enter(COUNT, &["<1>"]).await
+}
+
 /// Returns a statement that deletes nothing, unless it is cut at the line limit of a terminal.
 fn long_delete() -> String {
     format!("DELETE FROM t{}WHERE false\r;\r", " ".repeat(4200))

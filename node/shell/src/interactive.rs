@@ -36,8 +36,8 @@ pub(crate) async fn interact(
         let flow = match input {
             // The dropped part may have held a WHERE clause, a quote or the statement's end.
             Input::Damaged(reason) => match shell.fail(&format!("{reason}; {DISCARDING}"))? {
-                Flow::Continue => Ok(skip_until_reset(editor).await?),
-                exit => Ok(exit),
+                Flow::Continue | Flow::SessionLost => Ok(skip_until_reset(editor).await?),
+                exit @ (Flow::Quit | Flow::Failed) => Ok(exit),
             },
             Input::Text(text) => {
                 entered.push_str(&text);
@@ -60,7 +60,7 @@ pub(crate) async fn interact(
             editor.add_to_history(history, &std::mem::take(&mut entered));
         }
         match flow {
-            Ok(Flow::Continue) => {}
+            Ok(Flow::Continue | Flow::SessionLost) => {}
             Ok(Flow::Quit | Flow::Failed) => return Ok(()),
             // The user abandoned the statement, not the shell.
             Err(EarlyExit::Interrupted) if !shell.session.settings.errexit => {}
@@ -88,6 +88,12 @@ async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, EarlyExit> {
     shell.stdin.enter(text);
     while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
         let flow = shell.line(&line).await?;
+        if flow == Flow::SessionLost {
+            shell.buffer.clear();
+            if shell.stdin.buffered_line()?.is_some() {
+                shell.session.print_message("the rest of the paste is not run")?;
+            }
+        }
         if flow != Flow::Continue {
             return Ok(flow);
         }

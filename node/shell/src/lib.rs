@@ -22,6 +22,7 @@
 //! 2. Results go to standard output, everything else to standard error.
 //! 3. When not interactive, the shell exits with a failure at the first error.
 //! 4. After Ctrl-C, no further statement of a script is sent.
+//! 5. A script does not continue on a new connection that lacks its transaction or settings.
 
 mod authentication;
 mod complete;
@@ -43,6 +44,7 @@ pub mod render;
 mod run;
 mod security;
 mod session;
+mod session_state;
 mod settings;
 mod shell;
 mod split;

@@ -16,9 +16,10 @@ use crate::connect::connect;
 use crate::copy::CopyIo;
 use crate::interrupt::Interrupt;
 use crate::render::{self, Cell, ResultText};
+use crate::session_state::changes_session;
 use crate::settings::Settings;
 use crate::target::Target;
-use crate::wire::{Connection, Event, NO_COPY_DATA};
+use crate::wire::{Connection, Event, NO_COPY_DATA, TransactionState};
 
 /// The timeout for delivering a cancel request.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -62,6 +63,10 @@ pub(crate) struct Session {
     pub(crate) connection: Connection,
     /// Whether a statement may have changed the current database since it was last queried.
     pub(crate) database_may_have_changed: bool,
+    /// Whether a statement may have given the connection settings or temporary objects.
+    has_settings: bool,
+    /// Whether the connection broke in one of the shell's own queries, which print no errors.
+    is_loss_unreported: bool,
     /// Whether Ctrl-C has interrupted a statement since the last prompt.
     was_interrupted: bool,
     interrupt: Interrupt,
@@ -86,6 +91,8 @@ impl Session {
             streams,
             connection,
             database_may_have_changed,
+            has_settings: false,
+            is_loss_unreported: false,
             was_interrupted: false,
             interrupt,
             server_times: true,
@@ -103,6 +110,11 @@ impl Session {
     pub(crate) fn print(&mut self, text: &str) -> Result<(), EarlyExit> {
         self.streams.out.write_all(text.as_bytes())?;
         Ok(())
+    }
+
+    /// Whether a new connection would lack an open transaction or settings of this one.
+    pub(crate) fn has_state(&self) -> bool {
+        self.has_settings || self.connection.transaction() != TransactionState::Idle
     }
 
     /// Returns whether Ctrl-C was pressed since the last call.
@@ -129,9 +141,15 @@ impl Session {
         if self.settings.echo {
             self.print_message(&format!("> {statement}"))?;
         }
+        if std::mem::take(&mut self.is_loss_unreported) && self.has_state() {
+            let address = self.target.address();
+            self.print_message(&format!("ERROR: connection to {address} lost; nothing was sent"))?;
+            return Ok(Outcome::Failed);
+        }
         if self.connection.is_broken() && self.reopen().await? == Outcome::Failed {
             return Ok(Outcome::Failed);
         }
+        self.has_settings = self.has_settings || changes_session(statement);
         let start = now();
         let outcome = match self.connection.send(statement).await {
             Ok(()) => self.print_responses(&mut copy).await?,
@@ -341,6 +359,7 @@ impl Session {
                 }
                 target.database.clone_into(&mut self.database);
                 self.server_times = true;
+                (self.has_settings, self.is_loss_unreported) = (false, false);
                 self.target = target;
                 Ok(Outcome::Ok)
             }
@@ -353,6 +372,12 @@ impl Session {
 
     /// Runs an internal query and returns its first cell, or `None` on any failure.
     pub(crate) async fn query_value(&mut self, statement: &str) -> Option<String> {
+        let value = self.first_cell(statement).await;
+        self.is_loss_unreported |= self.connection.is_broken();
+        value
+    }
+
+    async fn first_cell(&mut self, statement: &str) -> Option<String> {
         self.connection.send(statement).await.ok()?;
         let mut first: Option<Vec<Cell>> = None;
         loop {

@@ -31,6 +31,8 @@ pub(crate) enum Flow {
     Quit,
     /// Exit, because of an error under `errexit`.
     Failed,
+    /// End the scripts, because their session is lost. An interactive shell returns to its prompt.
+    SessionLost,
 }
 
 /// A session and the statement being entered.
@@ -83,9 +85,13 @@ impl Shell {
         if !self.buffer.is_statement() && self.buffer.open().is_none() {
             self.buffer.clear();
         }
-        for statement in statements {
+        let mut statements = statements.into_iter();
+        while let Some(statement) = statements.next() {
             if self.execute(&statement).await? == Outcome::Failed {
                 // Skip the rest of the line, which may depend on the failed statement.
+                if statements.len() > 0 && !self.session.settings.errexit {
+                    self.session.print_message("warning: the rest of the line is not run")?;
+                }
                 return Ok(self.record_outcome(Outcome::Failed));
             }
         }
@@ -131,8 +137,10 @@ impl Shell {
         let outer = std::mem::take(&mut self.buffer);
         self.scripts.push(script);
         let flow = self.run_script().await;
-        self.scripts.pop();
         self.buffer = outer;
+        if let (Some(script), Ok(Flow::SessionLost)) = (self.scripts.pop(), &flow) {
+            self.session.print_message(&format!("the rest of {} is not run", script.name))?;
+        }
         flow
     }
 
@@ -216,9 +224,29 @@ impl Shell {
     }
 
     fn record_outcome(&mut self, outcome: Outcome) -> Flow {
-        let failed = outcome == Outcome::Failed;
-        self.failed |= failed;
-        if failed && self.session.settings.errexit { Flow::Failed } else { Flow::Continue }
+        match outcome {
+            Outcome::Ok => Flow::Continue,
+            Outcome::Failed if self.session.settings.errexit || self.is_session_lost() => {
+                self.end_scripts()
+            }
+            Outcome::Failed => {
+                self.failed = true;
+                Flow::Continue
+            }
+        }
+    }
+
+    /// Records a failure after which no script may continue.
+    fn end_scripts(&mut self) -> Flow {
+        self.failed = true;
+        if self.session.settings.errexit { Flow::Failed } else { Flow::SessionLost }
+    }
+
+    /// Whether the scripts must not continue on a new connection. Without a terminal, the user has
+    /// asked to continue after errors, which is safe unless the old connection had state.
+    fn is_session_lost(&self) -> bool {
+        self.session.connection.is_broken()
+            && (self.stdin.is_terminal() || self.session.has_state())
     }
 
     async fn command(&mut self, command: MetaCommand) -> Result<Flow, EarlyExit> {
@@ -246,8 +274,11 @@ impl Shell {
             }
             MetaCommand::RunOutput(command) => return self.run_output(&command).await,
             MetaCommand::Connect(arguments) => {
-                let outcome = self.connect(&arguments).await?;
-                return Ok(self.record_outcome(outcome));
+                return Ok(match self.connect(&arguments).await? {
+                    Outcome::Ok => Flow::Continue,
+                    // The rest of a script is meant for another database or user.
+                    Outcome::Failed => self.end_scripts(),
+                });
             }
             MetaCommand::Copy(copy) => {
                 let outcome = self.copy(&copy).await?;
@@ -306,13 +337,16 @@ impl Shell {
         self.session.print_message(&format!("the shell moves to the node on port {port}"))?;
         // If that node has no quorum, the next statement tries it again.
         self.session.target.port = port;
-        let transaction = self.session.connection.transaction();
+        let lost = if self.session.connection.transaction() != TransactionState::Idle {
+            Some("the open transaction is rolled back, because its node has stopped")
+        } else {
+            self.session.has_state().then_some("the session's settings are lost with its node")
+        };
         self.session.connection.mark_broken();
-        if transaction != TransactionState::Idle {
-            // A script must not go on and commit the rest of the transaction.
-            return self.fail("the open transaction is rolled back, because its node has stopped");
-        }
-        Ok(Flow::Continue)
+        let Some(lost) = lost else { return Ok(Flow::Continue) };
+        // A script must not commit the rest of its transaction, or go on as another role.
+        self.session.print_message(&format!("ERROR: {lost}"))?;
+        Ok(self.end_scripts())
     }
 
     fn set_expanded(&mut self, on: Option<bool>) {

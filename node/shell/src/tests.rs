@@ -71,8 +71,8 @@ fn greeting() -> Vec<u8> {
 enum Reply {
     /// Sends these bytes.
     Bytes(Vec<u8>),
-    /// Closes the connection.
-    Close,
+    /// Sends these bytes, and closes the connection.
+    Close(Vec<u8>),
     /// Interrupts the shell, waits for its cancel request, then sends these bytes.
     AwaitCancel(Vec<u8>),
 }
@@ -89,6 +89,8 @@ fn reply(statement: &str) -> Reply {
         .concat(),
         "no rows" => [columns(&[("id", 20)]), complete("SELECT 0"), ready(b'I')].concat(),
         "create" | "say 'a\r\nb'" => [complete("CREATE TABLE"), ready(b'I')].concat(),
+        "BEGIN" => [complete("BEGIN"), ready(b'T')].concat(),
+        "SET ROLE ann" => [complete("SET"), ready(b'I')].concat(),
         "notice" => [
             error_or_notice(b'N', "NOTICE", "00000", "mind the gap", "step over"),
             complete("DO"),
@@ -123,7 +125,8 @@ fn reply(statement: &str) -> Reply {
         }
         "garbage" => vec![b'T', 0, 0, 0, 1],
         "huge" => vec![b'D', 0x7f, 255, 255, 255],
-        "close" => return Reply::Close,
+        "close" => return Reply::Close(Vec::new()),
+        "BEGIN and close" => return Reply::Close([complete("BEGIN"), ready(b'T')].concat()),
         "wait" => {
             let failed = error_or_notice(b'E', "ERROR", "57014", "canceled", "-");
             return Reply::AwaitCancel([failed, ready(b'I')].concat());
@@ -208,7 +211,7 @@ fn serve(
         received.push(text.clone());
         match reply(&text) {
             Reply::Bytes(bytes) => stream.write_all(&bytes).unwrap(),
-            Reply::Close => return,
+            Reply::Close(bytes) => return stream.write_all(&bytes).unwrap(),
             Reply::AwaitCancel(bytes) => {
                 ctrl_c.notify_one();
                 let (mut cancel, _) = listener.accept().unwrap();

@@ -123,7 +123,8 @@ async fn prompt(dir: &Path, flags: &str) -> Result<()> {
     let mut terminal = Terminal::open(dir, &format!("{shell}; echo status $?; stty -a; {shell}"))?;
     terminal.enter("", &["Password for user ann: "]).await?;
     terminal.enter("s3\x03", &["status 3", " echo ", "Password for user ann: "]).await?;
-    terminal.enter("s3cret\r", &["Welcome", "defaultdb> "]).await?;
+    // A part of the password is pasted.
+    terminal.enter("s3\x1b[200~cret\x1b[201~\r", &["Welcome", "defaultdb> "]).await?;
     // A new connection of the same user does not ask again.
     terminal.enter("\\c postgres\r", &["/postgres> "]).await?;
     terminal.enter("ALTER USER ann PASSWORD 'n3wer';\r", &["ALTER ROLE", "/postgres> "]).await?;

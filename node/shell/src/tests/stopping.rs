@@ -41,3 +41,26 @@ async fn an_interrupt_stops_every_script_even_if_its_statement_succeeds() {
         }
     }
 }
+
+#[tokio::test]
+async fn a_script_does_not_reconnect_without_its_transaction_or_settings() {
+    for first in ["BEGIN", "SET ROLE ann"] {
+        let script = format!("{first};\nclose;\ncreate;\n");
+        let text = run(without_errexit(), &script, vec![greeting()]).await;
+        assert!(text.ends_with(&format!("-- Failure\n-- saw [{first} | close]\n")), "{text}");
+        assert!(!text.contains("reconnecting"), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn a_script_stops_if_the_query_for_the_time_loses_its_transaction() {
+    let script = "\\set show_times=true\nBEGIN and close;\ncreate;\ncreate;\n";
+    let text = run(without_errexit(), script, vec![greeting()]).await;
+    assert!(text.ends_with("nothing was sent\n-- Failure\n-- saw [BEGIN and close]\n"), "{text}");
+}
+
+#[tokio::test]
+async fn a_script_stops_if_it_cannot_change_its_connection() {
+    let text = run(without_errexit(), "\\c shop - - none\ncreate;\n", vec![greeting()]).await;
+    assert!(text.ends_with("-- Failure\n-- saw []\n"), "{text}");
+}
