@@ -216,7 +216,7 @@ async fn two_of_five_stores_are_recovered_through_files() -> Result<()> {
     second.start()?;
     let client = second.connect().await?;
     wait_for_rows(&client, "SELECT count(*) FROM everywhere", "99").await?;
-    for object in ["TABLE doomed", "RANGE meta", "RANGE liveness"] {
+    for object in ["TABLE doomed", "TABLE everywhere", "RANGE meta", "RANGE liveness"] {
         let zone = "num_replicas = 3, constraints = '[]'";
         client.batch_execute(&format!("ALTER {object} CONFIGURE ZONE USING {zone}")).await?;
     }
