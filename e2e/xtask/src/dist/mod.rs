@@ -3,6 +3,7 @@
 mod sbom;
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
@@ -111,6 +112,8 @@ fn save_images(docker: &Docker, dir: &Path) -> Result<()> {
             .arg(images::name(target))
             .seconds(600)
             .run()?;
+        // Docker makes the file private, and the folder is for publishing.
+        fs::set_permissions(&file, fs::Permissions::from_mode(0o644))?;
         Cmd::new("gzip").arg("-n").path(&file).seconds(600).run()?;
     }
     Ok(())
