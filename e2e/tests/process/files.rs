@@ -55,6 +55,10 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
         crdb(&node, dir, &["sql", "-e", "\\copy t FROM swapped.csv CSV HEADER"]).await?;
     ensure!(ok && text.contains("WARNING: the header") && text.contains("(name, id)"), "{text}");
 
+    fs::write(dir.join("ended.csv"), "10,a\n\\.\n11,b\n")?;
+    let (ok, text) = crdb(&node, dir, &["sql", "-e", "\\copy t FROM ended.csv CSV"]).await?;
+    ensure!(ok && text.starts_with("COPY 1\n") && text.contains("line 2 was not loaded"), "{text}");
+
     fs::write(dir.join("zone.yaml"), utf16_with_cr("num_replicas: 1\ngc:\n  ttlseconds: 700"))?;
     let (ok, text) = crdb(&node, dir, &["zone", "set", "defaultdb.t", "-f", "zone.yaml"]).await?;
     ensure!(ok && text.contains("ttlseconds: 700\n"), "{text}");

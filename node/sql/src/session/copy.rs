@@ -242,13 +242,7 @@ impl Session {
         if self.txn.is_some() {
             self.check_deferred(false, cancel).await?;
         }
-        // Not an error: as in PostgreSQL, HEADER only skips the line.
-        let notices = Vec::from_iter(copy.reader.header_hint().map(|hint| Notice {
-            severity: Severity::Warning,
-            code: SqlState("01000"),
-            hint: Some(hint.to_owned()),
-            message: "the header does not name the columns in the order of the COPY".to_owned(),
-        }));
+        let notices = warnings(&copy.reader);
         Ok(ExecResult { tag: format!("COPY {}", copy.count), notices, ..ExecResult::default() })
     }
 
@@ -354,4 +348,22 @@ fn parse_one(text: &str) -> Result<Parsed> {
     let parsed = crdb_sqlfront::parse(text).map_err(|error| SqlError::internal(error.message))?;
     let mut parsed = parsed.into_iter();
     parsed.next().ok_or_else(|| SqlError::internal("a generated statement is empty"))
+}
+
+/// Returns the warnings about input that PostgreSQL accepts too, but that is likely a mistake.
+fn warnings(reader: &Reader) -> Vec<Notice> {
+    let warning = |message: String, hint: &str| Notice {
+        severity: Severity::Warning,
+        code: SqlState("01000"),
+        hint: Some(hint.to_owned()),
+        message,
+    };
+    let header = reader.header_hint().map(|hint| {
+        warning("the header does not name the columns in the order of the COPY".to_owned(), hint)
+    });
+    let ignored = reader.has_ignored_data().then(|| {
+        let message = format!("the data after \\. in line {} was not loaded", reader.line());
+        warning(message, "That line ends the data. If it is a value, quote or escape it.")
+    });
+    header.into_iter().chain(ignored).collect()
 }

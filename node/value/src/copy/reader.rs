@@ -18,6 +18,8 @@ pub struct Reader {
     line: u64,
     /// Whether `\.` was read, after which the input is ignored.
     ended: bool,
+    /// Whether anything but blank lines follows `\.`.
+    has_ignored_data: bool,
     header_hint: Option<String>,
 }
 
@@ -48,6 +50,7 @@ impl Reader {
             splitter,
             line: 0,
             ended: false,
+            has_ignored_data: false,
             header_hint: None,
         }
     }
@@ -72,10 +75,18 @@ impl Reader {
         self.header_hint.as_deref()
     }
 
+    /// Whether the stream had data after its end marker `\.`, which is on [`Self::line`].
+    pub fn has_ignored_data(&self) -> bool {
+        self.has_ignored_data
+    }
+
     /// Appends the next chunk of the stream.
     pub fn push(&mut self, chunk: &[u8]) -> Result<()> {
         match &mut self.splitter {
-            _ if self.ended => {}
+            _ if self.has_ignored_data => {}
+            Splitter::Lines(lines) if self.ended => {
+                self.has_ignored_data = lines.push(chunk).is_err();
+            }
             Splitter::Lines(lines) => {
                 lines.push(chunk).map_err(|error| error.with_context(self.error_context()))?
             }
@@ -94,7 +105,8 @@ impl Reader {
 
     /// Appends the values of the next row to `out`. Returns false if no complete row is buffered.
     pub fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
-        let Self { format, table, columns, splitter, line, ended, header_hint } = self;
+        let Self { format, table, columns, splitter, line, ended, has_ignored_data, header_hint } =
+            self;
         let lines = match splitter {
             Splitter::Lines(lines) => lines,
             Splitter::Tuples(tuples) => {
@@ -112,7 +124,7 @@ impl Reader {
             *line = number;
             if record.text == "\\." {
                 *ended = true;
-                return Ok(false);
+                break;
             }
             // With more columns, a CR that was meant as a line end shows in the field count
             // instead.
@@ -141,12 +153,24 @@ impl Reader {
             )?;
             return Ok(true);
         }
+        *has_ignored_data = *has_ignored_data || has_more_data(lines);
         Ok(false)
     }
 
     /// Returns the error context for the record that is being read.
     fn error_context(&self) -> String {
         format!("COPY {}, line {}", self.table, self.line + 1)
+    }
+}
+
+/// Skips blank records, and returns whether anything else is buffered.
+fn has_more_data(lines: &mut RecordSplitter) -> bool {
+    loop {
+        match lines.next() {
+            Ok(None) => return false,
+            Ok(Some(record)) if record.text.trim().is_empty() => {}
+            Ok(Some(_)) | Err(_) => return true,
+        }
     }
 }
 

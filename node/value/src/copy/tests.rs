@@ -171,6 +171,26 @@ fn encodings_and_line_ends_do_not_change_the_rows() {
 }
 
 #[test]
+fn data_after_the_end_marker_is_reported() {
+    for (rest, is_data) in
+        [(&b""[..], false), (b"\n \n", false), (b"\nb", true), (b"\"b\n", true), (b"\xe9\n", true)]
+    {
+        let data = [b"\\.\n", rest].concat();
+        for cut in 1..=data.len() {
+            let mut reader = reader(format("CSV").unwrap());
+            let has_row = |it: &mut Reader| it.next(&mut Vec::new(), &FormatSettings::default());
+            for chunk in data.chunks(cut) {
+                reader.push(chunk).unwrap();
+                assert!(!has_row(&mut reader).unwrap());
+            }
+            reader.end();
+            assert!(!has_row(&mut reader).unwrap());
+            assert_eq!((reader.has_ignored_data(), reader.line()), (is_data, 1), "{data:?}, {cut}");
+        }
+    }
+}
+
+#[test]
 fn another_encoding_is_refused_with_its_line() {
     let (rows, error) = read(format("CSV").unwrap(), b"1,x,t\n2,caf\xe9,f\n", 4);
     let error = error.unwrap();
