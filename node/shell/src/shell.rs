@@ -263,7 +263,7 @@ impl Shell {
                 self.restriction = Some(key);
                 Ok(())
             }
-            MetaCommand::Quit => return Ok(Flow::Quit),
+            MetaCommand::Quit => return self.quit().await,
             MetaCommand::Statement(sql) => {
                 let outcome = self.execute(&sql).await?;
                 return Ok(self.record_outcome(outcome));
@@ -320,6 +320,13 @@ impl Shell {
                 Ok(self.record_outcome(Outcome::Failed))
             }
         }
+    }
+
+    /// Runs `\q`. As at the end of a script, its last statement needs no semicolon.
+    async fn quit(&mut self) -> Result<Flow, EarlyExit> {
+        let is_prompt = self.stdin.is_terminal() && self.scripts.is_empty();
+        let flow = if is_prompt { Flow::Continue } else { self.end_of_input().await? };
+        Ok(if flow == Flow::Continue { Flow::Quit } else { flow })
     }
 
     /// Runs a `\demo` command, and moves to another node if it has stopped the shell's own.

@@ -64,3 +64,9 @@ async fn a_script_stops_if_it_cannot_change_its_connection() {
     let text = run(without_errexit(), "\\c shop - - none\ncreate;\n", vec![greeting()]).await;
     assert!(text.ends_with("-- Failure\n-- saw []\n"), "{text}");
 }
+
+#[tokio::test]
+async fn quitting_runs_a_last_statement_without_its_semicolon() {
+    let text = run(ShellArgs::default(), "create\n\\q\nfail;\n", vec![greeting()]).await;
+    assert!(text.ends_with("-- Success\n-- saw [create]\n"), "{text}");
+}
