@@ -379,6 +379,21 @@ async fn a_demo_script_ends_when_it_stops_the_node_of_its_transaction_or_setting
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_demo_leaves_its_shell_connected_to_another_cluster() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut other = Node::new(dir.path(), "other", "start-single-node", &[])?;
+    other.start()?;
+    other.execute_retrying("CREATE TABLE IF NOT EXISTS t (k INT)").await?;
+    let connect = format!("\\c postgresql://root@{}/defaultdb", other.address());
+    let mut arguments = vec!["demo", "--nodes=3"];
+    let commands = [&connect, "\\demo stop 1", "\\demo ls", "INSERT INTO t VALUES (7)"];
+    arguments.extend(commands.iter().flat_map(|command| ["-e", command]));
+    let demo = run(dir.path(), &arguments).await?;
+    ensure!(demo.code == Some(0) && demo.stdout.ends_with("INSERT 0 1\n"), "{demo:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn client_commands_time_out_on_a_frozen_node() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "node", "start-single-node", &[])?;

@@ -24,8 +24,10 @@ pub struct DemoRequest {
 pub struct DemoReply {
     /// The text to print.
     pub text: String,
-    /// The SQL ports of the running nodes. If the shell's is not among them, it takes the first.
-    pub ports: Vec<u16>,
+    /// The SQL ports of the nodes that the command has stopped.
+    pub stopped_ports: Vec<u16>,
+    /// The SQL port of a running node, to which the shell moves if its own has stopped.
+    pub running_port: Option<u16>,
 }
 
 pub(crate) async fn call(

@@ -337,8 +337,11 @@ impl Shell {
         };
         self.session.print(&reply.text)?;
         self.session.streams.out.flush()?;
-        let is_stopped = !reply.ports.contains(&self.session.target.port);
-        let Some(&port) = reply.ports.first().filter(|_| is_stopped) else {
+        // After `\c`, the shell may be connected to a server outside the demo.
+        let Target { host, port, .. } = &self.session.target;
+        let is_local = matches!(host.as_str(), "127.0.0.1" | "localhost");
+        let is_stopped = is_local && reply.stopped_ports.contains(port);
+        let Some(port) = reply.running_port.filter(|_| is_stopped) else {
             return Ok(Flow::Continue);
         };
         self.session.print_message(&format!("the shell moves to the node on port {port}"))?;

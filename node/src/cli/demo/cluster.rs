@@ -57,7 +57,7 @@ impl DemoCluster {
     /// Starts the nodes one after another, so that their ids follow their order.
     pub(super) async fn create(&mut self, layout: &Layout) -> Result<(), Failure> {
         for id in 1..=layout.nodes {
-            let mut config = configure(layout, id, self.join_mode().map_err(Failure::new)?)?;
+            let mut config = configure(layout, id, self.join_mode(&[]).map_err(Failure::new)?)?;
             let started = match start(&config) {
                 // The user did not choose the port, so any free one will do.
                 Err(StartError::Bind(error)) if error.in_use() && layout.sql_port.is_none() => {
@@ -101,8 +101,11 @@ impl DemoCluster {
         }
     }
 
-    fn join_mode(&self) -> Result<StartMode, String> {
-        let addresses: Vec<_> = self.0.iter().map(|node| node.config.listen.to_string()).collect();
+    /// Returns the mode that joins the running nodes and those in `starting`. The port of any other
+    /// node may belong to another cluster by now.
+    fn join_mode(&self, starting: &[u16]) -> Result<StartMode, String> {
+        let peers = self.0.iter().filter(|it| it.running.is_some() || starting.contains(&it.id));
+        let addresses: Vec<_> = peers.map(|node| node.config.listen.to_string()).collect();
         if addresses.is_empty() {
             return Ok(StartMode::SingleNode);
         }
@@ -122,6 +125,7 @@ impl DemoCluster {
 
     /// Runs a `\demo` command.
     pub(super) async fn command(&mut self, words: &[String]) -> Result<DemoReply, String> {
+        let mut stopped_ports = self.sql_ports();
         let text = match words.split_first().map(|(verb, names)| (verb.as_str(), names)) {
             Some(("ls", [])) => self.list(),
             Some(("stop" | "shutdown", names @ [_, ..])) => self.stop(&self.select(names)?).await?,
@@ -130,7 +134,13 @@ impl DemoCluster {
             }
             _ => return Err("write \\demo ls, \\demo stop WHAT or \\demo start WHAT".to_owned()),
         };
-        Ok(DemoReply { text, ports: self.running().map(|node| node.sql_address().port).collect() })
+        let running_ports = self.sql_ports();
+        stopped_ports.retain(|port| !running_ports.contains(port));
+        Ok(DemoReply { text, stopped_ports, running_port: running_ports.first().copied() })
+    }
+
+    fn sql_ports(&self) -> Vec<u16> {
+        self.running().map(|node| node.sql_address().port).collect()
     }
 
     /// Returns the ids of the nodes that are named by their ids, zones or regions.
@@ -168,16 +178,20 @@ impl DemoCluster {
         {
             drop(tokio::time::timeout(REPLICATION_TIMEOUT, node.settled()).await);
         }
+        self.stop_now(ids).await?;
+        Ok(ids.iter().map(|id| format!("n{id} is stopped\n")).collect())
+    }
+
+    async fn stop_now(&mut self, ids: &[u16]) -> Result<(), String> {
         let chosen = self.0.iter_mut().filter(|node| ids.contains(&node.id));
         let nodes: Vec<Node> = chosen.filter_map(|node| node.running.take()).collect();
         join_all(nodes.iter().map(Node::stop_now)).await;
         // Dropping a node closes its store, which blocks.
-        tokio::task::spawn_blocking(|| drop(nodes)).await.map_err(|error| error.to_string())?;
-        Ok(ids.iter().map(|id| format!("n{id} is stopped\n")).collect())
+        tokio::task::spawn_blocking(|| drop(nodes)).await.map_err(|error| error.to_string())
     }
 
     async fn restart(&mut self, ids: &[u16]) -> Result<String, String> {
-        let (mode, deadline) = (self.join_mode()?, Instant::now() + RESTART_TIMEOUT);
+        let (mode, deadline) = (self.join_mode(ids)?, Instant::now() + RESTART_TIMEOUT);
         for node in self.0.iter_mut().filter(|it| ids.contains(&it.id) && it.running.is_none()) {
             // The last tasks of a stopped node release its store a moment after the stop.
             while StoreDir::owner(&node.config.store).is_some() && Instant::now() < deadline {
@@ -186,17 +200,22 @@ impl DemoCluster {
             let started = start(&NodeConfig { mode: mode.clone(), ..node.config.clone() });
             node.running = Some(started.map_err(|error| format!("n{}: {error}", node.id))?);
         }
-        let mut text = String::new();
+        let (mut text, mut failed) = (String::new(), Vec::new());
         for node in self.0.iter().filter(|node| ids.contains(&node.id)) {
             let Some(running) = &node.running else { continue };
             let state = match tokio::time::timeout_at(deadline, running.serving()).await {
-                Ok(Ok(_)) => "is running",
-                Ok(Err(error)) => return Err(format!("n{}: {error}", node.id)),
-                Err(_) => "has started, and waits for a quorum",
+                Ok(Ok(_)) => "is running".to_owned(),
+                Ok(Err(error)) => {
+                    failed.push(node.id);
+                    format!("did not start: {error}")
+                }
+                Err(_) => "has started, and waits for a quorum".to_owned(),
             };
             text.push_str(&format!("n{} {state}\n", node.id));
         }
-        Ok(text)
+        // A node that has failed must not be listed as running, and can be started again.
+        self.stop_now(&failed).await?;
+        if failed.is_empty() { Ok(text) } else { Err(text.trim_end().to_owned()) }
     }
 }
 
