@@ -224,9 +224,15 @@ fn configure(layout: &Layout, id: u16, mode: StartMode) -> Result<NodeConfig, Fa
     let region = layout.regions.get(region).cloned().unwrap_or_default();
     // The nodes share one process. Their data is disposable, so a low limit does not stop a demo.
     let share_of_files = crdb_server::raise_open_files_limit() / u64::from(layout.nodes);
+    let port = match layout.sql_port.unwrap_or(SQL_PORT) {
+        0 => 0,
+        first => first.checked_add(id - 1).ok_or_else(|| {
+            Failure::new(format!("--sql-port={first} leaves no port for n{id}; choose a lower one"))
+        })?,
+    };
     Ok(NodeConfig {
         store: layout.dir.join(format!("node{id}")),
-        listen: local(layout.sql_port.unwrap_or(SQL_PORT).saturating_add(id - 1)),
+        listen: local(port),
         advertise: None,
         sql: None,
         advertise_sql: None,
