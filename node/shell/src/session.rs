@@ -352,6 +352,9 @@ impl Session {
             Ok((connection, notices)) => {
                 let old = std::mem::replace(&mut self.connection, connection);
                 if !old.is_broken() {
+                    if old.transaction() != TransactionState::Idle {
+                        self.print_message("warning: the open transaction is rolled back")?;
+                    }
                     old.close().await;
                 }
                 for notice in notices {

@@ -19,6 +19,7 @@ pub(crate) fn changes_session(statement: &str) -> bool {
     let mut previous = "";
     is_any(first, &["DECLARE", "LISTEN", "PREPARE", "USE"])
         || words(statement).any(|(_, word)| {
+            let word = word.trim_matches('"');
             is_temporary((std::mem::replace(&mut previous, word), word))
                 || is_any(word, &["pg_temp", "set_config"])
                 || is_any(word, &["pg_advisory_lock", "pg_try_advisory_lock"])
@@ -36,6 +37,7 @@ mod tests {
             "/* as */ SET ROLE ann",
             "USE shop",
             "SELECT pg_catalog.set_config('search_path', '', false)",
+            "SELECT \"set_config\"('search_path', '', false)",
             "CREATE TEMP TABLE t (k INT)",
             "CREATE TABLE pg_temp.t (k INT)",
         ] {

@@ -91,6 +91,10 @@ impl Shell {
                 // Skip the rest of the line, which may depend on the failed statement.
                 if statements.len() > 0 && !self.session.settings.errexit {
                     self.session.print_message("warning: the rest of the line is not run")?;
+                    for _ in statements.filter(|it| is_copy_from_stdin(it)) {
+                        let script = self.scripts.last_mut().unwrap_or(&mut self.stdin);
+                        skip_rows(&mut self.session, Source::inline(script)).await?;
+                    }
                 }
                 return Ok(self.record_outcome(Outcome::Failed));
             }
@@ -188,14 +192,7 @@ impl Shell {
         };
         let outcome = session.execute(&copy.statement, CopyIo::From(&mut source)).await?;
         if outcome == Outcome::Failed && !session.settings.errexit {
-            let interrupt = session.interrupt();
-            tokio::select! {
-                biased;
-                skipped = source.skip_rest() => if let Err(error) = skipped {
-                    session.print_message(&format!("ERROR: {error}"))?;
-                },
-                () = interrupt.wait() => return Err(EarlyExit::Interrupted),
-            }
+            skip_rows(session, source).await?;
         }
         Ok(outcome)
     }
@@ -452,6 +449,20 @@ impl Shell {
         };
         self.session.print_message(&format!("ERROR: {error}"))?;
         Ok(self.record_outcome(Outcome::Failed))
+    }
+}
+
+/// Skips the rows of a COPY that did not take them, so that they are not run as statements.
+async fn skip_rows(session: &mut Session, mut source: Source<'_>) -> Result<(), EarlyExit> {
+    session.stop_if_interrupted().await?;
+    let interrupt = session.interrupt();
+    tokio::select! {
+        biased;
+        skipped = source.skip_rest() => match skipped {
+            Ok(()) => Ok(()),
+            Err(error) => session.print_message(&format!("ERROR: {error}")),
+        },
+        () = interrupt.wait() => Err(EarlyExit::Interrupted),
     }
 }
 

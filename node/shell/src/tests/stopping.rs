@@ -1,4 +1,4 @@
-//! Tests of the events that stop a script whatever `errexit` says.
+//! Tests of where a script stops, and of what it skips.
 
 use expect_test::expect;
 
@@ -69,4 +69,11 @@ async fn a_script_stops_if_it_cannot_change_its_connection() {
 async fn quitting_runs_a_last_statement_without_its_semicolon() {
     let text = run(ShellArgs::default(), "create\n\\q\nfail;\n", vec![greeting()]).await;
     assert!(text.ends_with("-- Success\n-- saw [create]\n"), "{text}");
+}
+
+#[tokio::test]
+async fn the_rows_of_a_skipped_copy_are_not_run() {
+    let script = "fail; COPY t FROM STDIN;\ncreate;\n\\.\nno rows;\n";
+    let text = run(without_errexit(), script, vec![greeting()]).await;
+    assert!(text.ends_with("-- saw [fail | no rows]\n"), "{text}");
 }
