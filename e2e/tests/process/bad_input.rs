@@ -174,6 +174,25 @@ async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_serving_node_ignores_another_cluster_at_an_address_of_join() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut foreign_node = Node::new(dir.path(), "stranger", "start-single-node", &[])?;
+    let mut node = Node::new(dir.path(), "node", "start-single-node", &[])?;
+    node.start()?;
+    node.execute_retrying("CREATE TABLE IF NOT EXISTS kept (id INT PRIMARY KEY)").await?;
+    node.kill();
+
+    let join = format!("--join={}", foreign_node.address());
+    let mut node = Node::new(dir.path(), "node", "start", &[&join])?;
+    node.start()?;
+    node.execute_retrying("TABLE kept").await?;
+    foreign_node.start()?;
+    let warning = "ignoring an entry of --join";
+    until("the node has met the stranger", async || Ok(node.log_line_with(warning))).await?;
+    node.execute_retrying("TABLE kept").await
+}
+
 /// Forwards every connection to the port `to`, like a load balancer that picked the wrong node.
 async fn balancer(listener: TcpListener, to: u16) {
     let mut pipes = tokio::task::JoinSet::new();

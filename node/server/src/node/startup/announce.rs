@@ -1,7 +1,7 @@
 //! Announces a member to the nodes of its `--join` list, until each has responded once.
 //!
-//! A node of another cluster in that list is a fatal error. So that it is detected before SQL is
-//! served, the end of the first round is signalled through [`Forming::join_checked`].
+//! A node of another cluster in that list is a fatal error until this node serves SQL. So that it
+//! is detected in time, the end of the first round is signalled through [`Forming::join_checked`].
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_proto::peer::JoinRequest;
 use tokio::task::JoinSet;
-use tracing::debug;
+use tracing::{debug, warn};
 
 use crate::address::Address;
 use crate::node::cluster::gossip::Gossip;
@@ -90,6 +90,11 @@ impl Announcer {
             };
             let detail = detail(&status).unwrap_or_default();
             match detail.reason.as_str() {
+                // The address of a node that is down or gone has been reused.
+                OTHER_CLUSTER if self.lifecycle.is_serving() => {
+                    let cluster = detail.cluster_id;
+                    warn!(%entry, cluster, "ignoring an entry of --join of another cluster");
+                }
                 OTHER_CLUSTER => {
                     return Err(NodeError::OtherCluster {
                         store: self.dir.path().to_owned(),
