@@ -23,7 +23,7 @@ use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::history::{Call, EventClock, Outcome};
 use crate::report::kind;
@@ -32,6 +32,8 @@ use crate::workload::Workload;
 
 /// The pause after a failed connection attempt.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
+/// The maximum factor by which a client raises its call timeout after a slow call.
+const CALL_TIMEOUT_FACTOR_MAX: u32 = 4;
 /// The SQLSTATEs for a relation, a constraint and a row that exist already.
 const DUPLICATE: [&str; 3] = ["42P07", "42710", "23505"];
 
@@ -44,7 +46,7 @@ pub struct Clients {
     pub login: String,
     /// The number of concurrent clients. Each stays with one node.
     pub count: usize,
-    /// The timeout for one call.
+    /// The initial timeout for one call.
     pub call_timeout: Duration,
     /// The isolation level of transactions.
     pub isolation: Isolation,
@@ -180,6 +182,7 @@ impl<W: Workload> Driver<W> {
         let mut calls: Vec<Call<W::Op>> = Vec::new();
         let mut process = self.next_process_id();
         let mut session: Option<Session> = None;
+        let mut limit = self.clients.call_timeout;
         while !self.stop.load(Ordering::Acquire) && self.succeeded() < most {
             let open = match session.take() {
                 Some(open) => open,
@@ -193,7 +196,11 @@ impl<W: Workload> Driver<W> {
                 },
             };
             let Some(op) = self.next_op(&mut rng) else { break };
-            let (call, kept) = self.call(process, node, open, op).await;
+            let started = Instant::now();
+            let (call, kept) = self.call(process, node, open, op, limit).await;
+            // On an overloaded machine a fixed timeout would let no call finish.
+            let (base, took) = (self.clients.call_timeout, started.elapsed());
+            limit = (took * 2).clamp(base, base * CALL_TIMEOUT_FACTOR_MAX);
             session = kept;
             if call.outcome == Outcome::Info {
                 process = self.next_process_id();
@@ -221,10 +228,11 @@ impl<W: Workload> Driver<W> {
         node: usize,
         mut session: Session,
         requested: W::Op,
+        limit: Duration,
     ) -> (Call<W::Op>, Option<Session>) {
         let (invoked, invoked_at) = self.clock.stamp();
         let perform = self.workload.perform(&mut session, requested.clone());
-        let outcome = match timeout(self.clients.call_timeout, perform).await {
+        let outcome = match timeout(limit, perform).await {
             Ok(outcome) => outcome,
             Err(_) => Err(session.interrupted("no answer in time")),
         };
@@ -274,7 +282,9 @@ impl<W: Workload> Driver<W> {
                     };
                     let why = match open {
                         Ok(open) => {
-                            let (call, kept) = self.call(process, node, open, op.clone()).await;
+                            let (call, kept) = self
+                                .call(process, node, open, op.clone(), self.clients.call_timeout)
+                                .await;
                             session = kept;
                             let why = call.error.clone();
                             calls.push(call);
