@@ -3,6 +3,7 @@
 use anyhow::{Context as _, Result};
 use tokio::io::AsyncWriteExt as _;
 
+use crate::cluster::Node;
 use crate::terminal::Terminal;
 
 const PROMPT: &str = "defaultdb> ";
@@ -133,6 +134,20 @@ async fn a_file_or_paste_ends_when_its_session_is_lost() -> Result<()> {
     let paste = format!("\x1b[200~{}\x1b[201~\r", script(2));
     terminal.enter(&paste, &["the rest of the paste is not run", PROMPT]).await?;
     terminal.enter(COUNT, &["<1>"]).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_prompt_shows_no_transaction_after_a_lost_connection() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut node = Node::new(dir.path(), "node", "start-single-node", &[])?;
+    node.start()?;
+    node.execute_retrying("SELECT 1").await?;
+    let line = format!("exec $CRDB sql --insecure --host={}", node.address());
+    let mut terminal = Terminal::open(dir.path(), &line)?;
+    terminal.enter("", &[PROMPT]).await?;
+    terminal.enter("BEGIN;\r", &["OPEN> "]).await?;
+    node.kill();
+    terminal.enter("SELECT 1;\r", &["the transaction has ended", PROMPT]).await
 }
 
 /// Returns a statement that deletes nothing, unless it is cut at the line limit of a terminal.

@@ -103,7 +103,9 @@ async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, EarlyExit> {
 
 fn prompt(shell: &Shell) -> String {
     let session = &shell.session;
-    let state = session.connection.transaction();
+    // After a lost connection, the next statement runs outside of any transaction.
+    let is_lost = session.connection.is_broken();
+    let state = if is_lost { TransactionState::Idle } else { session.connection.transaction() };
     let prompt = session.settings.prompt(&session.target, &session.database, state);
     if shell.is_mid_statement() { continuation_prompt(&prompt) } else { prompt }
 }

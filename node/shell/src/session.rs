@@ -335,7 +335,11 @@ impl Session {
         self.print_message(&format!(
             "ERROR: connection to {} lost: {error}\nHINT: the statement may or may not have taken effect; check before retrying it.",
             self.target.address()
-        ))
+        ))?;
+        if self.connection.transaction() != TransactionState::Idle {
+            self.print_message("warning: the transaction has ended with its connection")?;
+        }
+        Ok(())
     }
 
     async fn reopen(&mut self) -> Result<Outcome, EarlyExit> {
