@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::pin::pin;
+use std::time::Duration;
 
 use crdb_text::Lines;
 use crdb_text::limits::{CHUNK_BYTES, LINE_BYTES_MAX};
@@ -19,6 +20,9 @@ use crate::interrupt::Interrupt;
 
 /// The number of chunks that the reader thread may read ahead.
 const READ_AHEAD_CHUNKS: usize = 4;
+
+/// The timeout for input after the `\.` of the last COPY.
+const UNREAD_INPUT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The prompt for the rows of a COPY.
 const COPY_PROMPT: &str = ">> ";
@@ -108,6 +112,8 @@ pub(crate) struct Script {
     pub(crate) name: String,
     /// The path of the file, against which `\ir` resolves relative paths.
     pub(crate) path: Option<PathBuf>,
+    /// Whether this is the file of `-f`, which no other script includes.
+    pub(crate) is_outermost: bool,
     lines: Lines,
     reader: Reader,
     /// Whether a read failed. The error has been returned once, and later reads return `None`.
@@ -116,7 +122,8 @@ pub(crate) struct Script {
 
 impl Script {
     fn new(name: String, path: Option<PathBuf>, reader: Reader) -> Self {
-        Self { name, path, lines: Lines::new(LINE_BYTES_MAX), reader, exhausted: false }
+        let lines = Lines::new(LINE_BYTES_MAX);
+        Self { name, path, is_outermost: false, lines, reader, exhausted: false }
     }
 
     pub(crate) fn stream(name: &str, reader: impl Read + Send + 'static) -> Self {
@@ -160,6 +167,24 @@ impl Script {
         (self.lines, self.exhausted) = (Lines::new(LINE_BYTES_MAX), false);
         self.lines.push(format!("{text}\n").as_bytes());
         self.lines.finish();
+    }
+
+    /// Whether a pipe or file has been read in part, and more than blank lines follow. A writer
+    /// that keeps its pipe open and silent counts as finished after [`UNREAD_INPUT_TIMEOUT`].
+    pub(crate) async fn is_partly_read(&mut self) -> bool {
+        if !matches!(&self.reader, Reader::Stream(chunks) if chunks.unstarted.is_none()) {
+            return false;
+        }
+        let has_text = async {
+            loop {
+                match self.next_line().await {
+                    Ok(Some(line)) if line.trim().is_empty() => {}
+                    Ok(Some(_)) | Err(_) => return true,
+                    Ok(None) => return false,
+                }
+            }
+        };
+        tokio::time::timeout(UNREAD_INPUT_TIMEOUT, has_text).await.unwrap_or(false)
     }
 
     /// Returns the next line with its line end, if it is already buffered.

@@ -155,11 +155,12 @@ pub(crate) async fn run_with(
 
 async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit> {
     if !args.execute.is_empty() {
-        return execute(shell, args).await;
+        execute(shell, args).await?;
+        return warn_of_unread_rows(shell).await;
     }
     if let Some(path) = &args.file {
         shell.file(path).await?;
-        return Ok(());
+        return warn_of_unread_rows(shell).await;
     }
     if let Some(editor) = shell.stdin.editor().cloned() {
         interact(shell, &editor, history_path().as_deref()).await?;
@@ -167,6 +168,14 @@ async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), EarlyExit
         shell.failed &= shell.session.settings.errexit;
     } else {
         shell.run_script().await?;
+    }
+    Ok(())
+}
+
+/// Warns if the last COPY from standard input ended at a `\.` before the end of that input.
+async fn warn_of_unread_rows(shell: &mut Shell) -> Result<(), EarlyExit> {
+    if !shell.failed && shell.stdin.is_partly_read().await {
+        shell.session.print_message("warning: standard input after the line \\. is ignored")?;
     }
     Ok(())
 }

@@ -127,9 +127,11 @@ impl Shell {
         self.end_of_input().await
     }
 
-    /// Runs a file, which may include others.
+    /// Runs the file of `-f`, which may include others.
     pub(crate) async fn file(&mut self, path: &Path) -> Result<Flow, EarlyExit> {
-        self.run_nested(Script::file(path)).await
+        let mut script = Script::file(path);
+        script.is_outermost = true;
+        self.run_nested(script).await
     }
 
     /// Runs a nested script with a fresh buffer, and restores the incomplete outer statement
@@ -267,7 +269,7 @@ impl Shell {
             }
             MetaCommand::Include { path, relative } => {
                 let path = self.resolve(&path, relative);
-                return self.file(&path).await;
+                return self.run_nested(Script::file(&path)).await;
             }
             MetaCommand::RunOutput(command) => return self.run_output(&command).await,
             MetaCommand::Connect(arguments) => {
@@ -323,7 +325,20 @@ impl Shell {
     async fn quit(&mut self) -> Result<Flow, EarlyExit> {
         let is_prompt = self.stdin.is_terminal() && self.scripts.is_empty();
         let flow = if is_prompt { Flow::Continue } else { self.end_of_input().await? };
-        Ok(if flow == Flow::Continue { Flow::Quit } else { flow })
+        if flow != Flow::Continue {
+            return Ok(flow);
+        }
+        // In psql, only the included script would end.
+        if let Some(script) = self.scripts.last().filter(|script| !script.is_outermost) {
+            let name = &script.name;
+            let warning =
+                format!("warning: \\q in {name} ends the shell, and nothing after it runs");
+            self.session.print_message(&warning)?;
+            if self.session.connection.transaction() != TransactionState::Idle {
+                self.session.print_message("warning: the open transaction is rolled back")?;
+            }
+        }
+        Ok(Flow::Quit)
     }
 
     /// Runs a `\demo` command, and moves to another node if it has stopped the shell's own.

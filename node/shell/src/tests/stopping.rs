@@ -77,3 +77,25 @@ async fn the_rows_of_a_skipped_copy_are_not_run() {
     let text = run(without_errexit(), script, vec![greeting()]).await;
     assert!(text.ends_with("-- saw [fail | no rows]\n"), "{text}");
 }
+
+#[tokio::test]
+async fn quitting_in_an_included_script_warns_of_what_is_lost() {
+    for first in ["create", "BEGIN"] {
+        let script = format!("{first};\n\\| printf '%s' '\\q'\nno rows;\n");
+        let text = run(ShellArgs::default(), &script, vec![greeting()]).await;
+        assert!(text.contains("warning: \\q in the command's output ends the shell"), "{text}");
+        assert_eq!(text.contains("transaction is rolled back"), first == "BEGIN", "{text}");
+        assert!(text.ends_with(&format!("-- Success\n-- saw [{first}]\n")), "{text}");
+    }
+}
+
+#[tokio::test]
+async fn rows_after_the_end_marker_on_standard_input_give_a_warning() {
+    for (input, warns) in [("1\n\\.\n2\n", true), ("1\n\\.\n\n", false), ("1\n", false)] {
+        let text = run(execute(&["\\copy t from pstdin"]), input, vec![greeting()]).await;
+        assert_eq!(text.contains("is ignored"), warns, "{text}");
+        assert!(text.contains("-- Success"), "{text}");
+    }
+    let text = run(execute(&["create"]), "for another program\n", vec![greeting()]).await;
+    assert!(!text.contains("is ignored"), "{text}");
+}
