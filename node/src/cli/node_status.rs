@@ -8,11 +8,16 @@ use crdb_proto::admin::{ClusterStatusResponse, Liveness, Membership, NodeStatus}
 use crdb_server::Version;
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
+use tokio::time::Instant;
 
 use super::failure::Failure;
 use super::node_name::{NodeName, id};
 use super::output::{format_time, print, print_error, wall_clock};
 use super::{client, values};
+
+/// The timeout for the gateway to read the liveness record of a new node: two of its heartbeats.
+const NEW_NODE_TIMEOUT: Duration = Duration::from_secs(4);
+const NEW_NODE_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Flags that `ls`, `status` and `what-if` share.
 #[derive(Debug, Clone, Args)]
@@ -76,7 +81,13 @@ pub(super) async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
     client::with_timeout(args.output.timeout, async {
         let node = args.node.as_deref().map(NodeName::parse).transpose()?;
         let mut admin = client::Admin::connect(&args.output.connection).await?;
-        let cluster = admin.cluster_status().await?;
+        let mut cluster = admin.cluster_status().await?;
+        let wait = args.output.timeout.map_or(NEW_NODE_TIMEOUT, |it| NEW_NODE_TIMEOUT.min(it / 2));
+        let deadline = Instant::now() + wait;
+        while awaits_liveness_record(&cluster, wall_clock()) && Instant::now() < deadline {
+            tokio::time::sleep_until(deadline.min(Instant::now() + NEW_NODE_POLL_INTERVAL)).await;
+            cluster = admin.cluster_status().await?;
+        }
         let format = client::format_or_default(args.output.format);
         let selection =
             StatusSelection::of(args, node.map(|node| node.resolve(&cluster)).transpose()?);
@@ -84,6 +95,13 @@ pub(super) async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
         print(&table(format, &cluster, &selection, wall_clock())?)
     })
     .await
+}
+
+/// Whether a live node would show as unavailable only because the gateway has not read its liveness
+/// record yet. If no node is available, the gateway has no quorum and will not read it.
+fn awaits_liveness_record(cluster: &ClusterStatusResponse, now: SystemTime) -> bool {
+    cluster.nodes.iter().any(|node| is_live(node) && node.expires_at_nanos == 0)
+        && cluster.nodes.iter().any(|node| is_available(node, now))
 }
 
 /// Returns a line for each member whose store has a damaged file.
@@ -386,6 +404,16 @@ mod tests {
             now(),
         );
         assert!(format!("{:?}", error.unwrap_err()).contains("node 9 doesn't exist"));
+    }
+
+    #[test]
+    fn status_waits_for_the_record_of_a_new_node_only_with_a_quorum() {
+        let mut cluster = cluster();
+        assert!(!awaits_liveness_record(&cluster, now()));
+        let new = node(5, Liveness::Live, Membership::Active);
+        cluster.nodes.push(NodeStatus { expires_at_nanos: 0, ..new });
+        assert!(awaits_liveness_record(&cluster, now()));
+        assert!(!awaits_liveness_record(&cluster, now() + Duration::from_secs(1)));
     }
 
     #[test]
