@@ -46,6 +46,9 @@ pub(crate) fn start(logs: &Path) -> Result<ExitCode, Failure> {
     }
     // The child exited before detaching, and has printed its error to stderr.
     let status = child.wait().map_err(failed)?;
+    if status.code().is_none() {
+        return Err(Failure::new(format!("the node ended with {status} before it was ready")));
+    }
     let code = status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1);
     Ok(ExitCode::from(code.max(1)))
 }
