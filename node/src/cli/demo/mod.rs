@@ -2,6 +2,8 @@
 
 mod cluster;
 
+use std::io;
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -13,6 +15,9 @@ use self::cluster::{DemoCluster, Layout};
 use super::failure::Failure;
 use super::output::{notice, print_error};
 use super::signals::{Signals, exit_code};
+
+/// The limit for attempts to remove the stores.
+const REMOVE_ATTEMPTS_MAX: usize = 10;
 
 /// Flags of `demo`.
 #[derive(Debug, Clone, Args)]
@@ -82,10 +87,20 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
     let mut cluster = DemoCluster::default();
     let outcome = run_demo_cluster(args, &layout, &mut cluster).await;
     cluster.stop_for_exit().await;
-    if let Err(error) = stores.close() {
+    if let Err(error) = remove_stores(&stores.keep()) {
         notice(&format!("WARNING: the stores of the demo could not be removed: {error}"));
     }
     outcome
+}
+
+/// Removes the stores. They stay open until the exit, so a flush may add a file meanwhile.
+fn remove_stores(dir: &Path) -> io::Result<()> {
+    let attempts = std::iter::repeat_with(|| std::fs::remove_dir_all(dir));
+    let mut attempts = attempts.take(REMOVE_ATTEMPTS_MAX);
+    let is_final = |result: &io::Result<()>| {
+        !result.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::DirectoryNotEmpty)
+    };
+    attempts.find(is_final).unwrap_or_else(|| Err(io::ErrorKind::DirectoryNotEmpty.into()))
 }
 
 async fn run_demo_cluster(
