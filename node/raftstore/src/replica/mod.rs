@@ -136,7 +136,7 @@ pub(crate) struct Replica<E: Engine> {
     seen_term: u64,
     /// Ticks without a known leader.
     silent_ticks: u32,
-    /// The time of the last message from each other replica.
+    /// The time of the last message from each other replica, apart from vote requests.
     heard: BTreeMap<u64, Mono>,
     /// The newest closed timestamp from the side transport.
     side_update: Option<SideTransportUpdate>,
@@ -382,7 +382,7 @@ impl<E: Engine> Replica<E> {
         self.applied.conf.all_voters().filter(precedes).count()
     }
 
-    /// Whether `replica` is this one or has sent a message within two election timeouts.
+    /// Whether `replica` is this one or has responded within two election timeouts.
     fn is_responsive(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
         replica == self.replica_id.get()
             || self.heard.get(&replica).is_some_and(|heard| is_recent(ctx, *heard))

@@ -63,7 +63,10 @@ impl<E: Engine> Replica<E> {
         }
         self.check_message(&message)?;
         self.learn_address(message.from, meta.from);
-        self.heard.insert(message.from, ctx.now);
+        // A replica that receives nothing campaigns for ever, so that is no sign of health.
+        if !is_vote_request(kind) {
+            self.heard.insert(message.from, ctx.now);
+        }
         // A replica cannot take over leadership without its data. The leader's transfer then times
         // out.
         if kind == MessageType::MsgTimeoutNow && self.is_ingesting() {

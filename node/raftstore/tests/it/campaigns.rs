@@ -1,10 +1,10 @@
-//! Tests of the limit on campaigns after the failure of a store with many leases.
+//! Tests of campaigns: their limit after the failure of a store, and those that cannot succeed.
 
 use std::time::Duration;
 
 use crdb_proto::kv::error::Kind;
 
-use crate::cluster::{Cluster, get, split};
+use crate::cluster::{Cluster, get, put, split};
 
 const RANGES: std::ops::Range<u64> = 10..90;
 
@@ -59,4 +59,26 @@ fn a_range_that_a_request_waits_for_is_elected_at_once() {
     assert!(matches!(error.kind, Some(Kind::NotLeaseholder(_))), "{error:?}");
     cluster.run(Duration::from_millis(150));
     assert_eq!(cluster.leaseholder(range), Some(survivors[0]));
+}
+
+#[test]
+fn a_replica_that_campaigns_but_receives_nothing_does_not_count_as_live() {
+    // With the pause, the range is quiescent when the link breaks.
+    for pause in [Duration::ZERO, Duration::from_secs(30)] {
+        let mut cluster = Cluster::three(|config| config.limits.balance_moves_max = 0);
+        cluster.routed("a", &put("a", "1"));
+        cluster.run(pause);
+        let holder = cluster.leaseholder(4).unwrap();
+        let unreachable = holder % 3 + 1;
+        cluster.cut.extend((1..=3).map(|from| (from, unreachable)));
+        cluster.run(Duration::from_secs(4));
+        for _ in 0..50 {
+            cluster.run(Duration::from_millis(200));
+            let status = cluster.status(holder, 4).unwrap();
+            assert_eq!((status.live_voters, status.under_replicated), (2, true), "{pause:?}");
+            assert!(status.is_leaseholder);
+        }
+        cluster.cut.clear();
+        cluster.wait("full replication", |it| !it.status(holder, 4).unwrap().under_replicated);
+    }
 }
