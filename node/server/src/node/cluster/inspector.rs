@@ -52,7 +52,8 @@ pub(crate) struct Inspector {
     pub(crate) clients: Mutex<BTreeMap<NodeId, Connection>>,
 }
 
-type Connection = Arc<tokio::sync::Mutex<Option<PeerClient<Channel>>>>;
+/// A client, with the address that it dialed.
+type Connection = Arc<tokio::sync::Mutex<Option<(String, PeerClient<Channel>)>>>;
 
 impl Inspector {
     /// Inspects all nodes concurrently, including this one.
@@ -107,10 +108,11 @@ impl Inspector {
         let connection = Arc::clone(self.clients.lock().entry(node).or_default());
         let mut connection = connection.lock().await;
         let client = match &*connection {
-            Some(client) => client.clone(),
-            None => dial_any(&peer.address, &self.dialer).await.map_err(unreachable)?,
+            // A node may still answer at its old address, which no other link uses.
+            Some((address, client)) if *address == peer.address => client.clone(),
+            _ => dial_any(&peer.address, &self.dialer).await.map_err(unreachable)?,
         };
-        *connection = Some(client.clone());
+        *connection = Some((peer.address.clone(), client.clone()));
         drop(connection);
         let hello = Some(hello(&self.own, node, &peer.store_uuid));
         let mut client = client.max_decoding_message_size(self.limits.message_bytes_max);
