@@ -408,7 +408,8 @@ async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
     } else if is_late {
         notice(
             "WARNING: the node accepts SQL, but the other nodes have not accepted its raft logs \
-             yet.\nIf its store was put back from an older copy, it will stop, and log why.",
+             yet.\nCheck that they can reach its --advertise-addr. If its store was put back from \
+             an older copy, it will stop, and log why.",
         );
     }
     Ok(true)
