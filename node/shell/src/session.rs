@@ -343,9 +343,9 @@ impl Session {
     }
 
     async fn reopen(&mut self) -> Result<Outcome, EarlyExit> {
-        self.print_message(
-            "warning: connection lost; reconnecting; session settings and any open transaction are lost",
-        )?;
+        let lost = "; session settings and any open transaction are lost";
+        let lost = if self.has_state() { lost } else { "" };
+        self.print_message(&format!("warning: connection lost; reconnecting{lost}"))?;
         let target = Target { database: self.database.clone(), ..self.target.clone() };
         self.connect(target).await
     }

@@ -415,7 +415,7 @@ async fn a_lost_connection_reports_an_unknown_outcome_and_does_not_retry() {
         --
         ERROR: connection to 127.0.0.1:PORT lost: the server closed the connection
         HINT: the statement may or may not have taken effect; check before retrying it.
-        warning: connection lost; reconnecting; session settings and any open transaction are lost
+        warning: connection lost; reconnecting
         -- Failure
         -- saw [close | create]
     "#]]
