@@ -16,15 +16,16 @@ use super::failure::Failure;
 use super::output::{notice, print_error};
 use super::signals::{Signals, exit_code};
 
+const NODES_MAX: u16 = 9;
 /// The limit for attempts to remove the stores.
 const REMOVE_ATTEMPTS_MAX: usize = 10;
 
 /// Flags of `demo`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DemoArgs {
-    /// Number of nodes to run. Without --nodes and --regions, a demo that reads from a terminal has
-    /// three, in the regions us, eu and ap [default: 1]
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=9))]
+    /// Number of nodes to run. Each of --regions gets at least one. Without both flags, a demo that
+    /// reads from a terminal has three, in the regions us, eu and ap [default: 1]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=i64::from(NODES_MAX)))]
     nodes: Option<u16>,
     /// Regions among which the nodes are divided, such as us,eu,ap; each node has its own zone
     /// [default: demo]
@@ -49,7 +50,10 @@ impl DemoArgs {
                 (3, ["us", "eu", "ap"].map(Into::into).into())
             }
             (nodes, []) => (nodes.unwrap_or(1), vec!["demo".to_owned()]),
-            (nodes, regions) => (nodes.unwrap_or(1), regions.to_vec()),
+            (nodes, regions) => {
+                let one_each = u16::try_from(regions.len()).unwrap_or(NODES_MAX).min(NODES_MAX);
+                (nodes.unwrap_or(one_each), regions.to_vec())
+            }
         }
     }
 }
