@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use crdb_keys::StoreId;
 use crdb_raftstore::{Input, StoreConfig};
+use protobuf::Message as _;
+use raft::eraftpb::{Message, MessageType};
 
 use crate::cluster::{Cluster, outcome, put, puts, transfer};
 
@@ -216,9 +218,13 @@ fn a_new_leader_keeps_the_log_for_replicas_it_has_not_heard_from() {
     let mut cluster = Cluster::three(short_logs);
     let holder = cluster.leaseholder(4).unwrap();
     let (target, lagging) = (holder % 3 + 1, (holder + 1) % 3 + 1);
+    // The heartbeats of a new leader are ordinary messages, and must arrive.
     cluster.filter = Some(Box::new(move |_, to, batch| {
         if to == lagging {
-            batch.messages.retain(|message| message.range_id != 4);
+            batch.messages.retain(|sent| {
+                let kind = Message::parse_from_bytes(&sent.message).unwrap().get_msg_type();
+                sent.range_id != 4 || kind == MessageType::MsgHeartbeat
+            });
         }
     }));
     write_periodically(&mut cluster, 40);
