@@ -1,5 +1,6 @@
 //! The engine handle: opening, writes, and size and memory statistics.
 
+use std::io;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -52,6 +53,23 @@ impl RocksEngine {
         Self::open_with(path, &RocksOptions::default(), damage, |db, families| {
             DB::open_cf_descriptors_read_only(db, path, families, false)
         })
+    }
+
+    /// Whether the store at `path` has a file of its write-ahead log, as every opened store does.
+    /// RocksDB opens a store without one, and silently lacks the writes since its last flush.
+    pub fn has_write_ahead_log(path: &Path) -> io::Result<bool> {
+        let is_log =
+            |name: &str| name.strip_suffix(".log").is_some_and(|it| it.parse::<u64>().is_ok());
+        let entries = match std::fs::read_dir(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
+            entries => entries?,
+        };
+        for entry in entries {
+            if entry?.file_name().to_str().is_some_and(is_log) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn open_with(

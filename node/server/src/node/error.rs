@@ -22,6 +22,20 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     StoreDir(#[from] StoreDirError),
+    /// The engine of a new store could not be created.
+    #[error("the store cannot be opened: {0}")]
+    Engine(crdb_storage::Error),
+    /// The engine of a member, or its write-ahead log, was deleted.
+    #[error(
+        "node {node_id} has lost data: {path} has no write-ahead log (*.log); put the deleted \
+         files back, or start with an empty --store and decommission node {node_id}"
+    )]
+    DataMissing {
+        /// The engine's directory.
+        path: PathBuf,
+        /// The node id in the `STORE` file.
+        node_id: u32,
+    },
     /// A recovery of the store is incomplete, or its journal is unreadable.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),

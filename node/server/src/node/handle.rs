@@ -24,6 +24,7 @@ use crate::node::startup::blocked::wait_until_blocked;
 use crate::node::startup::log_check::wait_until_logs_checked;
 use crate::node::startup::recovery;
 use crate::node::startup::sequence::{Startup, wait_until_settled};
+use crate::node::store::engine;
 use crate::node::store::thread::StoreThread;
 use crate::node::{drain, listeners, services};
 use crate::open_files::FileBudget;
@@ -74,6 +75,7 @@ impl Node {
         dir.announce(&LockOwner { http_address, ..config.lock_owner() })?;
         let restarted = ident.is_some();
         let ident = ident.map_or_else(|| create_ident(&dir), Ok)?;
+        engine::create_or_check(&dir, &ident)?;
         let (stored, runtime) = ((&ident, restarted), io.handle().clone());
         let (process, init_actions) =
             Process::new(config, files, advertised, dir, stored, credentials, runtime);

@@ -16,7 +16,8 @@ use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::address::{Address, JoinList};
 use crdb_server::store_file::StoreIdent;
 use crdb_server::{
-    AllLimits, Dialer, HttpAddress, Node, NodeConfig, NodeError, StartMode, StartStatus, StoreDir,
+    AllLimits, Dialer, HttpAddress, Node, NodeConfig, NodeError, StartError, StartMode,
+    StartStatus, StoreDir,
 };
 use crdb_settings::Version;
 use crdb_storage::{Durability, Engine as _, WriteBatch, mvcc};
@@ -235,6 +236,56 @@ async fn dropping_a_node_closes_its_engine_and_unlocks_its_directory() {
         };
         Timeout::Short.poll("the store can be opened again").until_async(reopen).await.unwrap();
     }
+}
+
+/// Waits until a dropped node has released its store.
+async fn unlocked(store: &Path) -> StoreDir {
+    let open = async || StoreDir::open(store);
+    Timeout::Short.poll("the store is unlocked").until_async(open).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_without_its_write_ahead_log_or_its_engine_does_not_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let [store, kept] = ["store", "kept"].map(|name| dir.path().join(name));
+    let node = start(&store, StartMode::SingleNode);
+    with_timeout(node.serving()).await.unwrap();
+    node.stop_now().await;
+    drop(node);
+    let db = unlocked(&store).await.db();
+    let reopen = async || RocksEngine::open(&db, &RocksOptions::default()).map(drop);
+    Timeout::Short.poll("the engine is closed").until_async(reopen).await.unwrap();
+    let assert_refused = || {
+        let config = config(&store, StartMode::SingleNode);
+        let error = Node::start(config, StoreDir::open(&store).unwrap()).err().unwrap();
+        assert!(matches!(error, StartError::DataMissing { node_id: 1, .. }), "{error}");
+    };
+
+    fs::rename(&db, &kept).unwrap();
+    assert_refused();
+    fs::rename(&kept, &db).unwrap();
+    for path in fs::read_dir(&db).unwrap().map(|entry| entry.unwrap().path()) {
+        if path.extension().is_some_and(|it| it == "log") {
+            fs::remove_file(path).unwrap();
+        }
+    }
+    assert_refused();
+    assert_refused();
+
+    // The manual's way to accept the loss.
+    fs::write(db.join("0.log"), "").unwrap();
+    let node = start(&store, StartMode::SingleNode);
+    with_timeout(node.serving()).await.unwrap();
+    node.stop_now().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_engine_exists_before_its_store_joins_a_cluster() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_socket, unreachable) = refusing_address();
+    let node = start(dir.path(), join(&[&unreachable]));
+    assert!(RocksEngine::has_write_ahead_log(&dir.path().join("db")).unwrap());
+    node.stop_now().await;
 }
 
 /// Makes a stopped store look like version 0.1: no stored version, and the TTL in a setting.

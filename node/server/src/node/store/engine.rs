@@ -9,10 +9,31 @@ use crdb_raftstore::{Store, StoreConfig, StoreHandle};
 use crdb_rocks::{RocksEngine, RocksOptions};
 
 use crate::clock::mono;
-use crate::node::error::NodeError;
+use crate::node::error::{NodeError, StartError};
+use crate::store_file::{StoreDir, StoreDirError, StoreIdent, StoreMembership};
 
 /// A handle to the store, on the engine that production uses.
 pub(crate) type DiskStore = StoreHandle<RocksEngine>;
+
+/// Creates the engine of a store that has not joined a cluster, and checks that of a member.
+///
+/// A member that lost its data would vote without the writes that it has acknowledged, and could so
+/// erase them on the other nodes. Because the engine precedes the membership, no crash looks alike.
+pub(crate) fn create_or_check(dir: &StoreDir, ident: &StoreIdent) -> Result<(), StartError> {
+    let path = dir.db();
+    match &ident.member {
+        None => {
+            RocksEngine::open(&path, &RocksOptions::default()).map(drop).map_err(StartError::Engine)
+        }
+        // Nothing has been acknowledged yet.
+        Some(StoreMembership { bootstrap: Some(_), .. }) => Ok(()),
+        Some(StoreMembership { node_id, .. }) => match RocksEngine::has_write_ahead_log(&path) {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(StartError::DataMissing { path, node_id: *node_id }),
+            Err(source) => Err(StoreDirError::Io { path, source }.into()),
+        },
+    }
+}
 
 /// Opens the store of `node`, blocking on the disk. Given `initial_data`, it also bootstraps the
 /// first ranges, unless an earlier process did so before it crashed.
