@@ -246,12 +246,7 @@ fn parameters(cursor: &mut Cursor<'_>) -> Result<Option<String>> {
     let verb = cursor.peek_word().filter(|it| it == "SET" || it == "RESET");
     let has_list = *cursor.peek_nth(1) == Token::LParen;
     let Some(verb) = verb.filter(|_| has_list) else { return Ok(None) };
-    let pos = cursor.pos();
     cursor.next();
     let names = index::storage_parameters(cursor)?;
-    // These parameters of CockroachDB delete rows, so they cannot be ignored.
-    if names.iter().any(|name| name == "ttl" || name.starts_with("ttl_")) {
-        return Err(ParseError::unsupported("row-level TTL", pos));
-    }
     Ok(Some(format!("{verb} ({})", names.join(", "))))
 }

@@ -102,10 +102,15 @@ pub(super) fn nulls_distinct(cursor: &mut Cursor<'_>) -> Result<bool> {
     Ok(cursor.eat_words(&["NULLS", "DISTINCT"]))
 }
 
-/// Parses `(name = value, ...)` and returns the names. Storage parameters do not affect semantics.
+/// Parses `(name = value, ...)` and returns the names. Fails for those that would affect results.
 pub(super) fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<Vec<String>> {
     cursor.parenthesized(|cursor| {
+        let pos = cursor.pos();
         let name = cursor.dotted_name()?;
+        // These parameters of CockroachDB delete rows, so they cannot be ignored.
+        if name == "ttl" || name.starts_with("ttl_") {
+            return Err(ParseError::unsupported("row-level TTL", pos));
+        }
         // ON is a reserved word, so it is not an expression.
         if cursor.eat_equals() && !cursor.eat_word("ON") {
             cursor.expr()?;
