@@ -30,6 +30,9 @@ use crate::harness::{Cluster, run, show};
 
 /// The time for which a statement must stay blocked to count as blocked.
 const BLOCKED_THRESHOLD: Duration = Duration::from_millis(30);
+/// The number of polls that every wait includes. They take a statement to the point at which it
+/// blocks, also if a busy machine gives the thread no time within the wait.
+const POLLS_MIN: usize = 200;
 
 /// A session that is idle, running a statement, or holding its result.
 enum SessionState {
@@ -65,7 +68,18 @@ impl Sessions {
                 *state = SessionState::Done(session, text);
             }
         }
-        std::thread::yield_now();
+    }
+
+    /// Polls until `is_done` holds, or until `limit` has passed after [`POLLS_MIN`] polls.
+    fn poll_until(&mut self, limit: Duration, is_done: impl Fn(&Self) -> bool) {
+        let (started, mut polls) = (Instant::now(), 0);
+        while !is_done(self) && (polls < POLLS_MIN || started.elapsed() < limit) {
+            self.poll();
+            polls += 1;
+            if polls > POLLS_MIN {
+                std::thread::yield_now();
+            }
+        }
     }
 
     fn start(&mut self, cluster: &Cluster, name: &str, statement: &str) {
@@ -80,20 +94,15 @@ impl Sessions {
 
     /// Waits for a session's statement and returns its output, or `None` after `limit`.
     fn wait(&mut self, name: &str, limit: Duration) -> Option<String> {
-        let started = Instant::now();
-        loop {
-            self.poll();
-            if matches!(self.states.get(name), Some(SessionState::Done(..))) {
-                let Some(SessionState::Done(session, text)) = self.states.remove(name) else {
-                    return None;
-                };
-                self.states.insert(name.to_owned(), SessionState::Free(session));
-                return Some(text);
-            }
-            if started.elapsed() > limit {
-                return None;
-            }
-        }
+        let is_done = |it: &Self| matches!(it.states.get(name), Some(SessionState::Done(..)));
+        self.poll_until(limit, is_done);
+        let (name, state) = self.states.remove_entry(name)?;
+        let (state, text) = match state {
+            SessionState::Done(session, text) => (SessionState::Free(session), Some(text)),
+            other => (other, None),
+        };
+        self.states.insert(name, state);
+        text
     }
 }
 
@@ -128,10 +137,7 @@ fn script(name: &str) {
             cluster.down[gateway].store(to == "down", Ordering::Relaxed);
             crate::harness::block_on(cluster.heartbeat());
         } else if let Some(millis) = line.strip_prefix("watch ") {
-            let until = Instant::now() + Duration::from_millis(millis.parse().expect("millis"));
-            while Instant::now() < until {
-                sessions.poll();
-            }
+            sessions.poll_until(Duration::from_millis(millis.parse().expect("millis")), |_| false);
         } else if let Some(millis) = line.strip_prefix("advance ") {
             cluster.advance(Duration::from_millis(millis.parse().expect("milliseconds")));
             crate::harness::block_on(cluster.heartbeat());
