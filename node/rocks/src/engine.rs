@@ -13,6 +13,7 @@ use rocksdb::{
 use crate::damage::DamageMark;
 use crate::database::Database;
 use crate::files::RocksFiles;
+use crate::open_check;
 use crate::options::{MIB, RocksOptions, db_options, family_options};
 use crate::read::{Source, impl_reader};
 use crate::snapshot::{RocksSnapshot, SnapshotPool};
@@ -38,10 +39,13 @@ pub struct RocksMemory {
 impl RocksEngine {
     /// Opens the store at `path`, or creates an empty one.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, Error> {
+        let cache = Cache::new_lru_cache(MIB);
+        open_check::check(path, &db_options(options), family_descriptors(&cache))?;
         let damage = DamageMark::load(path, true);
-        Self::open_with(path, options, damage, |db, families| {
+        let engine = Self::open_with(path, options, damage, |db, families| {
             DB::open_cf_descriptors(db, path, families)
-        })
+        })?;
+        open_check::finish(path).map(|()| engine)
     }
 
     /// Opens the store at `path` without locking it or changing a file. May fail if another process
@@ -58,18 +62,7 @@ impl RocksEngine {
     /// Whether the store at `path` has a file of its write-ahead log, as every opened store does.
     /// RocksDB opens a store without one, and silently lacks the writes since its last flush.
     pub fn has_write_ahead_log(path: &Path) -> io::Result<bool> {
-        let is_log =
-            |name: &str| name.strip_suffix(".log").is_some_and(|it| it.parse::<u64>().is_ok());
-        let entries = match std::fs::read_dir(path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(false),
-            entries => entries?,
-        };
-        for entry in entries {
-            if entry?.file_name().to_str().is_some_and(is_log) {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        open_check::has_file(path, &["log"])
     }
 
     fn open_with(
@@ -80,13 +73,7 @@ impl RocksEngine {
     ) -> Result<Self, Error> {
         // An estimated entry charge of 0 lets the cache size its table automatically.
         let cache = Cache::new_hyper_clock_cache(options.cache_bytes.max(MIB), 0);
-        let families = Family::ALL.map(|family| {
-            ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache))
-        });
-        // RocksDB always opens the column family called `default`, although we do not use it.
-        let default = ColumnFamilyDescriptor::new("default", Options::default());
-        let all = families.into_iter().chain([default]);
-        let db = open(&db_options(options), all.collect())
+        let db = open(&db_options(options), family_descriptors(&cache))
             .map_err(|error| open_error(path, error.as_ref()))?;
         let inner = Database {
             pool: SnapshotPool::default(),
@@ -150,6 +137,14 @@ impl RocksEngine {
         }
         Ok(total)
     }
+}
+
+fn family_descriptors(cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
+    let families = Family::ALL
+        .map(|family| ColumnFamilyDescriptor::new(family.name(), family_options(family, cache)));
+    // RocksDB always opens the column family called `default`, although we do not use it.
+    let default = ColumnFamilyDescriptor::new("default", Options::default());
+    families.into_iter().chain([default]).collect()
 }
 
 fn open_error(path: &Path, message: &str) -> Error {

@@ -20,6 +20,7 @@ mod damage;
 mod database;
 mod engine;
 mod files;
+mod open_check;
 mod options;
 mod read;
 mod snapshot;
