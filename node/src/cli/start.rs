@@ -409,7 +409,7 @@ async fn wait_before_detaching(node: &Node) -> Result<bool, Failure> {
         notice(
             "WARNING: the node accepts SQL, but the other nodes have not accepted its raft logs \
              yet.\nCheck that they can reach its --advertise-addr. If its store was put back from \
-             an older copy, it will stop, and log why.",
+             an older copy, it may stop, and log why.",
         );
     }
     Ok(true)
