@@ -9,7 +9,7 @@ help:
 build demo: FIRST = 10
 up: FIRST = 17
 test: FIRST = 70
-dist images: FIRST = 90
+dist images: FIRST = 120
 
 ANNOUNCE = echo 'A first run takes about $(FIRST) minutes on two cores, and longer on slow ones or without conda. Later runs reuse its cache.' >&2
 
