@@ -108,7 +108,7 @@ impl Inspector {
         let connection = Arc::clone(self.clients.lock().entry(node).or_default());
         let mut connection = connection.lock().await;
         let client = match &*connection {
-            // A node may still answer at its old address, which no other link uses.
+            // A node may still answer at its old address, where no new raft link would reach it.
             Some((address, client)) if *address == peer.address => client.clone(),
             _ => dial_any(&peer.address, &self.dialer).await.map_err(unreachable)?,
         };
