@@ -489,7 +489,11 @@ async fn stop(args: &NodeArgs, node: &Node, signal: u8, signals: &mut Signals) -
 }
 
 fn failure(error: StartError) -> Failure {
-    Failure::new(error.to_string())
+    match error {
+        // The same exit code as for the engine of a member.
+        StartError::Engine(_) => fatal(error),
+        _ => Failure::new(error.to_string()),
+    }
 }
 
 fn fatal(error: impl std::fmt::Display) -> Failure {
