@@ -63,7 +63,7 @@ use std::time::Duration;
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
-    CrdbClusterStatus, Membership, OperationType, PowerState, Reconcile, UpgradePhase, VolumePolicy,
+    CrdbClusterStatus, OperationType, PowerState, Reconcile, UpgradePhase, VolumePolicy,
 };
 
 pub(crate) use self::identity::is_initialized;
@@ -348,7 +348,7 @@ fn pending_marks(
         }
         if let Some(node) = observed.member(slot) {
             // For a volume whose store is unknown, record only that its node was decommissioned.
-            if mark.store_uuid.is_some() || node.membership == Membership::Decommissioned {
+            if mark.store_uuid.is_some() || plan.decommissioned.contains(slot) {
                 mark.membership = Some(node.membership.as_str().to_owned());
             }
         } else if plan.is_removed_before_join(slot)

@@ -8,7 +8,8 @@
 //! wanted    pools[].nodes, minus one for each listed node without `replace`
 //! surplus   the other slots beyond `wanted`: those already decommissioning, then by victimOrder.
 //!           For each down node that may return, one live node is kept.
-//! missing   the shortfall to `wanted`: new slots, with numbers never used before
+//! missing   the shortfall to `wanted`: slots in which a new node is starting, then new slots,
+//!           with numbers never used before
 //! ```
 //!
 //! Invariants:
@@ -29,7 +30,7 @@ use crdb_api::v1alpha1::{
 use super::claims::is_retired;
 use super::loss::may_return;
 use super::volumes::next_replacement;
-use crate::observed::{MemberView, Observed};
+use crate::observed::{MemberView, NodeResponse, Observed};
 use crate::plan::{DecommissionCause, Loss, PlannedDecommission};
 use crate::validate::Desired;
 
@@ -99,8 +100,9 @@ pub(super) fn roster(
     }
     add_displaced(losses, &mut roster);
     add_undeclared(desired, status, observed, &mut roster);
+    let unplanned = observed.slots.keys().filter(|slot| !roster.slots.contains(slot));
     roster.decommissioned =
-        observed.slots.keys().filter(|slot| is_decommissioned(observed, slot)).cloned().collect();
+        unplanned.filter(|slot| is_decommissioned(observed, slot)).cloned().collect();
     Ok(roster)
 }
 
@@ -125,6 +127,25 @@ fn is_decommissioned(observed: &Observed, slot: &SlotName) -> bool {
             .volumes
             .get(slot)
             .is_some_and(|volume| volume.mark.membership.as_deref() == Some(left.as_str())),
+    }
+}
+
+/// Whether a new node is starting on an empty volume in the slot of a decommissioned one. The
+/// database knows it only once it has joined.
+fn has_new_store(observed: &Observed, slot: &SlotName) -> bool {
+    let former = observed.member(slot).filter(|it| it.membership == Membership::Decommissioned);
+    let Some(former) = former else { return false };
+    match observed.responses.get(slot) {
+        Some(NodeResponse::Member { .. }) => false,
+        Some(NodeResponse::Uninitialized { store_uuid }) => *store_uuid != former.store_uuid,
+        Some(NodeResponse::Unreachable(_)) | None => {
+            let is_unmarked = observed.volumes.get(slot).is_some_and(|it| {
+                !it.terminating && it.may_hold_member() && it.mark.store_uuid.is_none()
+            });
+            // An unmarked volume may also hold the former store, whose node fails at its start.
+            let pod = observed.pod(slot);
+            is_unmarked && pod.is_none_or(|it| it.failure.is_none() && !it.kubelet_unresponsive)
+        }
     }
 }
 
@@ -205,7 +226,7 @@ fn plan_pool(
     let declared = pool.map_or(0, |pool| usize::try_from(pool.nodes).unwrap_or(usize::MAX));
     let wanted = declared.saturating_sub(holes);
     roster.wanted.insert(name.to_owned(), u32::try_from(wanted).unwrap_or(u32::MAX));
-    let mut last = last_slot(desired, name, status, observed);
+    let last = last_slot(desired, name, status, observed);
     roster.last_slots.insert(name.to_owned(), last);
 
     let lost = losses.iter().filter(|loss| loss.removed_by_policy && loss.holds_slot);
@@ -251,10 +272,10 @@ fn plan_pool(
         leaving.into_iter().chain(retired).chain(staying.iter().copied()).cloned().collect();
     slots.extend(outdated);
     if !roster.unresolved_entry {
-        for _ in staying.len()..wanted {
-            last += 1;
-            slots.push(SlotName::new(&desired.name, name, last));
-        }
+        let starting = observed.slots.keys().filter(|slot| slot.pool == name);
+        let starting = starting.filter(|slot| has_new_store(observed, slot)).cloned();
+        let new = (last + 1..).map(|number| SlotName::new(&desired.name, name, number));
+        slots.extend(starting.chain(new).take(wanted.saturating_sub(staying.len())));
     }
     slots.sort();
     roster.slots.extend(slots);

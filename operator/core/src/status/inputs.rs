@@ -3,6 +3,7 @@
 use crdb_api::conditions::State;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::CrdbClusterStatus;
+use crdb_api::v1alpha1::Membership::Decommissioned;
 
 use crate::Limits;
 use crate::certificates::Policy;
@@ -43,8 +44,10 @@ impl StatusInputs<'_> {
         self.observed.slots.get(slot).and_then(|view| view.pod.as_ref())
     }
 
+    /// Returns the node in a slot. A slot that is kept for a new node has none until it joins.
     pub(super) fn member(&self, slot: &SlotName) -> Option<&MemberView> {
-        self.observed.member(slot)
+        let is_removed = self.plan.decommissioned.contains(slot);
+        self.observed.member(slot).filter(|it| is_removed || it.membership != Decommissioned)
     }
 }
 
