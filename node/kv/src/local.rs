@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Timestamps come from the given clock. The store's monotonic time advances only during sleeps and
-//! lease renewals, so a slow test cannot make a lease expire.
+//! lease renewals, so a slow test cannot make a lease expire. Nor does a waiting batch time out.
 //!
 //! Invariants:
 //! 1. A request that waits for another holds nothing that the other needs.
@@ -38,6 +38,9 @@ const NODE: NodeId = NodeId(1);
 const LEASE_STEPS: usize = 100;
 /// The monotonic time that passes with each tick of a lease renewal.
 const TICK: Duration = Duration::from_millis(100);
+/// The time by which a batch's only keepalive is dated ahead. A real node repeats its keepalives
+/// while a batch waits; here the monotonic time may jump past any interval.
+const KEEPALIVE_AHEAD: Duration = Duration::from_secs(365 * 86_400);
 
 /// Serves batches from memory. Test double of a node's [`DistSender`].
 #[derive(Clone)]
@@ -261,12 +264,13 @@ impl Transport for Local {
         &self,
         node: NodeId,
         batch: BatchRequest,
-        _keepalive: LastKeepalive,
+        keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
         Box::pin(async move {
             if node != NODE {
                 return Err(TransportError::NotSent(format!("there is no {node}")));
             }
+            keepalive.record(self.elapsed() + KEEPALIVE_AHEAD);
             self.renew(RangeId(batch.header.as_ref().map_or(0, |header| header.range_id)));
             Ok(contention::serve(&self.handle, batch, self).await)
         })
@@ -366,6 +370,15 @@ mod tests {
         assert_eq!(value(&past), Some(&b"1"[..]));
         assert_eq!(past.read_timestamp, first.write_timestamp);
         assert_eq!(past.write_timestamp, None);
+    }
+
+    #[test]
+    fn a_batch_stays_alive_however_the_time_jumps() {
+        let (local, keepalive) = (sender().local, LastKeepalive::default());
+        block_on(Transport::send(&*local, NODE, batch([get(b"\x05a")]), keepalive.clone()))
+            .unwrap();
+        local.advance_time(EvalHost::mono(&*local).after(Duration::from_secs(60)));
+        assert!(keepalive.last() > Some(local.elapsed()));
     }
 
     #[test]
