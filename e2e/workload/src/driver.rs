@@ -268,7 +268,7 @@ impl<W: Workload> Driver<W> {
     ///
     /// A node still fails long after all faults were healed.
     pub async fn final_reads(&self) -> Result<Vec<Call<W::Op>>> {
-        let mut calls = Vec::new();
+        let (mut calls, limit) = (Vec::new(), self.clients.call_timeout * CALL_TIMEOUT_FACTOR_MAX);
         for node in 0..self.clients.ports.len() {
             let process = self.next_process_id();
             let style = if node % 2 == 0 { Style::Simple } else { Style::Prepared };
@@ -282,9 +282,8 @@ impl<W: Workload> Driver<W> {
                     };
                     let why = match open {
                         Ok(open) => {
-                            let (call, kept) = self
-                                .call(process, node, open, op.clone(), self.clients.call_timeout)
-                                .await;
+                            let (call, kept) =
+                                self.call(process, node, open, op.clone(), limit).await;
                             session = kept;
                             let why = call.error.clone();
                             calls.push(call);
