@@ -95,10 +95,19 @@ impl ToolChain {
     }
 }
 
+/// The timeouts of a login. On a starved machine a cold JVM needs longer than the defaults.
+const LOGIN_LIMITS: &str =
+    "server.handshake_timeout=120000,pgwire.startup_timeout=120000,server.login_timeout=120000";
+
 /// Starts a node with the table `item`. Also returns the environment that points clients to it. The
 /// node refuses a client that ignores the settings for TLS.
 async fn database() -> Result<(TestCluster, Vec<(String, String)>)> {
-    let mut cluster = TestCluster::start_secure(1, &TestCa::new()?).await?;
+    let ca = TestCa::new()?;
+    let mut cluster = TestCluster::start_configured(1, |node| {
+        node.push_env("CRDB_LIMITS", LOGIN_LIMITS.to_owned());
+        node.secure(&ca)
+    })
+    .await?;
     let node = cluster.node(1)?;
     for statement in [
         ITEM,
