@@ -9,7 +9,7 @@
 //!           coordinator   Repository::commit(Manifest, catalog), or discard
 //! restore   coordinator   Repository::resolve -> Chain, catalog_at, Chain::read_plan -> ReadPlan
 //!           workers       Repository::rows, RowReader::next_batch
-//! upkeep                  Repository::timeline -> Timeline, verify, compact, prune
+//! upkeep                  Repository::timeline -> Timeline, verify, compact, plan_prune, delete
 //! ```
 //!
 //! Invariants:
@@ -56,7 +56,7 @@ pub use error::{Error, ErrorKind, Result};
 pub use inspect::Inspection;
 pub use limits::Limits;
 pub use manifest::{Coverage, DataFile, KeyVersion, Lineage, Manifest, Scope, Target};
-pub use prune::{Pruned, Retained};
+pub use prune::{Deletion, Retained};
 pub use reader::{FileReader, Row, RowReader};
 pub use repository::Repository;
 pub use resolve::{Resolved, ScopeFilter};

@@ -4,11 +4,12 @@
 //! 1. A chain is deleted whole. Its marker hides it first and goes last, so the next run finishes
 //!    an interrupted one.
 //! 2. Retention deletes a chain only for a newer one of the same schedule, or of the same cluster
-//!    and objects, that has just been found restorable. So the last copy stays.
+//!    and objects, that has just been found restorable. The caller reads that successor's files
+//!    between the plan and the deletion. So the last copy stays.
 //! 3. Retention keeps a chain with a running backup.
 //! 4. Deleting needs no write, so it works in a destination that is full.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::{Timestamp, nanos};
 use object_store::PutPayload;
@@ -16,24 +17,41 @@ use object_store::PutPayload;
 use crate::error::{Error, ErrorKind, Result};
 use crate::inspect::Inspection;
 use crate::layout::{self, Listing, Positions};
-use crate::manifest::{Scope, Target};
+use crate::manifest::{DataFile, Scope, Target};
 use crate::repository::Repository;
 use crate::timeline::Origin;
 
-/// The outcome of [`Repository::prune`].
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Pruned {
-    /// The chains that were deleted, oldest first.
-    pub deleted: Vec<String>,
+/// A planned deletion of chains.
+#[derive(Debug, Default)]
+#[must_use]
+pub struct Deletion {
+    /// The chains to delete, newest first, as they were listed. `None` deletes one in any state.
+    chains: Vec<(String, Option<Listing>)>,
+    /// The chains that replace them, with the files that restore a state at least as new.
+    successors: BTreeMap<String, Vec<DataFile>>,
     /// The chains that stay because they are damaged or cannot be read, with the reason.
     pub skipped: Vec<(String, Error)>,
+}
+
+impl Deletion {
+    /// The files that must pass [`Repository::verify_file`] first, since a listing cannot see a
+    /// flipped bit. The caller reads them, because each must be read in its region.
+    pub fn files_to_verify(&self) -> impl Iterator<Item = &DataFile> {
+        self.successors.values().flatten()
+    }
+
+    /// Records that `successor` takes the place of a chain that ends at `end`.
+    fn rely_on(&mut self, successor: &Inspection, end: Timestamp) {
+        let backups = successor.readable.iter().flat_map(|it| it.backups());
+        let needed = backups.take_while(|it| it.start < end && successor.problem_of(it).is_none());
+        let known = self.successors.entry(successor.summary.name.clone()).or_default();
+        known.extend(needed.flat_map(|it| &it.files).skip(known.len()).cloned());
+    }
 }
 
 /// The chains to which a retention period applies.
 #[derive(Debug, Clone, Copy)]
 pub enum Retained<'a> {
-    /// All chains.
-    All,
     /// The chains of the cluster with this id.
     Cluster(&'a str),
     /// The chains that one schedule has begun.
@@ -50,7 +68,6 @@ pub enum Retained<'a> {
 impl Retained<'_> {
     fn includes(&self, name: &str, origin: Option<&Origin>) -> bool {
         match *self {
-            Self::All => true,
             Self::Cluster(id) => origin.is_none_or(|it| it.cluster_id == id),
             Self::Series { cluster_id, series, known } => {
                 let is_known = known.iter().any(|it| it == name);
@@ -67,9 +84,9 @@ impl Retained<'_> {
 #[derive(Default)]
 struct Successors {
     /// Those that reach back over the retention period.
-    old_enough: Vec<Origin>,
+    old_enough: Vec<Inspection>,
     /// The newest one of a series, whatever its age.
-    newest: Option<Origin>,
+    newest: Option<Inspection>,
 }
 
 /// Whether a chain of the origin `new` holds all objects of the chain `old`.
@@ -89,22 +106,13 @@ fn replaces(new: &Origin, old: &Inspection) -> bool {
 }
 
 impl Repository {
-    /// Deletes the chains that end before `keep_from` and have a successor that begins no later,
-    /// and the remains of abandoned backups.
+    /// Plans to delete those of `chains` that end before `keep_from` and have a successor that
+    /// begins no later, and the remains of abandoned backups.
     ///
     /// # Errors
     /// A destination fails.
-    pub async fn prune(&self, keep_from: Timestamp) -> Result<Pruned> {
-        self.prune_among(Retained::All, keep_from).await
-    }
-
-    /// Like [`Self::prune`], as if the collection had only some of its chains.
-    ///
-    /// # Errors
-    /// A destination fails.
-    pub async fn prune_among(&self, chains: Retained<'_>, keep_from: Timestamp) -> Result<Pruned> {
-        let (mut pruned, mut successors, mut doomed) =
-            (Pruned::default(), Successors::default(), Vec::new());
+    pub async fn plan_prune(&self, chains: Retained<'_>, keep_from: Timestamp) -> Result<Deletion> {
+        let (mut deletion, mut successors) = (Deletion::default(), Successors::default());
         // An unfinished backup that ends before this time, in nanoseconds, is abandoned.
         let mut abandoned_before = 0;
         for (name, listing) in self.listings(self.root().await?.chains).await?.into_iter().rev() {
@@ -117,70 +125,89 @@ impl Repository {
                 let period = nanos(self.limits.abandoned_after);
                 let before = layout::chain_nanos(&name).saturating_sub(period);
                 abandoned_before = abandoned_before.max(before);
-                let expired =
-                    self.is_expired((&name, &listing), chains, keep_from, &mut successors);
-                match Box::pin(expired).await {
-                    Ok(expired) => expired && !running,
+                let found =
+                    self.successor_of((&name, &listing), chains, keep_from, &mut successors);
+                match Box::pin(found).await {
+                    Ok(Some((successor, end))) if !running => {
+                        deletion.rely_on(successor, end);
+                        true
+                    }
+                    Ok(_) => false,
                     Err(error) if error.is_transient() => return Err(error),
                     Err(error) => {
-                        pruned.skipped.insert(0, (name, error));
+                        deletion.skipped.insert(0, (name, error));
                         continue;
                     }
                 }
             };
             if dispensable {
-                doomed.push((name, listing));
+                deletion.chains.push((name, Some(listing)));
             }
         }
-        for (name, listing) in doomed.into_iter().rev() {
-            // A backup may have begun while other chains were read or deleted. One that begins
-            // after this check fails.
-            if self.listing(&name).await? == listing {
-                Box::pin(self.delete_files_of(&name)).await?;
-                pruned.deleted.push(name);
-            }
-        }
-        Ok(pruned)
+        Ok(deletion)
     }
 
-    /// Whether one of `successors` replaces a chain. Otherwise the chain may become one of them.
-    async fn is_expired(
+    /// Carries out a deletion whose [files](Deletion::files_to_verify) the caller has verified, and
+    /// returns the deleted chains, oldest first.
+    ///
+    /// # Errors
+    /// A destination fails, or a successor has been deleted meanwhile.
+    pub async fn delete(&self, deletion: &Deletion) -> Result<Vec<String>> {
+        for name in deletion.successors.keys() {
+            self.named_listing(name).await?;
+        }
+        let mut deleted = Vec::new();
+        for (name, planned) in deletion.chains.iter().rev() {
+            // A backup may have begun since the plan. One that begins after this check fails.
+            let listing = self.listing(name).await?;
+            if planned.as_ref().is_none_or(|it| *it == listing) {
+                Box::pin(self.delete_files_of(name)).await?;
+                deleted.extend((listing != Listing::default()).then(|| name.clone()));
+            }
+        }
+        Ok(deleted)
+    }
+
+    /// Returns the successor of an expired chain, and the end of that chain. A chain that stays may
+    /// become a successor itself.
+    async fn successor_of<'a>(
         &self,
         (name, listing): (&str, &Listing),
         chains: Retained<'_>,
         keep_from: Timestamp,
-        successors: &mut Successors,
-    ) -> Result<bool> {
+        Successors { old_enough, newest }: &'a mut Successors,
+    ) -> Result<Option<(&'a Inspection, Timestamp)>> {
         let is_series = matches!(chains, Retained::Series { .. });
         let is_young = layout::chain_nanos(name) > keep_from.wall_nanos;
-        if is_young && (!is_series || successors.newest.is_some()) {
-            return Ok(false);
+        if is_young && (!is_series || newest.is_some()) {
+            return Ok(None);
         }
         let chain = self.inspect_listed(name, listing).await?;
         if !chains.includes(name, chain.summary.origin.as_ref()) {
-            return Ok(false);
+            return Ok(None);
         }
-        let restorable = chain.timeline().newest().and_then(|it| it.origin.clone());
+        let is_restorable = chain.timeline().newest().is_some();
         if is_young {
-            successors.newest = restorable;
-            return Ok(false);
+            *newest = is_restorable.then_some(chain);
+            return Ok(None);
         }
         self.check_destinations(&chain)?;
         // The tables that a schedule's patterns match change over time.
         let holds = |new| is_series || chain.unreadable.is_none() && replaces(new, &chain);
-        if chain.end() < keep_from && successors.old_enough.iter().any(holds) {
-            return Ok(true);
+        let found = old_enough.iter().position(|it| it.summary.origin.as_ref().is_some_and(holds));
+        if let Some(index) = found.filter(|_| chain.end() < keep_from) {
+            return Ok(old_enough.get(index).map(|it| (it, chain.end())));
         }
-        match chain.summary.problem {
-            // A schedule cannot check the chains of its former passphrase. They succeed each other
-            // as long as a newer chain is restorable.
-            Some(error) if error.kind() == ErrorKind::Passphrase && successors.newest.is_some() => {
-                successors.old_enough.extend(successors.newest.clone());
-                Ok(false)
+        match chain.summary.problem.clone() {
+            // The chains of a passphrase that the schedule has lost cannot be checked. They succeed
+            // each other as long as a newer chain is restorable.
+            Some(error) if error.kind() == ErrorKind::Passphrase && newest.is_some() => {
+                old_enough.extend(newest.clone());
+                Ok(None)
             }
             problem => {
-                successors.old_enough.extend(restorable);
-                problem.map_or(Ok(false), Err)
+                old_enough.extend(is_restorable.then_some(chain));
+                problem.map_or(Ok(None), Err)
             }
         }
     }
@@ -201,22 +228,24 @@ impl Repository {
         files.try_for_each(|file| self.destination(file.locality.as_deref()).map(drop))
     }
 
-    /// Deletes a chain, and returns whether it existed. A backup that is continuing it fails.
+    /// Plans to delete one chain. A backup that is continuing it will fail.
     ///
     /// # Errors
     /// A destination fails. Without `force`, also if the chain may be the newest restorable one of
     /// its objects, or has files in a destination that was not given.
-    pub async fn delete_chain(&self, name: &str, force: bool) -> Result<bool> {
+    pub async fn plan_drop(&self, name: &str, force: bool) -> Result<Deletion> {
         let name = self.chain_name(name)?;
         let listing = self.listing(name).await?;
+        let mut deletion = Deletion::default();
+        deletion.chains.push((name.to_owned(), None));
         if listing.last().is_some() && !force {
-            Box::pin(self.check_not_last_copy(name, &listing)).await?;
+            Box::pin(self.add_successor(&mut deletion, name, &listing)).await?;
         }
-        Box::pin(self.delete_files_of(name)).await?;
-        Ok(listing != Listing::default())
+        Ok(deletion)
     }
 
-    async fn check_not_last_copy(&self, name: &str, listing: &Listing) -> Result<()> {
+    /// Fails if a chain may be the last copy of its objects.
+    async fn add_successor(&self, to: &mut Deletion, name: &str, listing: &Listing) -> Result<()> {
         let chain = self.inspect_listed(name, listing).await?;
         self.check_destinations(&chain)?;
         if chain.readable.is_none() {
@@ -227,10 +256,14 @@ impl Repository {
         }
         // Only a newer chain counts, so that concurrent deletions cannot rely on each other.
         let own_end = chain.timeline().newest().map(|it| it.to);
-        let newer =
-            self.timeline().await?.restorable.into_iter().filter(|it| Some(it.to) > own_end);
-        if newer.filter_map(|it| it.origin).any(|new| replaces(&new, &chain)) {
-            return Ok(());
+        let restorable = self.timeline().await?.restorable;
+        let mut newer = restorable.iter().filter(|it| Some(it.to) > own_end);
+        if let Some(new) = newer.rfind(|it| it.origin.iter().any(|it| replaces(it, &chain))) {
+            let successor = self.inspect(&new.chain).await?;
+            if successor.timeline().newest().map(|it| it.to) > own_end {
+                to.rely_on(&successor, chain.end());
+                return Ok(());
+            }
         }
         let message = format!(
             "no newer restorable chain is of the cluster and objects of {name}; give the \

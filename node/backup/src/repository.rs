@@ -65,6 +65,12 @@ impl Destinations {
 }
 
 impl Repository {
+    /// The collection that was opened.
+    #[must_use]
+    pub fn collection(&self) -> &Collection {
+        &self.collection
+    }
+
     /// The names of the chains that have a complete backup, oldest first. Needs no passphrase.
     ///
     /// # Errors

@@ -85,6 +85,7 @@ mod tables;
 mod temp;
 mod timer;
 mod upgrade;
+mod verification_queue;
 mod yield_budget;
 
 pub use activity::{CancelFlag, CancelTarget, INTERNAL_APPLICATION, SqlPeers, WriteFlag};

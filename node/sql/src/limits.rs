@@ -192,6 +192,10 @@ crdb_settings::limits! {
         /// The number of chains whose newest backup the cluster remembers. Older chains cannot be
         /// continued.
         pub backup_receipts: usize = 10_000, min 256;
+        /// The most files of a successor that `PruneBackupSeries` verifies within the call.
+        pub prune_inline_files: usize = 8, min 0;
+        /// The time for which a finished verification lets `PruneBackupSeries` delete chains.
+        pub prune_verification_ttl: Duration = Duration::from_secs(6 * 3600), min Duration::from_secs(3600);
         /// The maximum number of spans in a protected timestamp. More are merged with their gaps.
         pub protection_spans: usize = 64, min 1;
         /// The number of hashes per column from which ANALYZE estimates the distinct values.

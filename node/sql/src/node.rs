@@ -27,6 +27,7 @@ use crate::rate_limiter::RateLimiter;
 use crate::statement_stats::{Latencies, StatementStats};
 use crate::temp::{TempSpace, TempStorage, TempUsage};
 use crate::timer::Timer;
+use crate::verification_queue::VerificationQueue;
 
 /// The configuration and dependencies of a node's SQL layer.
 pub struct SqlNodeConfig {
@@ -89,6 +90,7 @@ pub struct SqlNode {
     pub(crate) changed_rows: Mutex<BTreeMap<u64, u64>>,
     /// The limiter of the rows that all restores write through this node.
     pub(crate) restore_limiter: Mutex<RateLimiter>,
+    pub(crate) verifications: Mutex<VerificationQueue>,
     planted: OnceLock<PlantedSqlBug>,
 }
 
@@ -115,6 +117,7 @@ impl SqlNode {
             env,
             changed_rows: Mutex::default(),
             restore_limiter: Mutex::default(),
+            verifications: Mutex::default(),
             planted: OnceLock::new(),
             catalog: Catalog::new(
                 kv.clone(),

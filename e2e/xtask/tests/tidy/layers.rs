@@ -9,7 +9,7 @@ use crate::text::{files, none, root};
 type Layers = &'static [&'static [&'static str]];
 
 const SQL: &[&[&str]] = &[
-    &["limits", "migration", "planted", "rate_limiter", "timer"],
+    &["limits", "migration", "planted", "rate_limiter", "timer", "verification_queue"],
     &["kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],

@@ -5,7 +5,7 @@ use std::time::Duration;
 use crdb_backup::{Destinations, ErrorKind, Limits, Repository, Result};
 use crdb_keys::Span;
 
-use crate::fixture::{at, back_up, open, plan, random, read, restore, version, write};
+use crate::fixture::{back_up, open, plan, prune, random, read, restore, version, write};
 use crate::mock_server::MockServer;
 
 const S3: &str = "s3://b/p?AWS_ACCESS_KEY_ID=HIDDEN1&AWS_SECRET_ACCESS_KEY=HIDDEN2\
@@ -27,7 +27,7 @@ async fn each_service_pages_throttles_and_deletes() -> Result<()> {
         for (end, full) in [(10, true), (20, true), (30, true), (40, false), (50, false)] {
             back_up(&repository, end, full).await?;
         }
-        assert_eq!(repository.prune(at(100)).await?.deleted.len(), 2, "{uri}");
+        assert_eq!(prune(&repository, 100).await?.len(), 2, "{uri}");
         assert_eq!(repository.chain_names().await?.len(), 1, "{uri}");
         assert_eq!(restore(&repository).await?, "k=50", "{uri}");
 

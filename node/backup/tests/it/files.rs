@@ -6,7 +6,7 @@ use std::path::Path;
 
 use crdb_backup::{Destinations, ErrorKind, Limits, Repository, Result};
 
-use crate::fixture::{at, back_up, open, plan, restore, version, write};
+use crate::fixture::{back_up, open, plan, prune, restore, version, write};
 
 async fn open_in(directory: &Path, uri: &str) -> Result<Repository> {
     let limits = Limits { block_bytes: 1, ..Limits::default() };
@@ -21,7 +21,7 @@ async fn a_directory_holds_backups_and_shows_their_damage() -> Result<()> {
     back_up(&repository, 10, true).await?;
     back_up(&repository, 20, true).await?;
     back_up(&repository, 30, false).await?;
-    repository.prune(at(100)).await?;
+    prune(&repository, 100).await?;
     assert_eq!(restore(&repository).await?, "k=30");
     let collection = directory.path().join("a b/c#1");
     assert_eq!(fs::read_dir(&collection).unwrap().count(), 1);
@@ -52,7 +52,7 @@ async fn nothing_leaves_the_directory() -> Result<()> {
     back_up(&repository, 20, true).await?;
     fs::write(outside.path().join("kept"), "").unwrap();
     symlink(outside.path(), inside.path().join(old).join("link")).unwrap();
-    assert_eq!(repository.prune(at(100)).await.unwrap_err().kind(), ErrorKind::Refused);
+    assert_eq!(prune(&repository, 100).await.unwrap_err().kind(), ErrorKind::Refused);
     assert_eq!(fs::read_dir(outside.path()).unwrap().count(), 1);
     Ok(())
 }

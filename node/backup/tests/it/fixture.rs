@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use crdb_backup::{Chain, Collection, Destinations, KeyVersion, Limits, Lineage, Manifest};
+use crdb_backup::{Deletion, Retained};
 use crdb_backup::{MemoryDestination, PendingBackup, ReadPlan, Repository, Result, Scope};
 use crdb_keys::{Span, Timestamp};
 use crdb_settings::Version;
@@ -103,6 +104,20 @@ pub(crate) async fn back_up_as(
     edit(&mut manifest);
     repository.commit(&pending, &manifest, &[]).await?;
     Ok(pending.chain().to_owned())
+}
+
+/// Verifies the successors, as a node does, and returns the chains that it has then deleted.
+pub(crate) async fn delete(repository: &Repository, deletion: Deletion) -> Result<Vec<String>> {
+    for file in deletion.files_to_verify() {
+        repository.verify_file(file).await?;
+    }
+    repository.delete(&deletion).await
+}
+
+/// Applies a retention period that begins at a second to the chains of [`back_up`].
+pub(crate) async fn prune(repository: &Repository, keep_from: u64) -> Result<Vec<String>> {
+    let deletion = repository.plan_prune(Retained::Cluster("cluster"), at(keep_from)).await?;
+    delete(repository, deletion).await
 }
 
 pub(crate) async fn read(

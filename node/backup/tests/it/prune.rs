@@ -1,8 +1,16 @@
 //! Deleting old chains.
 
-use crdb_backup::{Discarded, ErrorKind, Limits, Manifest, Result, Retained, Scope, Target};
+use crdb_backup::{
+    Discarded, ErrorKind, Limits, Manifest, Repository, Result, Retained, Scope, Target,
+};
 
-use crate::fixture::{at, back_up, back_up_as, in_memory, plan, restore, version, write};
+use crate::fixture::{
+    at, back_up, back_up_as, delete, in_memory, plan, prune, restore, version, write,
+};
+
+async fn drop_chain(repository: &Repository, name: &str, force: bool) -> Result<bool> {
+    Ok(!delete(repository, repository.plan_drop(name, force).await?).await?.is_empty())
+}
 
 #[tokio::test]
 async fn a_chain_goes_once_a_newer_one_covers_the_retention_period() -> Result<()> {
@@ -12,9 +20,9 @@ async fn a_chain_goes_once_a_newer_one_covers_the_retention_period() -> Result<(
         names.push(back_up(&repository, end, true).await?);
         back_up(&repository, end + 10, false).await?;
     }
-    assert!(repository.prune(at(29)).await?.deleted.is_empty());
-    assert_eq!(repository.prune(at(45)).await?.deleted, names[..1]);
-    assert_eq!(repository.prune(at(1000)).await?.deleted, names[1..2]);
+    assert!(prune(&repository, 29).await?.is_empty());
+    assert_eq!(prune(&repository, 45).await?, names[..1]);
+    assert_eq!(prune(&repository, 1000).await?, names[1..2]);
     assert_eq!((&*restore(&repository).await?, memory.files().len()), ("k=60", 6));
     Ok(())
 }
@@ -36,8 +44,8 @@ async fn the_last_copy_stays() -> Result<()> {
         repository.commit(&pending, &manifest, &[]).await?;
     }
     memory.remove(&memory.files().pop().unwrap());
-    let pruned = repository.prune(at(1000)).await?;
-    assert!(pruned.deleted.is_empty(), "{pruned:?}");
+    let pruned = repository.plan_prune(Retained::Cluster("new"), at(1000)).await?;
+    assert!(repository.delete(&pruned).await?.is_empty(), "{pruned:?}");
     assert!(matches!(&pruned.skipped[..], [(_, error)] if error.kind() == ErrorKind::Missing));
     Ok(())
 }
@@ -54,7 +62,8 @@ async fn a_cluster_deletes_no_chain_of_another() -> Result<()> {
         names.push(pending.chain().to_owned());
     }
     assert_eq!(
-        repository.prune_among(Retained::Cluster("new"), at(1000)).await?.deleted,
+        delete(&repository, repository.plan_prune(Retained::Cluster("new"), at(1000)).await?)
+            .await?,
         names[2..3]
     );
     Ok(())
@@ -68,10 +77,10 @@ async fn running_backups_stay_until_they_are_abandoned() -> Result<()> {
     let manifest = write(&repository, &incremental, &[version("k", 20, None)]).await?;
     write(&repository, &plan(&repository, 25, true).await?, &[version("k", 1, None)]).await?;
     back_up(&repository, 30, true).await?;
-    assert!(repository.prune(at(1_000_000)).await?.deleted.is_empty());
+    assert!(prune(&repository, 1_000_000).await?.is_empty());
 
     back_up(&repository, 700_000, true).await?;
-    assert_eq!(repository.prune(at(1_000_000)).await?.deleted.len(), 3);
+    assert_eq!(prune(&repository, 1_000_000).await?.len(), 3);
     let error = repository.commit(&incremental, &manifest, &[]).await.unwrap_err();
     assert_eq!((error.kind(), memory.files().len()), (ErrorKind::Conflict, 3));
     Ok(())
@@ -85,12 +94,12 @@ async fn an_interrupted_run_leaves_only_whole_chains() -> Result<()> {
             back_up(&repository, end, full).await?;
         }
         memory.fail_after(requests);
-        let finished = repository.prune(at(1000)).await.is_ok();
+        let finished = prune(&repository, 1000).await.is_ok();
         memory.set_available(true);
         for name in repository.chain_names().await? {
             repository.verify(&repository.chain(&name).await?).await?;
         }
-        repository.prune(at(1000)).await?;
+        prune(&repository, 1000).await?;
         assert_eq!((&*restore(&repository).await?, memory.files().len()), ("k=40", 3));
         if finished {
             break;
@@ -113,7 +122,7 @@ async fn a_series_deletes_only_its_own_chains_whatever_their_tables() -> Result<
     memory.write(&format!("{}/000000.manifest", names[1]), "damaged");
     let known = &[0, 1, 4].map(|index| names[index].clone());
     let own = Retained::Series { cluster_id: "cluster", series: "own", known };
-    assert_eq!(repository.prune_among(own, at(1000)).await?.deleted, names[..3]);
+    assert_eq!(delete(&repository, repository.plan_prune(own, at(1000)).await?).await?, names[..3]);
     Ok(())
 }
 
@@ -129,9 +138,9 @@ async fn a_full_destination_is_freed_also_after_an_interruption() -> Result<()> 
         memory.set_full(true);
         assert_eq!(repository.discard(&failed).await?, Discarded::Deleted);
         memory.fail_after(requests);
-        let finished = repository.prune(at(1000)).await.is_ok();
+        let finished = prune(&repository, 1000).await.is_ok();
         memory.set_available(true);
-        repository.prune(at(1000)).await?;
+        prune(&repository, 1000).await?;
         assert_eq!((&*restore(&repository).await?, memory.files().len()), ("k=30", 3));
         memory.set_full(false);
         assert!(repository.commit(&failed, &manifest, &[]).await.is_err());
@@ -146,12 +155,42 @@ async fn a_full_destination_is_freed_also_after_an_interruption() -> Result<()> 
 async fn the_last_restorable_chain_is_deleted_only_by_force() -> Result<()> {
     let (repository, memory) = in_memory(Limits::default(), None).await?;
     let (old, new) = (back_up(&repository, 10, true).await?, back_up(&repository, 20, true).await?);
-    assert_eq!(repository.delete_chain(&new, false).await.unwrap_err().kind(), ErrorKind::Conflict);
+    assert_eq!(drop_chain(&repository, &new, false).await.unwrap_err().kind(), ErrorKind::Conflict);
     memory.remove(&memory.files().pop().unwrap());
-    assert_eq!(repository.delete_chain(&old, false).await.unwrap_err().kind(), ErrorKind::Conflict);
-    assert!(repository.delete_chain("..", true).await.is_err());
-    assert!(repository.delete_chain(&new, false).await?);
-    assert!(repository.delete_chain(&old, true).await?);
-    assert!(!repository.delete_chain(&old, false).await? && memory.files().is_empty());
+    assert_eq!(drop_chain(&repository, &old, false).await.unwrap_err().kind(), ErrorKind::Conflict);
+    assert!(drop_chain(&repository, "..", true).await.is_err());
+    assert!(drop_chain(&repository, &new, false).await?);
+    assert!(drop_chain(&repository, &old, true).await?);
+    assert!(!drop_chain(&repository, &old, false).await? && memory.files().is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn no_chain_is_deleted_for_a_successor_with_a_flipped_bit() -> Result<()> {
+    let (repository, memory) = in_memory(Limits::default(), None).await?;
+    let (old, new) = (back_up(&repository, 10, true).await?, back_up(&repository, 20, true).await?);
+    let path = memory.files().pop().unwrap();
+    let mut bytes = memory.read(&path).unwrap().to_vec();
+    bytes[5] ^= 1;
+    memory.write(&path, bytes);
+    // A full destination takes no mark of the damage, so each attempt finds it again.
+    memory.set_full(true);
+    assert_eq!(drop_chain(&repository, &old, false).await.unwrap_err().kind(), ErrorKind::Damaged);
+    memory.set_full(false);
+    assert_eq!(prune(&repository, 1000).await.unwrap_err().kind(), ErrorKind::Damaged);
+    assert!(prune(&repository, 1000).await?.is_empty());
+    back_up(&repository, 30, true).await?;
+    assert_eq!(prune(&repository, 1000).await?, [old, new]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_deletion_fails_if_its_successor_has_gone_meanwhile() -> Result<()> {
+    let (repository, _) = in_memory(Limits::default(), None).await?;
+    let (old, new) = (back_up(&repository, 10, true).await?, back_up(&repository, 20, true).await?);
+    let deletion = repository.plan_drop(&old, false).await?;
+    drop_chain(&repository, &new, true).await?;
+    assert_eq!(repository.delete(&deletion).await.unwrap_err().kind(), ErrorKind::Missing);
+    assert_eq!(repository.chain_names().await?, [old]);
     Ok(())
 }

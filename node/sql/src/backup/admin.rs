@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_backup::{Collection, Gap, Pruned, Repository, Retained, Scope, TimeInterval};
+use crdb_backup::{Collection, Gap, Repository, Retained, Scope, TimeInterval};
 use crdb_keys::Timestamp;
 use crdb_proto::admin::{
     BackupCollection, BackupInterval, BackupRequest, BackupTimesResponse, BackupsRequest,
@@ -169,32 +169,31 @@ impl SqlNode {
 
     /// Serves `PruneBackupSeries`. `BackupTimes` reports the chains that it cannot read.
     pub async fn admin_prune_backup_series(
-        &self,
+        self: &Arc<Self>,
         call: PruneBackupSeriesRequest,
     ) -> Result<PruneBackupsResponse> {
         if call.series.is_empty() {
             return Err(invalid("series must not be empty"));
         }
         let repository = self.admin_repository(call.collection).await?;
-        let cluster_id = &self.env.cluster_id;
-        let own =
-            Retained::Series { cluster_id, series: &call.series, known: &call.adopted_chains };
-        let pruned = repository.prune_among(own, Timestamp::new(call.keep_from_nanos, 0));
-        let deleted_chains = Box::pin(pruned).await.map_err(backup_error)?.deleted;
-        Ok(PruneBackupsResponse { deleted_chains })
+        let keep_from = Timestamp::new(call.keep_from_nanos, 0);
+        let pruned =
+            self.prune_series(&repository, (&call.series, &call.adopted_chains), keep_from);
+        Ok(PruneBackupsResponse { deleted_chains: Box::pin(pruned).await? })
     }
 
     /// Serves `PruneBackups`.
     pub async fn admin_prune_backups(
-        &self,
+        self: &Arc<Self>,
         call: PruneBackupsRequest,
     ) -> Result<PruneBackupsResponse> {
         let repository = self.admin_repository(call.collection).await?;
         let keep_from = Timestamp::new(call.keep_from_nanos, 0);
-        let pruned = repository.prune_among(Retained::Cluster(&self.env.cluster_id), keep_from);
-        let Pruned { deleted, skipped } = Box::pin(pruned).await.map_err(backup_error)?;
+        let plan = repository.plan_prune(Retained::Cluster(&self.env.cluster_id), keep_from);
+        let deletion = Box::pin(plan).await.map_err(backup_error)?;
+        let deleted = self.delete_chains(&repository, &deletion).await?;
         // The others are gone, but the caller must learn that a chain is unreadable.
-        match skipped.into_iter().next() {
+        match deletion.skipped.first() {
             Some((name, error)) => {
                 let message = format!("the chain {name} was not considered for deletion: {error}");
                 Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message))

@@ -1,10 +1,10 @@
-//! `SHOW BACKUP ... WITH check_files`: reading every data file of a chain, each in its region.
+//! Verifying data files, each in its region: for `check_files`, and before a chain is deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_backup::{Chain, Collection, DataFile};
+use crdb_backup::{Collection, DataFile};
 use crdb_settings::Version;
 use crdb_value::Result;
 use prost::Message;
@@ -27,15 +27,15 @@ pub(super) struct CheckFilesTask {
 }
 
 impl SqlNode {
-    /// Reads and checks every byte of a chain's data files. Those of a regional destination are
+    /// Reads and checks every byte of some data files. Those of a regional destination are
     /// read by a node of that region, and the check fails if none is live.
     pub(crate) async fn verify_backup_files(
         self: &Arc<Self>,
         collection: &Collection,
-        chain: &Chain,
+        files: Vec<&DataFile>,
     ) -> Result<()> {
         let mut by_locality = BTreeMap::<Option<&str>, Vec<&DataFile>>::new();
-        for file in chain.backups().iter().flat_map(|it| &it.files) {
+        for file in files {
             by_locality.entry(file.locality.as_deref()).or_default().push(file);
         }
         for (locality, files) in by_locality {

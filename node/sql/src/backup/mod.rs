@@ -22,6 +22,7 @@ mod connection;
 mod contents;
 mod counters;
 mod cursor;
+mod deletion;
 mod error;
 mod export;
 mod job;

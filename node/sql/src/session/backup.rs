@@ -258,8 +258,9 @@ impl Session {
         // The attempt is recorded, because an interrupted deletion already hides the chain.
         let event = self.audit_event("drop_backup", &statement.to_string());
         node.send_audited(Batch::new(), Some(&event)).await?;
-        let existed =
-            repository.delete_chain(name, options.has("force")).await.map_err(backup_error)?;
+        let plan = repository.plan_drop(name, options.has("force"));
+        let deletion = Box::pin(plan).await.map_err(backup_error)?;
+        let existed = !node.delete_chains(&repository, &deletion).await?.is_empty();
         if node.forget_chain(&location, name).await? || existed {
             return Ok(ExecResult::default());
         }

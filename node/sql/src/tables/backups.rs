@@ -128,7 +128,8 @@ pub(super) async fn rows(
                 Err(error) => return Err(Box::pin(node.with_times_hint(&repository, error)).await),
             };
             if checks {
-                if let Err(error) = Box::pin(node.verify_backup_files(&collection, &chain)).await {
+                let all = chain.backups().iter().flat_map(|it| &it.files).collect();
+                if let Err(error) = Box::pin(node.verify_backup_files(&collection, all)).await {
                     return Err(Box::pin(node.explain_damage(&collection, error)).await);
                 }
                 // The check has removed the marks of repaired files.

@@ -40,7 +40,13 @@ pub(crate) async fn run_schedules(sql: Arc<SqlNode>, interval: Duration) {
             }
         }
     };
-    tokio::join!(poll, run);
+    let verify = async {
+        loop {
+            tokio::time::sleep(interval).await;
+            Box::pin(sql.run_queued_verification()).await;
+        }
+    };
+    tokio::join!(poll, run, verify);
 }
 
 async fn run_task(sql: &Arc<SqlNode>, task: ScheduleTask) {

@@ -6,11 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_backup::{Collection, Retained, Timeline};
-use crdb_keys::{Timestamp, layout};
+use crdb_keys::{Timestamp, layout, nanos};
 use crdb_proto::admin::BackupInfo;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_sqlfront::ast::{JobCommand, SystemPrivilege};
 use crdb_value::{Result, SqlError, SqlState};
+use futures::future::{Either, select};
 use tracing::warn;
 
 use super::decide::{JobState, Observed, Step};
@@ -166,6 +167,9 @@ impl SqlNode {
                 let record = |it: &mut Schedule| {
                     it.state.prune_error = outcome.as_ref().err().map(|it| it.message.clone());
                     it.state.own_chains.retain(|it| !gone.contains(&it.name));
+                    if outcome.as_ref().is_err_and(|it| it.code == SqlState::DATA_CORRUPTED) {
+                        it.state.next_audit_nanos = 0;
+                    }
                 };
                 self.edit_schedule(schedule.id, None, record).await.and(outcome)
             }
@@ -236,9 +240,8 @@ impl SqlNode {
     }
 
     /// Deletes the `expired` chains, and lists in `gone` those that the collection no longer has.
-    /// The repository keeps a chain unless it has seen the files of a newer one that replaces it.
     async fn prune_own_chains(
-        &self,
+        self: &Arc<Self>,
         schedule: &Schedule,
         expired: &[String],
         gone: &mut Vec<String>,
@@ -249,14 +252,50 @@ impl SqlNode {
         let known = &Vec::from_iter(schedule.state.own_chains.iter().map(|it| it.name.clone()));
         let (cluster_id, series) = (&self.env.cluster_id, &schedule.series());
         let own = Retained::Series { cluster_id, series, known };
-        let pruned = repository.prune_among(own, keep_from).await.map_err(backup_error)?;
+        let deletion = repository.plan_prune(own, keep_from).await.map_err(backup_error)?;
+        let files = deletion.files_to_verify().collect();
+        let verified = self.verify_successors(repository.collection(), files);
+        self.while_postponing_prunes(schedule.id, verified).await?;
+        // The verification may have taken hours.
+        let current = self.controlled_schedule(schedule.id, &Rights::of_node()).await?;
+        if current.state.is_paused || current.definition() != schedule.definition() {
+            return Ok(());
+        }
+        repository.delete(&deletion).await.map_err(backup_error)?;
         let left = repository.chain_names().await.map_err(backup_error)?;
         gone.extend(expired.iter().filter(|it| !left.contains(it)).cloned());
-        let message = match (pruned.skipped.first(), expired.iter().find(|it| left.contains(it))) {
+        let message = match (deletion.skipped.first(), expired.iter().find(|it| left.contains(it)))
+        {
             (_, None) => return Ok(()),
             (Some((_, error)), _) => error.to_string(),
             (None, Some(kept)) => format!("no newer backup replaces all of {kept}"),
         };
         Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message))
+    }
+
+    /// Runs `work`, and keeps other nodes from starting the same prune meanwhile.
+    async fn while_postponing_prunes(
+        &self,
+        id: i64,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<()> {
+        let (mut work, delay) = (Box::pin(work), nanos(self.limits.schedule_retry_delay));
+        loop {
+            let pause = self.timer.sleep(self.limits.job_renewal_interval);
+            if let Either::Left((outcome, _)) = select(&mut work, pause).await {
+                return outcome;
+            }
+            let now = self.clock.wall_nanos();
+            let postpone = |it: &mut Schedule| {
+                if it.state.next_prune_nanos < now + delay / 2 {
+                    it.state.next_prune_nanos = now + delay;
+                }
+            };
+            match self.edit_schedule(id, None, postpone).await {
+                Err(error) if !is_transient(&error) => return Err(error),
+                // At worst another node repeats the work.
+                Ok(()) | Err(_) => {}
+            }
+        }
     }
 }

@@ -145,3 +145,10 @@ pub(super) fn collect(cluster: &Cluster) -> Timestamp {
 pub(super) fn id_of(cluster: &Cluster, name: &str) -> u64 {
     sql(cluster, &format!("SELECT '{name}'::regclass::oid")).remove(0).parse().unwrap()
 }
+
+/// Damages a file without changing its size.
+pub(crate) fn flip_bit(files: &MemoryDestination, path: &str) {
+    let mut bytes = files.read(path).unwrap().to_vec();
+    *bytes.get_mut(5).unwrap() ^= 1;
+    files.write(path, bytes);
+}

@@ -6,3 +6,4 @@ mod export_job;
 mod export_protection;
 mod export_residency;
 mod model;
+mod retention;

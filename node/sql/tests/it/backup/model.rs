@@ -26,7 +26,7 @@ use crdb_storage::{Durability, Engine as _, Family, Reader as _, WriteBatch, mvc
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::export_fixture::{destination, execute, finish, sql};
+use super::export_fixture::{destination, execute, finish, flip_bit, sql};
 use crate::backup_schedules::settle;
 use crate::harness::{Cluster, block_on, run};
 
@@ -57,6 +57,8 @@ struct History {
     /// The chains that no retention may delete.
     permanent: BTreeSet<String>,
     damaged: BTreeSet<String>,
+    /// The chains with a flipped bit, which only reading their files shows.
+    flipped: BTreeSet<String>,
     /// Whether a fault may have left a gap in the history of a schedule.
     has_had_fault: bool,
 }
@@ -72,6 +74,7 @@ impl History {
             backups: BTreeMap::new(),
             permanent: BTreeSet::new(),
             damaged: BTreeSet::new(),
+            flipped: BTreeSet::new(),
             has_had_fault: false,
         };
         history.change("CREATE DATABASE d");
@@ -232,7 +235,10 @@ impl History {
             series,
             adopted_chains: Vec::new(),
         };
-        block_on(node.admin_prune_backup_series(request)).unwrap();
+        if let Err(error) = block_on(node.admin_prune_backup_series(request)) {
+            assert!(self.flipped.iter().any(|it| error.message.contains(it)), "{error}");
+        }
+        block_on(node.run_queued_verification());
     }
 
     /// Collects the garbage of the catalog, or of the rows too, as far as protections allow.
@@ -265,9 +271,12 @@ impl History {
             return files.write(path, "damaged");
         }
         if self.rng.random() {
-            files.remove(path)
+            files.remove(path);
+        } else if path.ends_with(".data") && paths.len() % 2 == 0 {
+            flip_bit(&files, path);
+            self.flipped.extend(path.split('/').next().map(str::to_owned));
         } else {
-            files.write(path, "damaged")
+            files.write(path, "damaged");
         }
         self.damaged.extend(path.split('/').next().map(str::to_owned));
         self.has_had_fault = true;
@@ -396,6 +405,11 @@ impl History {
     /// Returns the number of times that it has restored.
     fn check(&mut self) -> usize {
         self.end_period();
+        for chain in &self.flipped {
+            drop(
+                self.try_sql(&format!("SHOW BACKUP '{chain}' IN {} WITH check_files", self.uri())),
+            );
+        }
         let times = self.checked_times();
         let (newest, mut count) = (self.observe().unwrap(), 0);
         match self.restore("LATEST", None) {

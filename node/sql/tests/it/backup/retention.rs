@@ -1,0 +1,94 @@
+//! The verification of a successor before its predecessor is deleted.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_proto::admin::{BackupCollection, BackupRequest, PruneBackupSeriesRequest};
+use crdb_sql::Limits;
+
+use super::export_fixture::{destination, finish, flip_bit, sql};
+use crate::backup_schedules::settle;
+use crate::harness::{Cluster, block_on, run};
+
+const HOUR: Duration = Duration::from_secs(3600);
+const ROWS: &str = "CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1)";
+
+fn damage_newest_chain(name: &str) {
+    let files = destination(name);
+    flip_bit(&files, &files.files().pop().unwrap());
+}
+
+fn chains(cluster: &Arc<Cluster>, name: &str) -> Vec<String> {
+    sql(cluster, &format!("SHOW BACKUPS IN 'memory://{name}'"))
+}
+
+#[test]
+fn a_schedule_keeps_its_last_intact_chain_and_fails() {
+    let cluster = Cluster::new(2).upgraded();
+    sql(&cluster, ROWS);
+    let schedule = "CREATE SCHEDULE FOR BACKUP INTO 'memory://rot' RECURRING '@hourly'
+        FULL BACKUP ALWAYS WITH SCHEDULE OPTIONS retention = '5m'";
+    sql(&cluster, schedule);
+    (0..2).for_each(|_| settle(&cluster, HOUR));
+    let both = chains(&cluster, "rot");
+    damage_newest_chain("rot");
+    let failing = || block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules;
+    (0..2).for_each(|_| settle(&cluster, HOUR / 10));
+    assert_eq!((both.len(), chains(&cluster, "rot"), failing()), (2, both, 1));
+    settle(&cluster, HOUR * 8 / 10);
+    settle(&cluster, HOUR / 10);
+    assert_eq!((chains(&cluster, "rot").len(), failing()), (1, 0));
+}
+
+#[test]
+fn drop_backup_keeps_the_last_intact_chain() {
+    let cluster = Cluster::new(1).upgraded();
+    sql(&cluster, ROWS);
+    (0..2).for_each(|_| drop(sql(&cluster, "BACKUP INTO 'memory://drop'")));
+    damage_newest_chain("drop");
+    let drop = format!("DROP BACKUP '{}' IN 'memory://drop'", chains(&cluster, "drop")[0]);
+    assert_eq!(block_on(run(&mut cluster.session(0), &drop)).unwrap_err().code.0, "XX001");
+    assert_eq!(chains(&cluster, "drop").len(), 2);
+}
+
+#[test]
+fn a_large_successor_is_verified_between_two_calls() {
+    let limits = Limits { prune_inline_files: 0, ..Limits::default() };
+    let cluster =
+        Cluster::with(1, (limits, crdb_kv::Limits::default()), Cluster::yielding).upgraded();
+    sql(&cluster, ROWS);
+    let uris = vec!["memory://queued".to_owned()];
+    let collection = || Some(BackupCollection { uris: uris.clone(), passphrase: String::new() });
+    let (node, series) = (&cluster.nodes[0], || "s".to_owned());
+    let back_up = |job_id| {
+        let (collection, series) = (collection(), series());
+        let request = BackupRequest { job_id, collection, series, ..BackupRequest::default() };
+        block_on(node.admin_backup("root", request)).unwrap();
+        finish(&cluster, job_id).backup.unwrap().chain
+    };
+    let prune = || {
+        block_on(cluster.heartbeat());
+        let request = PruneBackupSeriesRequest {
+            collection: collection(),
+            keep_from_nanos: cluster.local.clock().wall_nanos(),
+            series: series(),
+            adopted_chains: Vec::new(),
+        };
+        let outcome = block_on(node.admin_prune_backup_series(request));
+        outcome.map(|it| it.deleted_chains).map_err(|it| it.code.0)
+    };
+    let verify = || block_on(node.run_queued_verification());
+
+    let [first, _] = [1, 2].map(back_up);
+    assert_eq!([prune(), prune()], [Ok(Vec::new()), Ok(Vec::new())]);
+    verify();
+    cluster.advance(limits.prune_verification_ttl);
+    assert_eq!(prune(), Ok(Vec::new()), "the outcome has expired");
+    verify();
+    back_up(3);
+    damage_newest_chain("queued");
+    assert_eq!([prune(), prune()], [Ok(vec![first]), Ok(Vec::new())]);
+    verify();
+    assert_eq!([prune(), prune()], [Err("XX001"), Ok(Vec::new())]);
+    assert_eq!(chains(&cluster, "queued").len(), 2);
+}
