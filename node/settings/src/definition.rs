@@ -24,10 +24,10 @@ pub struct Definition {
 impl Definition {
     /// Whether only an admin may change the setting: it decides who can log in as whom, or has an
     /// effect that cannot be undone. A trusted proxy chooses the client address that the login
-    /// rules match.
+    /// rules match, and the operator resets any setting that is listed as managed.
     #[must_use]
     pub fn requires_admin(&self) -> bool {
-        matches!(self.kind, Kind::Rules | Kind::Version | Kind::OptionalVersion)
+        matches!(self.kind, Kind::Rules | Kind::Names | Kind::Version | Kind::OptionalVersion)
             || self.name == "server.proxy_protocol.trusted_cidrs"
     }
 

@@ -1,5 +1,6 @@
 //! The types of setting values, with their parsing, validation and formatting.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crdb_auth::Rules;
@@ -50,7 +51,13 @@ pub enum Kind {
     },
     /// Host-based authentication rules, which are stored like a list of networks.
     Rules,
+    /// A comma-separated set of the names of settings, which is stored like a list of networks.
+    /// Unknown names are allowed, since another release may have them.
+    Names,
 }
+
+/// The maximum length of a value of [`Kind::Names`].
+const NAMES_BYTES_MAX: usize = 16 << 10;
 
 impl Kind {
     /// The letter for this type in SHOW CLUSTER SETTINGS.
@@ -64,7 +71,7 @@ impl Kind {
             Self::ByteSize { .. } => "z",
             Self::Enum(_) => "e",
             Self::Version => "m",
-            Self::OptionalVersion | Self::Networks { .. } | Self::Rules => "s",
+            Self::OptionalVersion | Self::Networks { .. } | Self::Rules | Self::Names => "s",
         }
     }
 
@@ -73,6 +80,7 @@ impl Kind {
         match self {
             Self::Networks { max } => Networks::parse(text, max).map(|list| list.text),
             Self::Rules => parse_rules(text).map(|rules| rules.text().to_owned()),
+            Self::Names => parse_names(text),
             _ => self.parse(text).map(|bits| self.format(bits)),
         }
     }
@@ -141,6 +149,7 @@ impl Kind {
             }
             Self::Networks { max } => Networks::parse(text, max).map(|_| 0),
             Self::Rules => parse_rules(text).map(|_| 0),
+            Self::Names => parse_names(text).map(|_| 0),
             Self::OptionalVersion if text.is_empty() => Ok(0),
             Self::Version | Self::OptionalVersion => {
                 let version = text.parse::<Version>();
@@ -165,9 +174,18 @@ impl Kind {
             }
             Self::OptionalVersion if bits == 0 => String::new(),
             Self::Version | Self::OptionalVersion => Version::from_bits(bits).to_string(),
-            Self::Networks { .. } | Self::Rules => String::new(),
+            Self::Networks { .. } | Self::Rules | Self::Names => String::new(),
         }
     }
+}
+
+/// Returns the names sorted, without duplicates and spaces.
+fn parse_names(text: &str) -> Result<String, ParseError> {
+    if text.len() > NAMES_BYTES_MAX {
+        return Err(ParseError(format!("the list is longer than {NAMES_BYTES_MAX} bytes")));
+    }
+    let names: BTreeSet<_> = text.split(',').map(str::trim).filter(|it| !it.is_empty()).collect();
+    Ok(Vec::from_iter(names).join(","))
 }
 
 fn parse_rules(text: &str) -> Result<Rules, ParseError> {

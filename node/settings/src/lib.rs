@@ -49,7 +49,9 @@ pub use registry::{
     SHUTDOWN_LEASE_TRANSFER_TIMEOUT, SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE,
     STATEMENT_STATS_ENABLED, STRICT_PARTITION_PREFIX, TIME_UNTIL_STORE_DEAD, all, find,
 };
-pub use registry::{CONSISTENCY_CHECK_INTERVAL, CONSISTENCY_CHECK_MAX_RATE, RESTORE_MAX_RATE};
+pub use registry::{
+    CONSISTENCY_CHECK_INTERVAL, CONSISTENCY_CHECK_MAX_RATE, MANAGED_SETTINGS, RESTORE_MAX_RATE,
+};
 pub use units::{format_bytes, format_duration, parse_duration};
 pub use value::{ByteSize, ParseError, Value};
 pub use version::{ActiveVersion, ParseVersionError, Version, VersionError};
@@ -60,6 +62,8 @@ pub struct Settings {
     slots: Vec<Slot>,
     /// The value of the one setting of [`Kind::Rules`].
     rules: RwLock<Arc<Rules>>,
+    /// The value of the one setting of [`Kind::Names`].
+    names: RwLock<String>,
     loaded: AtomicBool,
 }
 
@@ -79,7 +83,12 @@ impl Default for Settings {
             networks: RwLock::default(),
         };
         let slots = registry::ALL.iter().map(slot).collect();
-        Self { slots, rules: RwLock::default(), loaded: AtomicBool::new(false) }
+        Self {
+            slots,
+            rules: RwLock::default(),
+            names: RwLock::default(),
+            loaded: AtomicBool::new(false),
+        }
     }
 }
 
@@ -117,6 +126,7 @@ impl Settings {
                 let text = match setting.kind {
                     Kind::Networks { .. } => slot.networks.read().text.clone(),
                     Kind::Rules => self.rules.read().text().to_owned(),
+                    Kind::Names => self.names.read().clone(),
                     kind => kind.format(slot.bits.load(Ordering::Relaxed)),
                 };
                 (text, slot.overridden.load(Ordering::Relaxed))
@@ -143,6 +153,9 @@ impl Settings {
             if let Kind::Networks { max } = setting.kind {
                 let list = given.and_then(|text| Networks::parse(text, max).ok());
                 *slot.networks.write() = list.unwrap_or_default();
+            }
+            if setting.kind == Kind::Names {
+                given.unwrap_or_default().clone_into(&mut self.names.write());
             }
             if setting.kind == Kind::Rules {
                 let text = given.unwrap_or_default();

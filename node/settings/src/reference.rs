@@ -40,6 +40,7 @@ fn values(kind: Kind) -> String {
         Kind::Enum(words) => code_list(words),
         Kind::Version | Kind::OptionalVersion => "[version](../operate/upgrades.md)".to_owned(),
         Kind::Networks { max } => format!("up to {max} networks"),
+        Kind::Names => "names of settings".to_owned(),
         Kind::Rules => "[rules](../operate/security.md#host-based-rules)".to_owned(),
     }
 }

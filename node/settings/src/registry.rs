@@ -103,6 +103,14 @@ settings! {
         "refuse a backup that would write rows that are constrained to a region to a destination \
          that is not that region's",
     );
+    /// The settings that the operator has set. The node only stores the list, so that it travels
+    /// with backups.
+    MANAGED_SETTINGS: String = internal(public(
+        "cluster.managed_settings",
+        Kind::Names,
+        "",
+        "the settings that the Kubernetes operator has set, and resets once they leave its manifest",
+    ));
     /// The version at which the cluster is held, so that older binaries can still be started.
     PRESERVE_DOWNGRADE_OPTION: Option<Version> = public(
         "cluster.preserve_downgrade_option",

@@ -42,6 +42,7 @@ pub(super) fn column(name: &str) -> Result<Column> {
         | Kind::OptionalVersion
         | Kind::Window
         | Kind::Rules
+        | Kind::Names
         | Kind::Networks { .. } => S::Text,
     };
     Ok(Column::new(name, ty))
@@ -66,6 +67,7 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
         | Kind::OptionalVersion
         | Kind::Window
         | Kind::Rules
+        | Kind::Names
         | Kind::Networks { .. } => Datum::text(text),
     })
 }

@@ -57,6 +57,14 @@ pub(super) fn cluster_records(
     Ok(records)
 }
 
+/// Returns the value to write for a record that the target has too, or `None` if its own stays.
+pub(super) fn merge_record(restored: &KeyValue, own: &[u8]) -> Option<Bytes> {
+    let name = restored.key.strip_prefix(&*layout::setting_span().start)?;
+    crdb_settings::find(&String::from_utf8_lossy(name)).filter(|it| it.kind == Kind::Names)?;
+    let both = [own, &restored.value].map(String::from_utf8_lossy).join(",");
+    Kind::Names.canonical(&both).ok().map(Bytes::from)
+}
+
 /// Returns the roles to write. One that exists keeps its login, and gains the memberships and
 /// privileges of the backup, except for a membership that would close a cycle.
 pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<RoleDesc>> {
@@ -70,6 +78,8 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
                 create_role: own.create_role || role.create_role,
                 system: own.system | role.system,
                 system_grantable: own.system_grantable | role.system_grantable,
+                // The operator must know of the restored grants to revoke them.
+                managed_record: own.managed_record.clone() + &role.managed_record,
                 ..RoleDesc::clone(own)
             },
         }));

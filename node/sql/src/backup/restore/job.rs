@@ -18,6 +18,7 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::{FutureExt as _, StreamExt as _, stream};
 
+use super::cluster::merge_record;
 use super::load::{LoadTask, Loaded};
 use super::pieces::{Piece, PieceGroup, cut_pieces, group_pieces};
 use super::plan::RestorePlan;
@@ -243,12 +244,15 @@ impl SqlNode {
         plan: &RestorePlan,
         objects: &[Descriptor],
     ) -> Result<()> {
-        let mut existing = BTreeSet::new();
+        let mut records = Vec::new();
         for record in &plan.records {
             let mut batch = Batch::new();
             batch.get(record.key.clone());
-            let value = sql(self.kv.send(batch, None, None).await)?.value(0)?;
-            existing.extend(value.map(|_| record.key.clone()));
+            let value = match sql(self.kv.send(batch, None, None).await)?.value(0)? {
+                Some(own) => merge_record(record, &own),
+                None => Some(record.value.clone()),
+            };
+            records.extend(value.map(|value| (record.key.clone(), value)));
             job.checkpoint().await?;
         }
         set_status(job, "publishing");
@@ -257,7 +261,7 @@ impl SqlNode {
         (record.is_revertible, record.next_key, record.table) = (false, Key::new(), 0);
         let published = self.change_catalog_in_parts(Some(job), |snapshot, now| {
             let job = (&record, reservation(snapshot, record.id)?);
-            Ok((publish((snapshot, now), job, (plan, objects), &existing)?, record.clone()))
+            Ok((publish((snapshot, now), job, (plan, objects), &records)?, record.clone()))
         });
         match Box::pin(published).await {
             // A transaction that keeps an adopted object locked is no reason to discard the rows.

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::NamedZone;
@@ -125,13 +126,13 @@ fn merged_objects(
     Ok(objects)
 }
 
-/// Returns the change that makes all objects of a restore visible. It leaves the keys in `existing`
-/// alone. Fails if other changes have removed something that the objects need.
+/// Returns the change that makes all objects of a restore visible, and writes its `records`.
+/// Fails if other changes have removed something that the objects need.
 pub(super) fn publish(
     (snapshot, now): (&Snapshot, u64),
     (job, reservation): (&JobRecord, u64),
     (plan, planned): (&RestorePlan, &[Descriptor]),
-    existing: &BTreeSet<Key>,
+    records: &[(Key, Bytes)],
 ) -> Result<Change> {
     check_adopted(snapshot, plan)?;
     let (mut change, objects) = (Change::new(snapshot), merged_objects(snapshot, planned, now)?);
@@ -167,8 +168,7 @@ pub(super) fn publish(
         .writes
         .extend(staged(snapshot, plan).iter().map(|it| (layout::retained_key(it.id), None)));
     change.writes.push((layout::descriptor_key(reservation), None));
-    let records = plan.records.iter().filter(|it| !existing.contains(&it.key));
-    change.writes.extend(records.map(|it| (it.key.clone(), Some(it.value.clone()))));
+    change.writes.extend(records.iter().cloned().map(|(key, value)| (key, Some(value))));
     Ok(change)
 }
 

@@ -264,3 +264,14 @@ fn grants_come_back_for_the_roles_of_the_same_names() {
     }
     assert!(target.nodes[0].login("alice").unwrap().verifier.is_none());
 }
+
+#[test]
+fn a_cluster_restore_adds_to_the_list_of_managed_settings() {
+    let [source, target] = ["c, a", "b,a"].map(|names| {
+        let set = format!("SET CLUSTER SETTING cluster.managed_settings = '{names}'");
+        cluster_with(crdb_testkit::seed(), &set)
+    });
+    let id = start(&target, spec(&backed_up(&source), RestoreTargets::Cluster)).unwrap();
+    assert_eq!(finish(&target, id).status, "succeeded");
+    assert_eq!(sql(&target, "SHOW CLUSTER SETTING cluster.managed_settings"), ["a,b,c"]);
+}
