@@ -275,6 +275,25 @@ impl Repository {
         Ok(if is_merged { Discarded::Undecided } else { Discarded::Deleted })
     }
 
+    /// Gives up the place of an incremental backup if another has taken it, and returns whether one
+    /// has. The data files stay until the same job commits or discards its next attempt.
+    ///
+    /// # Errors
+    /// A destination fails, or the chain cannot be read.
+    pub async fn withdraw_if_overtaken(&self, pending: &PendingBackup) -> Result<bool> {
+        let chain = self.chain(&pending.chain).await?;
+        if chain.last().end <= pending.start
+            || chain.backups.iter().any(|it| it.includes(pending.id))
+        {
+            return Ok(false);
+        }
+        match self.clean(pending, &|_| true).await {
+            Err(error) if error.is_transient() => Err(error),
+            // The credentials may lack the right to delete, as in `finish`.
+            Ok(()) | Err(_) => Ok(true),
+        }
+    }
+
     /// The manifest of this backup, if it has one; a conflict if another has taken its place.
     async fn own_manifest(&self, pending: &PendingBackup) -> Result<Option<StoredManifest>> {
         match Box::pin(self.read_manifest(&pending.chain, pending.positions())).await {

@@ -192,6 +192,9 @@ crdb_settings::limits! {
         /// The number of chains whose newest backup the cluster remembers. Older chains cannot be
         /// continued.
         pub backup_receipts: usize = 10_000, min 256;
+        /// The number of times that an incremental backup starts again because another has
+        /// continued its chain first.
+        pub backup_restarts: u32 = 5, min 2;
         /// The most files of a successor that `PruneBackupSeries` verifies within the call.
         pub prune_inline_files: usize = 8, min 0;
         /// The time for which a finished verification lets `PruneBackupSeries` delete chains.

@@ -35,7 +35,19 @@ impl SqlNode {
         if job.record.status() == JobStatus::Reverting {
             return self.revert_backup(job, &plan).await;
         }
-        match Box::pin(self.take_backup(job, &plan)).await {
+        let mut outcome = Box::pin(self.take_backup(job, &plan)).await;
+        if outcome.as_ref().is_err_and(|error| !is_transient(error)) {
+            match job.while_renewing(self.replan_if_overtaken(id, &plan)).await? {
+                Ok(Some(mut writes)) => {
+                    Progress::clear(&mut job.record, &mut writes);
+                    job.record.is_revertible = true;
+                    return job.save_with(writes).await;
+                }
+                Ok(None) => {}
+                Err(error) => outcome = Err(error),
+            }
+        }
+        match outcome {
             // CANCEL is refused during the commit, but an error still ends the job.
             Err(error) if !job.record.is_revertible && !is_transient(&error) => {
                 job.record.revert(&error);

@@ -13,7 +13,7 @@ use super::protection::{OwnerKind, Protection};
 use super::spans::SpanSet;
 use super::spec::{BackupScope, KeepProtected};
 use crate::catalog::{decode_stored, encode_stored};
-use crate::jobs::ClaimedJob;
+use crate::jobs::{ClaimedJob, JobRecord};
 use crate::kv::Batch;
 use crate::node::SqlNode;
 
@@ -28,6 +28,8 @@ pub(super) struct Plan {
     pub(super) series: String,
     /// The recovery epoch at the start. The checkpoints are void in another.
     pub(super) recovery_epoch: u64,
+    /// The number of times that it may start again after another backup has continued its chain.
+    pub(super) restarts_left: u32,
 }
 
 /// Written from `Version::BACKUPS` on.
@@ -58,6 +60,9 @@ struct StoredPlan {
     /// Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "10")]
     patterns: Option<TablePatterns>,
+    /// Old nodes may ignore it: their backup fails instead of starting again.
+    #[prost(uint32, tag = "11")]
+    restarts_left: u32,
 }
 
 /// The result of an export task, and the checkpoint that records it. Written from
@@ -102,6 +107,7 @@ impl Plan {
             schedule: self.keep_protected.and_then(|it| it.schedule),
             series: self.series.clone(),
             recovery_epoch: self.recovery_epoch,
+            restarts_left: self.restarts_left,
             patterns: self.scope.patterns().cloned(),
         };
         batch.put(layout::job_detail_key(id, 0), encode_stored(&stored));
@@ -115,6 +121,7 @@ impl Plan {
             pending: PendingBackup::decode(&stored.pending).map_err(backup_error)?,
             series: stored.series,
             recovery_epoch: stored.recovery_epoch,
+            restarts_left: stored.restarts_left,
             scope: match (stored.databases, stored.tables, stored.patterns) {
                 (_, ids, Some(patterns)) => BackupScope::Wildcards(ids, patterns),
                 (ids, ..) if !ids.is_empty() => BackupScope::Databases(ids),
@@ -180,6 +187,12 @@ impl Progress {
         batch.put(key, encode_stored(&checkpoint));
         job.save_with(batch).await?;
         self.add(checkpoint)
+    }
+
+    /// Resets a job's progress, and adds the deletions of its checkpoints.
+    pub(super) fn clear(job: &mut JobRecord, batch: &mut Batch) {
+        (1..=job.passes).for_each(|part| batch.delete(layout::job_detail_key(job.id, part.into())));
+        (job.passes, job.done, job.total) = (0, 0, 0);
     }
 
     fn add(&mut self, checkpoint: Checkpoint) -> Result<()> {

@@ -135,17 +135,54 @@ impl SqlNode {
     }
 
     async fn create_backup_job(&self, id: i64, user: &str, spec: &BackupSpec) -> Result<()> {
+        let restarts = if spec.as_of.is_some() { 0 } else { self.limits.backup_restarts };
+        let (writes, notices) = Box::pin(self.plan_backup(id, spec, restarts)).await?;
+        let now = self.clock.wall_nanos();
+        let mut record = JobRecord::new(id, JobKind::Backup, spec.description.clone(), user, now);
+        (record.is_revertible, record.notices) = (true, notices);
+        self.create_job(&record, writes).await.map(drop)
+    }
+
+    /// Plans an incremental backup anew, with a later end, if another has taken its place. Returns
+    /// the writes of the new plan.
+    pub(super) async fn replan_if_overtaken(&self, id: i64, plan: &Plan) -> Result<Option<Batch>> {
+        let restarts = plan.interval().since.and(plan.restarts_left.checked_sub(1));
+        let Some(restarts) = restarts else { return Ok(None) };
+        let repository = self.open_collection(&plan.collection).await?;
+        match Box::pin(repository.withdraw_if_overtaken(&plan.pending)).await {
+            Ok(true) => {}
+            // The job's own error is the one to report.
+            Ok(false) | Err(_) => return Ok(None),
+        }
+        let spec = BackupSpec {
+            description: String::new(),
+            scope: plan.scope.clone(),
+            collection: plan.collection.clone(),
+            mode: BackupMode::Incremental(Some(plan.pending.chain().to_owned())),
+            as_of: None,
+            revision_history: plan.revision_history,
+            keep_protected: plan.keep_protected,
+            series: plan.series.clone(),
+            take_over: false,
+        };
+        Ok(Some(Box::pin(self.plan_backup(id, &spec, restarts)).await?.0))
+    }
+
+    /// Returns the writes of a job's plan and protection, and its notices.
+    async fn plan_backup(
+        &self,
+        id: i64,
+        spec: &BackupSpec,
+        restarts_left: u32,
+    ) -> Result<(Batch, Vec<String>)> {
         let repository = self.destinations.open(&spec.collection).await.map_err(backup_error)?;
         let end = self.backup_end(spec.as_of).await?;
         let present = spec.as_of.map_or(end, |_| self.clock.now());
         Box::pin(self.detect_older_copy(&repository, present)).await?;
         let status = self.backup_status().await?;
         let start = Start { node: self, id: id.cast_unsigned(), spec, repository, end, status };
-        let now = self.clock.wall_nanos();
-        let mut record = JobRecord::new(id, JobKind::Backup, spec.description.clone(), user, now);
-        record.is_revertible = true;
-        let Placed { pending, revision_history, contents } =
-            start.place(&mut record.notices).await?;
+        let mut notices = Vec::new();
+        let Placed { pending, revision_history, contents } = start.place(&mut notices).await?;
         let plan = Plan {
             collection: spec.collection.clone(),
             pending,
@@ -154,15 +191,16 @@ impl SqlNode {
             keep_protected: spec.keep_protected,
             series: spec.series.clone(),
             recovery_epoch: start.status.recovery_epoch,
+            restarts_left,
         };
-        record.notices.extend(self.check_residency(&spec.collection, &contents.spans).await?);
+        notices.extend(self.check_residency(&spec.collection, &contents.spans).await?);
 
         // A full backup with revision history takes whatever has not been collected.
         let from = plan.interval().since.unwrap_or(contents.history_from);
         let mut writes = Batch::new();
         plan.put(id, &mut writes);
         plan.protection(self, (OwnerKind::Job, id), from, &contents.spans).put(&mut writes);
-        self.create_job(&record, writes).await.map(drop)
+        Ok((writes, notices))
     }
 
     /// Returns the end time of a backup, once this node's clock has reached it.
@@ -228,8 +266,12 @@ impl Start<'_> {
         }
         // A chain that has lost a file cannot be restored, however much is added to it.
         self.repository.check_files(&chain).await.map_err(backup_error)?;
-        let pending =
-            PendingBackup::incremental(self.id, self.end, &chain).map_err(backup_error)?;
+        let end = match self.spec.as_of {
+            // A backup that began after this one has already finished.
+            None if chain.last().end >= self.end => self.node.backup_end(None).await?,
+            _ => self.end,
+        };
+        let pending = PendingBackup::incremental(self.id, end, &chain).map_err(backup_error)?;
         // A backup by hand must not leave a gap in the history of a schedule.
         let inherits_history = self.spec.series.is_empty()
             && !chain.full().lineage.series.is_empty()

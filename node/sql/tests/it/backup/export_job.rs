@@ -151,3 +151,29 @@ fn starting_a_job_again_has_no_effect() {
     block_on(cluster.nodes[1].start_backup(id, "root", spec(BackupMode::Full))).unwrap();
     assert_ended(&cluster, id, "succeeded");
 }
+
+#[test]
+fn an_incremental_backup_that_is_overtaken_at_any_step_follows_the_winner() {
+    let (cluster, full) = started();
+    finish(&cluster, full);
+    let spec = spec(BackupMode::Incremental(None));
+    let mut polls = usize::try_from(crdb_testkit::seed() % 4).unwrap();
+    loop {
+        sql(&cluster, "UPDATE t SET v = v || 'a' WHERE id % 20 = 0");
+        let id = start(&cluster, &spec).unwrap();
+        let mut slow = cluster.nodes[1].adopt_job(id).boxed();
+        if poll_for(&mut slow, polls).is_some() {
+            break;
+        }
+        sql(&cluster, "UPDATE t SET v = v || 'b' WHERE id % 30 = 0");
+        back_up(&cluster, &spec);
+        sql(&cluster, "UPDATE t SET v = v || 'c' WHERE id % 40 = 0");
+        block_on(slow).unwrap();
+        assert_eq!(job(&cluster, id).status, "succeeded", "{:?}", job(&cluster, id));
+        check(&cluster, &spec, None);
+        polls += 1 + polls / 2;
+    }
+    let listed: usize = latest(&spec).1.backups().iter().map(|it| 2 + it.files.len()).sum();
+    assert_eq!(destination("b").files().len(), listed, "no marker or data file is left over");
+    assert_eq!(stored(&cluster, layout::protection_span(), None), []);
+}
