@@ -50,6 +50,7 @@ pub(crate) fn seal(message: &[u8], key: Option<&(Derivation, SecretKey)>) -> Res
 }
 
 /// A manifest file whose digest and version have been checked.
+#[derive(Clone)]
 pub(crate) struct Envelope {
     /// The name of the file, for errors.
     name: String,

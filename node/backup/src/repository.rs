@@ -34,6 +34,8 @@ pub struct Repository {
     localities: Vec<Destination>,
     pub(crate) limits: Limits,
     keys: DerivedKeys,
+    /// Further passphrases for reading. `None` admits unencrypted manifests.
+    former_passphrases: Vec<Option<String>>,
 }
 
 /// A manifest file that has been read and checked.
@@ -60,7 +62,8 @@ impl Destinations {
             localities.push(self.connect(uri).await?);
         }
         let (collection, limits) = (Arc::new(collection.clone()), *self.limits());
-        Ok(Repository { collection, default, localities, limits, keys: self.keys.clone() })
+        let (keys, former_passphrases) = (self.keys.clone(), Vec::new());
+        Ok(Repository { collection, default, localities, limits, keys, former_passphrases })
     }
 }
 
@@ -69,6 +72,13 @@ impl Repository {
     #[must_use]
     pub fn collection(&self) -> &Collection {
         &self.collection
+    }
+
+    /// Also reads the chains of these passphrases, for audits and retention. A restore must not use
+    /// them, since they may have leaked.
+    #[must_use]
+    pub fn with_former_passphrases(self, former_passphrases: Vec<Option<String>>) -> Self {
+        Self { former_passphrases, ..self }
     }
 
     /// The names of the chains that have a complete backup, oldest first. Needs no passphrase.
@@ -237,19 +247,14 @@ impl Repository {
         let parse = move || Ok((Envelope::parse(name, &file)?, crypto::digest(&file)));
         let (envelope, digest) = cpu::blocking(parse).await?;
         let derivation = envelope.derivation;
-        let key = match (derivation, self.collection.passphrase()) {
-            (Some(derivation), Some(passphrase)) => Some(self.key(passphrase, derivation).await?),
-            (None, None) => None,
-            (Some(_), None) => {
-                return Err(envelope.passphrase_error("is encrypted; give encryption_passphrase"));
+        let mut opened = self.open_envelope(&envelope, self.collection.passphrase()).await;
+        for former in &self.former_passphrases {
+            if opened.as_ref().is_err_and(|error| error.kind() == ErrorKind::Passphrase) {
+                opened = self.open_envelope(&envelope, former.as_deref()).await.or(opened);
             }
-            (None, Some(_)) => {
-                return Err(envelope.passphrase_error("is not encrypted; give no passphrase"));
-            }
-        };
-        let open = move || Ok(wire::Manifest::decode(envelope.open(key.as_ref(), bytes_max)?));
+        }
         let malformed = || self.damaged_manifest(chain, positions, "it is malformed");
-        let mut stored = cpu::blocking(open).await?.map_err(|_| malformed())?;
+        let mut stored = opened?.ok_or_else(malformed)?;
         let further = (positions.last - positions.first) as usize;
         let place = (stored.chain.as_str(), stored.position, stored.merged.len().saturating_sub(1));
         if place != (chain, positions.first, further) {
@@ -265,6 +270,27 @@ impl Repository {
         let merged_at = stored.merged_at.map(Into::into);
         let manifest = Manifest::from_wire(stored).ok_or_else(malformed)?;
         Ok(StoredManifest { manifest, catalog, digest, link, parent_digest, merged_at, derivation })
+    }
+
+    /// Decrypts and decodes a manifest; `None` if it is malformed.
+    async fn open_envelope(
+        &self,
+        envelope: &Envelope,
+        passphrase: Option<&str>,
+    ) -> Result<Option<wire::Manifest>> {
+        let key = match (envelope.derivation, passphrase) {
+            (Some(derivation), Some(passphrase)) => Some(self.key(passphrase, derivation).await?),
+            (None, None) => None,
+            (Some(_), None) => {
+                return Err(envelope.passphrase_error("is encrypted; give encryption_passphrase"));
+            }
+            (None, Some(_)) => {
+                return Err(envelope.passphrase_error("is not encrypted; give no passphrase"));
+            }
+        };
+        let (envelope, bytes_max) = (envelope.clone(), self.limits.manifest_bytes_max);
+        let open = move || Ok(wire::Manifest::decode(envelope.open(key.as_ref(), bytes_max)?).ok());
+        cpu::blocking(open).await
     }
 
     pub(crate) async fn key(&self, passphrase: &str, derivation: Derivation) -> Result<SecretKey> {

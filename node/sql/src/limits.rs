@@ -293,6 +293,10 @@ crdb_settings::limits! {
         pub schedule_audit_interval: Duration = Duration::from_secs(300), min Duration::from_secs(1);
         /// The number of its newest chains that a schedule checks in their destination.
         pub schedule_audited_chains: usize = 100, min 100;
+        /// The number of audits for which a new gap in the revision history counts as a failure.
+        pub schedule_gap_alert_audits: u64 = 12, min 2;
+        /// The number of replaced passphrases that a schedule keeps to audit their chains.
+        pub schedule_former_passphrases: usize = 16, min 2;
         /// The number of its latest jobs that a schedule remembers.
         pub schedule_jobs: usize = 100, min 100;
         /// The number of chains that a schedule remembers for their deletion. Older ones stay in

@@ -244,6 +244,28 @@ fn an_altered_schedule_keeps_its_chains_until_it_moves() {
 }
 
 #[test]
+fn an_audit_finds_damage_under_a_former_passphrase() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    create(session, "memory://keys", "RECURRING '@yearly' WITH SCHEDULE OPTIONS first_run = 'now'");
+    settle(&cluster, Duration::ZERO);
+    let id = query(session, "SELECT id FROM [SHOW SCHEDULES]").concat();
+    for new in ["a", "b"] {
+        let change = format!("SET WITH encryption_passphrase = '{new}'");
+        query(session, &format!("ALTER BACKUP SCHEDULE {id} {change}"));
+        settle(&cluster, HOUR);
+    }
+    assert_eq!(query(session, STATE), ["ACTIVE NULL"]);
+    let files = DESTINATIONS.with(|it| it.memory("keys")).unwrap();
+    let data = Vec::from_iter(files.files().into_iter().filter(|it| it.ends_with(".data")));
+    for path in &data[..2] {
+        files.remove(path);
+        settle(&cluster, HOUR);
+        assert!(query(session, STATE)[0].contains(path));
+    }
+}
+
+#[test]
 fn a_recovery_pauses_schedules_once_and_fails_their_running_backups() {
     let cluster = Cluster::new(1).upgraded();
     let session = &mut cluster.session(0);

@@ -1,16 +1,17 @@
 //! Changes of a schedule that do not come from its runs: ALTER, a deleted chain, and a recovery.
 
 use crdb_backup::Cron;
-use crdb_keys::layout;
+use crdb_keys::{layout, nanos};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::decide::next_time;
-use super::record::Schedule;
+use super::record::{FormerPassphrase, Schedule};
 use crate::audit::AuditEvent;
 use crate::backup::error::backup_error;
 use crate::backup::protection::Protection;
 use crate::catalog::{Rights, decode_stored, encode_stored};
 use crate::kv::retry_error;
+use crate::limits::Limits;
 use crate::node::SqlNode;
 
 impl Schedule {
@@ -45,7 +46,7 @@ impl Schedule {
     }
 
     /// Takes on the changes from `old` to `new`, and keeps what its runs have recorded meanwhile.
-    fn adopt(&mut self, (old, new): (&Self, &Self), has_moved: bool, now: u64) {
+    fn adopt(&mut self, (old, new): (&Self, &Self), has_moved: bool, now: u64, limits: &Limits) {
         *self = Self { state: std::mem::take(&mut self.state), ..new.clone() };
         let state = &mut self.state;
         if new.state.next_run_nanos != old.state.next_run_nanos {
@@ -57,6 +58,13 @@ impl Schedule {
         // No backup so far can be restored with the new arguments.
         if has_moved || new.passphrase != old.passphrase {
             state.next_full_nanos = now;
+        }
+        if new.passphrase != old.passphrase {
+            // A run that is starting may still use it.
+            let until_nanos = now + state.run.map_or(0, |_| nanos(limits.backup_start_timeout));
+            let former = FormerPassphrase { passphrase: old.passphrase.clone(), until_nanos };
+            state.former_passphrases.insert(0, former);
+            state.former_passphrases.truncate(limits.schedule_former_passphrases);
         }
         if has_moved {
             (state.run, state.own_chains, state.audited_nanos) = (None, Vec::new(), Some(0));
@@ -83,7 +91,7 @@ impl SqlNode {
         let (now, before) = (self.clock.wall_nanos(), old.definition());
         let edit = |it: &mut Schedule| {
             if it.definition() == before {
-                it.adopt((old, new), has_moved, now);
+                it.adopt((old, new), has_moved, now, &self.limits);
             }
         };
         self.edit_schedule(old.id, Some(event), edit).await?;

@@ -7,9 +7,6 @@ use super::decide::Step;
 use super::record::Schedule;
 use crate::limits::Limits;
 
-/// The number of audits for which a new gap in the revision history counts as a failure.
-const GAP_ALERT_AUDITS: u64 = 12;
-
 impl Schedule {
     /// Returns the newest time that its backups are known to restore.
     pub(crate) fn restorable_nanos(&self) -> Option<u64> {
@@ -21,6 +18,8 @@ impl Schedule {
         if now < self.state.next_audit_nanos {
             return None;
         }
+        let oldest = self.state.own_chains.first().map_or(0, |it| it.full_nanos);
+        self.state.former_passphrases.retain(|it| oldest <= it.until_nanos);
         let kept = self.state.own_chains.iter().skip(self.expired_chains(now).len());
         let mut chains: Vec<String> = kept.map(|it| it.name.clone()).collect();
         chains.extend(self.state.chain.clone().filter(|it| !chains.contains(it)));
@@ -63,7 +62,7 @@ impl Schedule {
         let gap = gaps.iter().rfind(|it| it.cause.is_none());
         self.state.history_gap = gap.map(Gap::problem);
         // Nothing can mend a gap, so it counts as a failure only for long enough to alert.
-        let alerting = GAP_ALERT_AUDITS * nanos(limits.schedule_audit_interval);
+        let alerting = limits.schedule_gap_alert_audits * nanos(limits.schedule_audit_interval);
         let backup_after = |gap: &Gap| {
             let own = self.state.own_chains.iter().find(|it| it.name == gap.interval.chain);
             own.map_or(0, |it| it.full_nanos).max(gap.interval.to.wall_nanos)

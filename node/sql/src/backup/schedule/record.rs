@@ -155,6 +155,28 @@ pub(crate) struct ScheduleState {
     /// The newest gap in the revision history. Old nodes may ignore it likewise.
     #[prost(string, optional, tag = "16")]
     pub(crate) history_gap: Option<String>,
+    /// The earlier passphrases that its chains may have, newest first. Old nodes may ignore it: an
+    /// audit then sees only the names of those chains' manifests.
+    #[prost(message, repeated, tag = "17")]
+    pub(crate) former_passphrases: Vec<FormerPassphrase>,
+}
+
+/// A passphrase that ALTER BACKUP SCHEDULE has replaced. Old nodes may ignore it, as above.
+#[derive(Clone, PartialEq, Eq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct FormerPassphrase {
+    /// `None` if the backups were not encrypted.
+    #[prost(string, optional, tag = "1")]
+    pub(crate) passphrase: Option<String>,
+    /// The time after which no full backup with it ends.
+    #[prost(uint64, tag = "2")]
+    pub(crate) until_nanos: u64,
+}
+
+impl fmt::Debug for FormerPassphrase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a passphrase until {}", self.until_nanos)
+    }
 }
 
 /// A run of a schedule, which is recorded before its job exists. Written from `Version::BACKUPS`

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdb_backup::{Collection, Retained, Timeline};
+use crdb_backup::{Collection, Repository, Retained, Timeline};
 use crdb_keys::{Timestamp, layout, nanos};
 use crdb_proto::admin::BackupInfo;
 use crdb_settings::{CLUSTER_VERSION, Version};
@@ -214,7 +214,12 @@ impl SqlNode {
         // An audit only reads what the schedule has written, also after its owner has lost a right.
         let (passphrase, rights) = (it.passphrase.clone(), Rights::of_node());
         let collection = self.resolve_collection(&it.uris, passphrase, &rights).await?;
-        self.open_collection(&collection).await?.timeline_of(chains).await.map_err(backup_error)
+        self.open_own_chains(it, &collection).await?.timeline_of(chains).await.map_err(backup_error)
+    }
+
+    async fn open_own_chains(&self, of: &Schedule, collection: &Collection) -> Result<Repository> {
+        let former = of.state.former_passphrases.iter().map(|it| it.passphrase.clone()).collect();
+        Ok(self.open_collection(collection).await?.with_former_passphrases(former))
     }
 
     async fn launch(self: &Arc<Self>, schedule: &Schedule, job: i64) -> Result<()> {
@@ -246,7 +251,8 @@ impl SqlNode {
         expired: &[String],
         gone: &mut Vec<String>,
     ) -> Result<()> {
-        let repository = self.open_collection(&self.authorize_schedule(schedule).await?.1).await?;
+        let (_, collection) = self.authorize_schedule(schedule).await?;
+        let repository = self.open_own_chains(schedule, &collection).await?;
         let retention = schedule.retention_nanos.unwrap_or(u64::MAX);
         let keep_from = Timestamp::new(self.clock.wall_nanos().saturating_sub(retention), 0);
         let known = &Vec::from_iter(schedule.state.own_chains.iter().map(|it| it.name.clone()));
@@ -254,7 +260,7 @@ impl SqlNode {
         let own = Retained::Series { cluster_id, series, known };
         let deletion = repository.plan_prune(own, keep_from).await.map_err(backup_error)?;
         let files = deletion.files_to_verify().collect();
-        let verified = self.verify_successors(repository.collection(), files);
+        let verified = self.verify_successors(&collection, files);
         self.while_postponing_prunes(schedule.id, verified).await?;
         // The verification may have taken hours.
         let current = self.controlled_schedule(schedule.id, &Rights::of_node()).await?;
