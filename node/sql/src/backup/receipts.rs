@@ -7,7 +7,7 @@
 //! - A recovery from a loss of quorum. It may spare the receipts, so it raises the recovery epoch.
 
 use crdb_backup::{Chain, Manifest, Repository};
-use crdb_keys::{Timestamp, layout};
+use crdb_keys::{Key, Timestamp, layout};
 use crdb_proto::kv;
 use crdb_settings::Version;
 use crdb_value::Result;
@@ -42,14 +42,19 @@ impl SqlNode {
     /// were put back from a copy. Their history would deny the writes that were lost.
     pub(super) async fn detect_older_copy(&self, of: &Repository, now: Timestamp) -> Result<()> {
         let newest = of.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
-        match newest {
-            Some((chain, end)) if self.receipt(&chain).await? < end => {
-                let cut = now.wall_nanos;
-                self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut))
-                    .await
-            }
-            _ => Ok(()),
+        let Some((chain, end)) = newest else { return Ok(()) };
+        let receipt = self.receipt(&chain).await?;
+        if receipt >= end || receipt.is_zero() && self.has_evicted_receipts_of(end).await? {
+            return Ok(());
         }
+        let cut = now.wall_nanos;
+        self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut)).await
+    }
+
+    /// Whether newer receipts have displaced those of the chains that end at `end`.
+    async fn has_evicted_receipts_of(&self, end: Timestamp) -> Result<bool> {
+        let newer = self.receipts().await?.iter().filter(|(it, _)| *it > end).count();
+        Ok(newer + 1 >= self.limits.backup_receipts)
     }
 
     async fn receipt(&self, chain: &str) -> Result<Timestamp> {
@@ -73,8 +78,8 @@ impl SqlNode {
         .await
     }
 
-    /// Makes room for a receipt by deleting those of the chains that ended first.
-    async fn trim_receipts(&self) -> Result<()> {
+    /// Lists the end and the key of every receipt.
+    async fn receipts(&self) -> Result<Vec<(Timestamp, Key)>> {
         let (mut spans, mut all) = (vec![layout::backup_receipt_span()], Vec::new());
         while let Some(span) = spans.pop() {
             let mut batch = Batch::new();
@@ -83,6 +88,12 @@ impl SqlNode {
                 all.push((end_of(Some(&row.value))?, row.key));
             }
         }
+        Ok(all)
+    }
+
+    /// Makes room for a receipt by deleting those of the chains that ended first.
+    async fn trim_receipts(&self) -> Result<()> {
+        let mut all = self.receipts().await?;
         all.sort_unstable();
         all.truncate((all.len() + 1).saturating_sub(self.limits.backup_receipts));
         let mut batch = Batch::new();

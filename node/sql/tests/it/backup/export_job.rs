@@ -177,3 +177,14 @@ fn an_incremental_backup_that_is_overtaken_at_any_step_follows_the_winner() {
     assert_eq!(destination("b").files().len(), listed, "no marker or data file is left over");
     assert_eq!(stored(&cluster, layout::protection_span(), None), []);
 }
+
+#[test]
+fn an_evicted_receipt_ends_no_other_chain() {
+    let limits = Limits { backup_receipts: 3, ..Limits::default() };
+    let cluster =
+        Cluster::with(1, (limits, crdb_kv::Limits::default()), Cluster::yielding).upgraded();
+    for collection in ["rare", "b", "b", "b", "rare"] {
+        sql(&cluster, &format!("BACKUP INTO 'memory://{collection}'"));
+    }
+    assert!(back_up(&cluster, &spec(BackupMode::IncrementalOrFull(None))).incremental);
+}
