@@ -118,3 +118,27 @@ async fn the_time_of_a_scheduled_backup_is_a_metric_also_after_a_restart() {
     assert_eq!(metric(&node, TIME).await, time);
     node.stop_now().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn throttled_restores_delay_no_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start(dir.path(), "store").await;
+    let (sql, _connection) = client(&node).await;
+    column(&sql, "CREATE DATABASE d; CREATE TABLE d.t AS SELECT repeat('x', 100000) v").await;
+    column(&sql, "BACKUP DATABASE d INTO 'file:///b'").await;
+    column(&sql, "SET CLUSTER SETTING restore.max_rate = '1 B'").await;
+    // The first uses up the rate of a day, and the others hold all workers of restores.
+    for options in ["'a'", "'b', detached", "'c', detached"] {
+        let from = "FROM LATEST IN 'file:///b'";
+        column(&sql, &format!("RESTORE DATABASE d {from} WITH new_db_name = {options}")).await;
+    }
+    let loading = async || {
+        let count = "SELECT count(*) FROM [SHOW JOBS] WHERE running_status = 'loading rows'";
+        Some(column(&sql, count).await).filter(|it| *it == ["2"]).ok_or("they do not")
+    };
+    Timeout::Short.poll("two restores load rows").until_async(loading).await.unwrap();
+    with_timeout(column(&sql, "BACKUP DATABASE d INTO 'file:///b'")).await;
+    assert!(loading().await.is_ok());
+    drop(sql);
+    node.stop_now().await;
+}
