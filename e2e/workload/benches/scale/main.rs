@@ -8,6 +8,7 @@
 mod availability;
 mod backup;
 mod backup_schedule;
+mod backup_tables;
 mod data;
 mod garbage;
 mod growth;
@@ -94,6 +95,8 @@ enum Suite {
     BackupRanges,
     /// Three nodes: a backup every ten seconds under load, the loss of all nodes, and a restore
     BackupSchedule,
+    /// Three nodes: a backup of 20,000 tables, and their restore into a new cluster
+    BackupTables,
     /// Three nodes: CREATE TABLE and the catalog queries of ORMs, with up to 2,000 tables
     Tables,
     /// Three insecure and three secure nodes: pgbench in turns, and the rate of logins
@@ -127,6 +130,7 @@ async fn main() -> Result<()> {
         Suite::BackupSchedule => {
             backup_schedule::run(Duration::from_secs(args.schedule_seconds)).await
         }
+        Suite::BackupTables => backup_tables::run().await,
         Suite::Tables => tables::run().await,
         Suite::Tls => tls::run().await,
         Suite::StatementStats => statement_stats::run().await,
