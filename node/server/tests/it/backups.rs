@@ -42,6 +42,7 @@ async fn the_admin_calls_back_up_list_restore_and_prune() {
     let node = start(dir.path(), "store").await;
     let (sql, _connection) = client(&node).await;
     column(&sql, "CREATE DATABASE d; CREATE TABLE d.t (k INT); INSERT INTO d.t VALUES (7)").await;
+    column(&sql, "CREATE USER ann; ALTER TABLE d.t OWNER TO ann").await;
     let dialer = Dialer::for_client(Timeout::Short.duration(), Timeout::Short.duration());
     let admin = AdminClient::new(dialer.channel(&node.rpc_address().to_string()).await.unwrap());
     let at = |uri: &str| {
@@ -84,11 +85,13 @@ async fn the_admin_calls_back_up_list_restore_and_prune() {
         collection: at("file:///b"),
         databases: vec!["d".to_owned()],
         new_database_name: "e".to_owned(),
+        grants: true,
         ..RestoreRequest::default()
     };
     admin.clone().restore(request).await.unwrap();
     finished(1004).await;
     assert_eq!(column(&sql, "TABLE e.t").await, ["7"]);
+    assert_eq!(column(&sql, "SELECT owner FROM [SHOW TABLES FROM e]").await, ["ann"]);
 
     let audited = async || {
         let events = column(&sql, "SELECT info FROM system.eventlog").await.concat();

@@ -119,6 +119,7 @@ impl SqlNode {
                 new_db_name: Some(call.new_database_name).filter(|it| !it.is_empty()),
                 skip_zone_configs: call.skip_zone_configs,
                 verify: call.verify,
+                grants: call.grants,
                 ..RestoreOptions::default()
             },
         };
