@@ -27,6 +27,10 @@ use crate::timeline::Origin;
 pub struct Deletion {
     /// The chains to delete, newest first, as they were listed. `None` deletes one in any state.
     chains: Vec<(String, Option<Listing>)>,
+    /// Whether a chain that has changed since the plan is an error, instead of being left out.
+    is_requested: bool,
+    /// The chains whose interrupted deletion the plan has finished, oldest first.
+    finished: Vec<String>,
     /// The chains that replace them, with the files that restore a state at least as new.
     successors: BTreeMap<String, Vec<DataFile>>,
     /// The chains that stay because they are damaged or cannot be read, with the reason.
@@ -89,6 +93,10 @@ struct Successors {
     newest: Option<Inspection>,
 }
 
+fn restorable_end(chain: &Inspection) -> Option<Timestamp> {
+    chain.timeline().newest().map(|it| it.to)
+}
+
 /// Whether a chain of the origin `new` holds all objects of the chain `old`.
 fn replaces(new: &Origin, old: &Inspection) -> bool {
     let names = |targets: &[Target]| -> BTreeSet<String> {
@@ -107,7 +115,8 @@ fn replaces(new: &Origin, old: &Inspection) -> bool {
 
 impl Repository {
     /// Plans to delete those of `chains` that end before `keep_from` and have a successor that
-    /// begins no later, and the remains of abandoned backups.
+    /// begins no later, and the remains of abandoned backups. It finishes interrupted deletions
+    /// itself, so that a destination that refuses them costs no verification.
     ///
     /// # Errors
     /// A destination fails.
@@ -118,7 +127,11 @@ impl Repository {
         for (name, listing) in self.listings(self.root().await?.chains).await?.into_iter().rev() {
             let running = listing.unfinished.is_some_and(|end| end >= abandoned_before);
             let dispensable = if listing.pruning {
-                Box::pin(self.may_finish_deletion(&name, chains)).await?
+                if Box::pin(self.may_finish_deletion(&name, chains)).await? {
+                    Box::pin(self.delete_files_of(&name)).await?;
+                    deletion.finished.insert(0, name);
+                }
+                continue;
             } else if listing.last().is_none() {
                 listing.unfinished.is_some_and(|end| end < keep_from.wall_nanos) && !running
             } else {
@@ -151,18 +164,21 @@ impl Repository {
     /// returns the deleted chains, oldest first.
     ///
     /// # Errors
-    /// A destination fails, or a successor has been deleted meanwhile.
+    /// A destination fails, a successor is gone, or the chain of [`Self::plan_drop`] has changed.
     pub async fn delete(&self, deletion: &Deletion) -> Result<Vec<String>> {
         for name in deletion.successors.keys() {
             self.named_listing(name).await?;
         }
-        let mut deleted = Vec::new();
+        let mut deleted = deletion.finished.clone();
         for (name, planned) in deletion.chains.iter().rev() {
             // A backup may have begun since the plan. One that begins after this check fails.
             let listing = self.listing(name).await?;
             if planned.as_ref().is_none_or(|it| *it == listing) {
                 Box::pin(self.delete_files_of(name)).await?;
                 deleted.extend((listing != Listing::default()).then(|| name.clone()));
+            } else if deletion.is_requested {
+                let message = format!("the chain {name} has changed meanwhile; try again");
+                return Err(Error::new(ErrorKind::Conflict, message));
             }
         }
         Ok(deleted)
@@ -186,17 +202,22 @@ impl Repository {
         if !chains.includes(name, chain.summary.origin.as_ref()) {
             return Ok(None);
         }
-        let is_restorable = chain.timeline().newest().is_some();
+        let is_restorable = restorable_end(&chain).is_some();
         if is_young {
             *newest = is_restorable.then_some(chain);
             return Ok(None);
         }
         self.check_destinations(&chain)?;
         // The tables that a schedule's patterns match change over time.
-        let holds = |new| is_series || chain.unreadable.is_none() && replaces(new, &chain);
-        let found = old_enough.iter().position(|it| it.summary.origin.as_ref().is_some_and(holds));
-        if let Some(index) = found.filter(|_| chain.end() < keep_from) {
-            return Ok(old_enough.get(index).map(|it| (it, chain.end())));
+        let holds = |new: &Origin| is_series || chain.unreadable.is_none() && replaces(new, &chain);
+        let holds = |it: &Inspection| it.summary.origin.as_ref().is_some_and(holds);
+        // A chain may have been continued after its successor began.
+        let reaches = |it: &Inspection| holds(it) && restorable_end(it) >= restorable_end(&chain);
+        if chain.end() < keep_from
+            && old_enough.iter().any(holds)
+            && let Some(index) = old_enough.iter().chain(&*newest).position(reaches)
+        {
+            return Ok(old_enough.get(index).or(newest.as_ref()).map(|it| (it, chain.end())));
         }
         match chain.summary.problem.clone() {
             // The chains of a passphrase that the schedule has lost cannot be checked. They succeed
@@ -236,11 +257,11 @@ impl Repository {
     pub async fn plan_drop(&self, name: &str, force: bool) -> Result<Deletion> {
         let name = self.chain_name(name)?;
         let listing = self.listing(name).await?;
-        let mut deletion = Deletion::default();
-        deletion.chains.push((name.to_owned(), None));
+        let mut deletion = Deletion { is_requested: true, ..Deletion::default() };
         if listing.last().is_some() && !force {
             Box::pin(self.add_successor(&mut deletion, name, &listing)).await?;
         }
+        deletion.chains.push((name.to_owned(), (!force).then_some(listing)));
         Ok(deletion)
     }
 
@@ -255,12 +276,12 @@ impl Repository {
             return chain.unreadable.filter(|it| !is_damage(it)).map_or(Ok(()), Err);
         }
         // Only a newer chain counts, so that concurrent deletions cannot rely on each other.
-        let own_end = chain.timeline().newest().map(|it| it.to);
+        let own_end = restorable_end(&chain);
         let restorable = self.timeline().await?.restorable;
         let mut newer = restorable.iter().filter(|it| Some(it.to) > own_end);
         if let Some(new) = newer.rfind(|it| it.origin.iter().any(|it| replaces(it, &chain))) {
             let successor = self.inspect(&new.chain).await?;
-            if successor.timeline().newest().map(|it| it.to) > own_end {
+            if restorable_end(&successor) > own_end {
                 to.rely_on(&successor, chain.end());
                 return Ok(());
             }

@@ -17,12 +17,15 @@ pub(crate) struct Verification {
     /// The start of the retention period for which the successors were chosen.
     pub(crate) keep_from: Timestamp,
     pub(crate) files: Vec<DataFile>,
+    /// The error of the previous attempt, which callers get until this one has passed.
+    pub(crate) last_error: Option<SqlError>,
 }
 
 /// The state of a series in the queue.
 pub(crate) enum VerificationState {
     Absent,
-    Pending,
+    Pending(Arc<Verification>),
+    Failed(SqlError),
     Passed(Arc<Verification>),
 }
 
@@ -41,22 +44,25 @@ impl VerificationQueue {
         self.0.iter().position(|it| it.work.series == series && it.work.collection == *collection)
     }
 
-    /// Returns the state of a series, or the error of its verification. An outcome counts once.
+    /// Returns the state of a series. An outcome counts once.
     pub(crate) fn take(
         &mut self,
         series: &str,
         collection: &Collection,
         now: u64,
-    ) -> Result<VerificationState> {
+    ) -> VerificationState {
         self.0.retain(|it| it.outcome.as_ref().is_none_or(|(_, expires)| now < *expires));
-        let Some(index) = self.position(series, collection) else {
-            return Ok(VerificationState::Absent);
+        let index = self.position(series, collection);
+        let Some((index, entry)) = index.and_then(|it| Some((it, self.0.get(it)?))) else {
+            return VerificationState::Absent;
         };
-        let Some((outcome, _)) = self.0.get_mut(index).and_then(|it| it.outcome.take()) else {
-            return Ok(VerificationState::Pending);
+        let state = match &entry.outcome {
+            None => return VerificationState::Pending(Arc::clone(&entry.work)),
+            Some((Ok(()), _)) => VerificationState::Passed(Arc::clone(&entry.work)),
+            Some((Err(error), _)) => VerificationState::Failed(error.clone()),
         };
-        let work = self.0.remove(index).work;
-        outcome.map(|()| VerificationState::Passed(work))
+        self.0.remove(index);
+        state
     }
 
     /// Adds a verification, unless its series has one.

@@ -194,3 +194,18 @@ async fn a_deletion_fails_if_its_successor_has_gone_meanwhile() -> Result<()> {
     assert_eq!(repository.chain_names().await?, [old]);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_chain_that_was_continued_past_its_successor_stays() -> Result<()> {
+    let (repository, _) = in_memory(Limits::default(), None).await?;
+    let old = back_up(&repository, 10, true).await?;
+    let late = plan(&repository, 30, false).await?;
+    let new = back_up(&repository, 20, true).await?;
+    let deletion = repository.plan_drop(&old, false).await?;
+    back_up_as(&repository, late, |_| {}).await?;
+    assert_eq!(repository.delete(&deletion).await.unwrap_err().kind(), ErrorKind::Conflict);
+    assert!(prune(&repository, 1000).await?.is_empty());
+    back_up(&repository, 40, true).await?;
+    assert_eq!(prune(&repository, 1000).await?, [old, new]);
+    Ok(())
+}

@@ -4,11 +4,16 @@ use std::sync::Arc;
 
 use crdb_backup::{Collection, DataFile, Deletion, Repository, Retained};
 use crdb_keys::{Timestamp, nanos};
-use crdb_value::{Result, SqlError};
+use crdb_settings::Version;
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::error::backup_error;
 use crate::node::SqlNode;
 use crate::verification_queue::{Verification, VerificationState};
+
+fn is_damage(error: &SqlError) -> bool {
+    error.code == SqlState::DATA_CORRUPTED
+}
 
 impl SqlNode {
     /// Verifies the successors of a deletion, carries it out, and returns the deleted chains.
@@ -25,11 +30,16 @@ impl SqlNode {
     pub(super) async fn verify_successors(
         self: &Arc<Self>,
         collection: &Collection,
-        files: Vec<&DataFile>,
+        mut files: Vec<&DataFile>,
     ) -> Result<()> {
+        if !self.has_version(Version::V0_2).await? {
+            // Old nodes cannot verify files for another node, and the plan has checked their sizes.
+            files.retain(|it| it.locality.is_none());
+        }
         Box::pin(self.verify_backup_files(collection, files)).await.map_err(|error| {
-            let message = format!("the newer backup fails its verification: {}", error.message);
-            SqlError::new(error.code, message)
+            // The operator recognizes damage by these words.
+            let what = if is_damage(&error) { "fails its verification" } else { "cannot be read" };
+            SqlError::new(error.code, format!("the newer backup {what}: {}", error.message))
         })
     }
 
@@ -42,10 +52,15 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         let own = Retained::Series { cluster_id: &self.env.cluster_id, series, known };
         let (collection, now) = (repository.collection(), self.clock.wall_nanos());
-        let state = self.verifications.lock().take(series, collection, now)?;
+        let state = self.verifications.lock().take(series, collection, now);
+        let mut last_error = None;
         match state {
             VerificationState::Absent => {}
-            VerificationState::Pending => return Ok(Vec::new()),
+            VerificationState::Pending(work) => {
+                return work.last_error.clone().map_or(Ok(Vec::new()), Err);
+            }
+            VerificationState::Failed(error) if is_damage(&error) => return Err(error),
+            VerificationState::Failed(error) => last_error = Some(error),
             VerificationState::Passed(verified) => {
                 // With the new period, frequent full backups would give each call a new successor.
                 let plan = repository.plan_prune(own, verified.keep_from.min(keep_from));
@@ -62,8 +77,10 @@ impl SqlNode {
             return self.delete_chains(repository, &deletion).await;
         }
         let (series, collection) = (series.to_owned(), collection.clone());
-        let work = Verification { series, collection, keep_from, files };
-        self.verifications.lock().push(work, self.limits.schedules).map(|()| Vec::new())
+        let work =
+            Verification { series, collection, keep_from, files, last_error: last_error.clone() };
+        self.verifications.lock().push(work, self.limits.schedules)?;
+        last_error.map_or(Ok(Vec::new()), Err)
     }
 
     /// Runs the oldest verification that `PruneBackupSeries` has queued, if there is one.

@@ -84,6 +84,10 @@ fn a_large_successor_is_verified_between_two_calls() {
     verify();
     cluster.advance(limits.prune_verification_ttl);
     assert_eq!(prune(), Ok(Vec::new()), "the outcome has expired");
+    destination("queued").set_available(false);
+    verify();
+    destination("queued").set_available(true);
+    assert_eq!([prune(), prune()], [Err("57P03"), Err("57P03")]);
     verify();
     back_up(3);
     damage_newest_chain("queued");
