@@ -47,8 +47,13 @@ impl SqlNode {
         if receipt >= end || receipt.is_zero() && self.has_evicted_receipts_of(end).await? {
             return Ok(());
         }
-        let cut = now.wall_nanos;
-        self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut)).await
+        self.edit_backup_status(|it| {
+            // Another collection may have shown the same copy, and sound chains have begun since.
+            if it.older_copy_nanos < end.wall_nanos {
+                it.older_copy_nanos = now.wall_nanos;
+            }
+        })
+        .await
     }
 
     /// Whether newer receipts have displaced those of the chains that end at `end`.

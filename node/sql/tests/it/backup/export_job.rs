@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crdb_allocator::StoreInfo;
 use crdb_keys::{NodeId, layout};
+use crdb_proto::kv::{DeleteRequest, request};
 use crdb_sql::{BackupMode, JobCommand, JobInfo, Limits, SqlError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
@@ -187,4 +188,17 @@ fn an_evicted_receipt_ends_no_other_chain() {
         sql(&cluster, &format!("BACKUP INTO 'memory://{collection}'"));
     }
     assert!(back_up(&cluster, &spec(BackupMode::IncrementalOrFull(None))).incremental);
+}
+
+#[test]
+fn an_older_copy_ends_the_chains_once() {
+    let cluster = small_tasks();
+    sql(&cluster, "BACKUP INTO 'memory://other'; BACKUP INTO 'memory://b'");
+    for (key, _) in stored(&cluster, layout::backup_receipt_span(), None) {
+        execute(&cluster, None, request::Kind::Delete(DeleteRequest { key }));
+    }
+    let spec = spec(BackupMode::IncrementalOrFull(None));
+    assert!(!back_up(&cluster, &spec).incremental);
+    sql(&cluster, "BACKUP INTO 'memory://other'");
+    assert!(back_up(&cluster, &spec).incremental);
 }
