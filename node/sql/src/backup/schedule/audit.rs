@@ -1,6 +1,6 @@
 //! The audit of a schedule: comparing what it has written with what its destination can restore.
 
-use crdb_backup::{Gap, Timeline};
+use crdb_backup::{ErrorKind, Gap, Timeline};
 use crdb_keys::nanos;
 
 use super::decide::Step;
@@ -56,7 +56,12 @@ impl Schedule {
             let unreadable = gaps.iter().rfind(|it| it.cause.is_some());
             unreadable.map_or_else(|| "its newest backup is missing".to_owned(), Gap::problem)
         });
-        let damage = gaps.iter().rfind(|it| it.is_damage()).map(Gap::problem);
+        // A lifecycle rule may also archive them. A forgotten passphrase is no fault of the chain.
+        let is_unreadable = |gap: &Gap| {
+            self.retention_nanos.is_some()
+                && gap.cause.as_ref().is_some_and(|it| it.kind() != ErrorKind::Passphrase)
+        };
+        let damage = gaps.iter().rfind(|it| it.is_damage() || is_unreadable(it)).map(Gap::problem);
         self.state.audit_error = damage.or(deleted).or(behind);
         self.state.audited_nanos = is_behind.then_some(newest);
         let gap = gaps.iter().rfind(|it| it.cause.is_none());
@@ -85,6 +90,28 @@ impl Schedule {
         if state.own_chains.is_empty() {
             state.audited_nanos = Some(0);
             state.audit_error = Some("its last chain was deleted".to_owned());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_backup::{DestinationUri, TimeInterval};
+    use crdb_keys::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_chain_that_cannot_be_read_is_a_failure_under_a_retention() {
+        let (from, to) = (Timestamp::ZERO, Timestamp::ZERO);
+        let interval = TimeInterval { chain: "old".to_owned(), origin: None, from, to };
+        let gap = Gap { interval, cause: DestinationUri::parse("").err() };
+        assert!(gap.cause.is_some() && !gap.is_damage());
+        let timeline = Timeline { restorable: Vec::new(), gaps: vec![gap] };
+        for retention_nanos in [None, Some(1)] {
+            let mut schedule = Schedule { retention_nanos, ..Schedule::default() };
+            schedule.record_audit((&[], &timeline), None, (0, &Limits::default()));
+            assert_eq!(schedule.state.audit_error.is_some(), retention_nanos.is_some());
         }
     }
 }
