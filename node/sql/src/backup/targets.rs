@@ -135,15 +135,22 @@ impl TableTarget {
 
     fn relations(&self, catalog: &CatalogData) -> Result<Vec<u64>> {
         let (database, schema) = self.parents(catalog)?;
-        let matching = catalog.objects(database).filter_map(|object| {
-            let (Object::Relation(id), found) = (object, catalog.object(object)?) else {
-                return None;
-            };
-            let matches = schema.is_none_or(|it| it == found.schema)
-                && self.name.as_ref().is_none_or(|it| it == found.name);
-            (matches && !catalog.is_temporary(found.schema)).then_some(id)
-        });
-        match (matching.collect::<Vec<_>>(), &self.name) {
+        let is_searched = |id| schema.is_none_or(|it| it == id) && !catalog.is_temporary(id);
+        let matching: Vec<u64> = match &self.name {
+            Some(name) => catalog
+                .schemas(database)
+                .filter(|it| is_searched(it.id) && catalog.has_live_relation(it.id, name))
+                .filter_map(|it| catalog.relation_id(it.id, name).copied())
+                .collect(),
+            None => catalog
+                .objects(database)
+                .filter_map(|object| match object {
+                    Object::Relation(id) if is_searched(catalog.object(object)?.schema) => Some(id),
+                    _ => None,
+                })
+                .collect(),
+        };
+        match (matching, &self.name) {
             (ids, _) if !ids.is_empty() => Ok(ids),
             (_, Some(name)) => Err(undefined_table(name)),
             (_, None) => {

@@ -159,7 +159,7 @@ impl CatalogData {
     }
 
     /// Returns the id of the table or sequence with this schema and name, in any state.
-    fn relation_id(&self, schema: u64, name: &str) -> Option<&u64> {
+    pub(crate) fn relation_id(&self, schema: u64, name: &str) -> Option<&u64> {
         self.names.get(&(self.schemas.get(&schema)?.database, name.into(), schema))
     }
 
