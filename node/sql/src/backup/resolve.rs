@@ -107,10 +107,30 @@ impl SqlNode {
                 .map(|(chain, at)| Resolved { chain, at, notices: Vec::new() }),
             None => Box::pin(repository.resolve_latest(spec.as_of, &wanted)).await,
         };
-        match resolved {
-            Ok(Resolved { chain, at, notices }) => Ok((chain, at, notices)),
-            Err(error) => Err(Box::pin(self.with_times_hint(repository, error)).await),
+        let Resolved { chain, at, notices } = match resolved {
+            Ok(resolved) => resolved,
+            Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
+        };
+        if spec.chain.is_none() {
+            Box::pin(self.check_not_of_clone(repository, &chain)).await?;
         }
+        Ok((chain, at, notices))
+    }
+
+    /// Fails if `latest` is of a cluster that has taken the collection over from this one. This one
+    /// is alive, so the other may be a clone and not a successor.
+    async fn check_not_of_clone(&self, repository: &Repository, latest: &Chain) -> Result<()> {
+        if latest.last().cluster_id == self.env.cluster_id {
+            return Ok(());
+        }
+        let own = repository.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
+        let Some((own, _)) = own.filter(|(_, end)| *end < latest.last().end) else { return Ok(()) };
+        let message = format!(
+            "the backup {} is of another cluster, and the newest of this one is {own}; name the \
+             chain to restore",
+            latest.name()
+        );
+        Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message))
     }
 
     /// Converts an error, and adds the times that the collection can restore.

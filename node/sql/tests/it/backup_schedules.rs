@@ -352,6 +352,19 @@ fn a_restored_schedule_is_paused() {
 }
 
 #[test]
+fn a_cluster_does_not_take_the_backup_of_its_clone_for_latest() {
+    let source = Cluster::new(1).upgraded();
+    query(&mut source.session(0), &format!("{SHOP}; BACKUP INTO 'memory://cloned'"));
+    let clone = source.successor();
+    query(&mut clone.session(0), "RESTORE FROM LATEST IN 'memory://cloned'");
+    query(&mut clone.session(0), "BACKUP INTO 'memory://cloned'");
+    let restore = "RESTORE DATABASE shop FROM LATEST IN 'memory://cloned' WITH new_db_name = 'c'";
+    let refused = block_on(run(&mut source.session(0), restore)).unwrap_err();
+    assert!(refused.message.contains("is of another cluster"), "{refused}");
+    query(&mut clone.session(0), restore);
+}
+
+#[test]
 fn wrong_schedules_are_refused() {
     let cluster = Cluster::new(1).upgraded();
     let session = &mut cluster.session(0);
