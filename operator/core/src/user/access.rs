@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use crdb_api::v1alpha1::Grant;
-use serde_json::json;
+use serde_json::{Deserializer, json};
 
 /// The schema of a grant that names none.
 const DEFAULT_SCHEMA: &str = "public";
@@ -36,13 +36,13 @@ impl Access {
         record.to_string()
     }
 
-    /// Parses such a record. A user that never had one has an empty text.
+    /// Parses such a record. A user that never had one has an empty text, and a restore may have
+    /// appended the record of its backup.
     pub(super) fn from_record(record: &str) -> serde_json::Result<Access> {
-        if record.is_empty() {
-            return Ok(Access::default());
-        }
-        let (roles, grants): (Vec<String>, Vec<Grant>) = serde_json::from_str(record)?;
-        Ok(Access::new(&roles, &grants))
+        let mut parts = Deserializer::from_str(record).into_iter::<(Vec<String>, Vec<Grant>)>();
+        parts.try_fold(Access::default(), |all, part| {
+            part.map(|(roles, grants)| all.union(&Access::new(&roles, &grants)))
+        })
     }
 
     pub(super) fn union(&self, other: &Access) -> Access {
@@ -77,5 +77,19 @@ impl Access {
             Some(Grant { privileges, ..chunk.first()?.0.clone() })
         });
         by_object.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn appended_records_count_together() {
+        let record = |role: &str| Access::new(&[role.to_owned()], &[]).to_record();
+        let both = record("readers") + &record("admin");
+        assert_eq!(Access::from_record(&both).unwrap().roles(), ["admin", "readers"]);
+        assert!(Access::from_record("").unwrap().is_empty());
+        assert!(Access::from_record(&(both + "[")).is_err());
     }
 }
