@@ -20,6 +20,8 @@ const IMAGE: &str = "crdb-test-seaweedfs:local";
 const KEY_ID: &str = "test-id";
 const KEY: &str = "test-secret";
 const SUMMARY: &str = "SELECT count(*)::TEXT || ' ' || sum(id)::TEXT FROM shop.public.orders";
+/// A setting that only the lost cluster declares.
+const SETTING: &str = "kv.snapshot_rebalance.max_rate";
 const SEAWEEDFS: &str = "weed server -dir=/data -ip=127.0.0.1 -ip.bind=0.0.0.0 -s3 \
     -master.telemetry=false -master.volumeSizeLimitMB=64 -volume.max=32 -volume.minFreeSpace=0";
 
@@ -77,13 +79,24 @@ fn request(namespace: &str, method: &str, path: &str, body: &str) -> Result<Stri
 }
 
 fn cluster(restore: Option<Value>) -> Result<Value> {
+    let settings = restore.is_none().then(|| json!({SETTING: "48MiB"}));
     dev_cluster(json!({
+        "clusterSettings": settings,
         "pools": [{"name": "a", "nodes": 3}],
         "databases": [{"name": "shop", "create": true}],
         "deletionProtection": false,
         "deletionPolicy": {"whenDeleted": "Delete"},
         "restore": restore,
     }))
+}
+
+fn await_setting(namespace: &str, is_declared: bool) -> Result<()> {
+    eventually("the setting follows the spec", || {
+        let sql = zones::sql_of(namespace, "prod")?;
+        let value = sql.retry(&format!("SHOW CLUSTER SETTING {SETTING}"))?;
+        ensure!(value.concat().starts_with("48") == is_declared, "{SETTING} is {value:?}");
+        Ok(())
+    })
 }
 
 /// Declares the schedule. Each new `request` runs a drill.
@@ -167,6 +180,7 @@ fn a_lost_cluster_returns_and_drills_notice_damage() -> Result<()> {
         eventually("the bucket is created", || request(namespace, "PUT", "", ""))?;
         sql()?.retry("CREATE TABLE IF NOT EXISTS shop.public.orders (id INT PRIMARY KEY)")?;
         insert(1)?;
+        await_setting(namespace, true)?;
         declare_schedule(namespace, "")?;
         step("a full backup", || backed_up(namespace))?;
         insert(1001)?;
@@ -187,6 +201,7 @@ fn a_lost_cluster_returns_and_drills_notice_damage() -> Result<()> {
         })?;
         let found = sql()?.retry(SUMMARY)?;
         ensure!(found == expected, "{found:?} instead of {expected:?}");
+        await_setting(namespace, false)?;
         step("the schedule continues", || backed_up(namespace))?;
         note(&plugin(namespace)?.arg("backups").output()?);
 

@@ -82,6 +82,8 @@ pub struct Plan {
     pub resizes: Vec<Resize>,
     /// The declared cluster settings to write, and those to reset, which have no value.
     pub settings: Vec<(String, Option<String>)>,
+    /// The setting that records the declared names, and its value once those resets have succeeded.
+    pub settings_record: Option<(&'static str, String)>,
     /// The progress message of a rolling restart.
     pub restarting: Option<String>,
     /// The reason why the disruption budget allows no eviction of a ready pod, if it does not.

@@ -120,12 +120,14 @@ pub fn plan(
     plan.closed_budget = eviction::closed_budget(desired, observed, &plan);
     balancer::plan_balancer(desired, status, observed, &mut plan);
     plan.restricted_egress = observed.restricted_egress;
-    plan.settings = declared_settings::due(&desired.spec, status, &observed.balancer.settings);
+    let recorded = declared_settings::recorded(status, observed);
+    plan.settings = declared_settings::due(&desired.spec, &recorded, &observed.balancer.settings);
     // The calls would hang whenever those about zone configurations would.
     if can_read_zone_configs(observed, limits) && !plan.restore.is_pending {
         plan.databases = databases::due(&desired.spec, status, observed.databases_applied_recently);
     }
     if !plan.restore.is_pending {
+        plan.settings_record = declared_settings::due_record(&desired.spec, observed);
         plan.zone_configs = zone_configs::plan_zone_configs(desired, observed);
     }
     plan.requeue_after = requeue_after(desired, observed, &plan, limits);

@@ -152,8 +152,7 @@ async fn update_nodes(
     // A failure here must not block the step, which may be the repair of the node at fault.
     let upkeep = executor.renew_drains(&plan.drained).await;
     let upkeep = upkeep.and(executor.update_balancer(&plan.balancer).await);
-    let mut upkeep =
-        upkeep.and(executor.write_settings(&plan.settings, &mut outcome.settings).await);
+    let mut upkeep = upkeep.and(executor.write_settings(plan, &mut outcome.settings).await);
     upkeep = upkeep.and(Box::pin(jobs::update(client, namespace, plan)).await);
     if plan.upgrade.finalizes {
         object.check_unchanged().await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crdb_api::keys;
 use crdb_api::names::SlotName;
-use crdb_operator_core::plan::{PowerPlan, Resize};
+use crdb_operator_core::plan::{Plan, PowerPlan, Resize};
 use crdb_operator_core::quantity;
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -45,20 +45,24 @@ impl StepExecutor<'_> {
         Ok(refused)
     }
 
-    /// Writes cluster settings, and adds the result of each to `results`.
+    /// Writes cluster settings and then their record, and adds the result of each setting to
+    /// `results`.
     pub(super) async fn write_settings(
         &self,
-        settings: &[(String, Option<String>)],
+        plan: &Plan,
         results: &mut BTreeMap<String, Result<String, String>>,
     ) -> Result<(), StepError> {
-        for (name, value) in settings {
-            let target = self.admin.settings_gateway(self.namespace, self.observed);
-            let target = target.ok_or(StepError::NoGateway)?;
+        let gateway = self.admin.settings_gateway(self.namespace, self.observed);
+        let target = || gateway.as_ref().ok_or(StepError::NoGateway);
+        let mut are_reset = true;
+        for (name, value) in &plan.settings {
             tracing::info!(name, "applying a declared cluster setting");
-            results.insert(
-                name.clone(),
-                self.admin.apply_setting(&target, name, value.clone()).await?,
-            );
+            let result = self.admin.apply_setting(target()?, name, value.clone()).await?;
+            are_reset &= value.is_some() || result.is_ok();
+            results.insert(name.clone(), result);
+        }
+        if let Some((name, value)) = plan.settings_record.as_ref().filter(|_| are_reset) {
+            self.admin.set_setting(target()?, name, value).await?;
         }
         Ok(())
     }
