@@ -10,8 +10,9 @@ use crdb_api::v1alpha1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::kstatus;
+use crate::observed::has_elapsed;
 use crate::plan::strip_scheduler_messages;
+use crate::{Limits, kstatus};
 
 /// A Kubernetes event to publish for a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,7 +28,11 @@ pub struct ClusterEvent {
 }
 
 /// Returns the events for a change of status from `old` to `new`.
-pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEvent> {
+pub fn events(
+    old: &CrdbClusterStatus,
+    new: &CrdbClusterStatus,
+    limits: &Limits,
+) -> Vec<ClusterEvent> {
     let mut events = Vec::new();
     if let Some(operation) = &new.operation
         && old.operation.as_ref().is_none_or(|before| before.start_time != operation.start_time)
@@ -97,8 +102,27 @@ pub fn events(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<ClusterEv
             events.extend(condition_event(condition, before.is_none()));
         }
     }
+    events.extend(replica_warnings(old, new, limits));
     kstatus::add_event(&mut events, &old.conditions, &new.conditions);
     events
+}
+
+/// Returns the events for replicas that have now been missing or misplaced for too long.
+pub(crate) fn replica_warnings(
+    old: &CrdbClusterStatus,
+    new: &CrdbClusterStatus,
+    limits: &Limits,
+) -> Vec<ClusterEvent> {
+    let lasting = |status: &CrdbClusterStatus, reason: &str| {
+        let found = status.conditions.iter().find(|it| it.reason == reason)?;
+        let (since, now) = (&found.last_transition_time, status.observed_time.as_ref()?);
+        has_elapsed(since, now, limits.replica_warning_after).then(|| found.message.clone())
+    };
+    let warnings = ["UnderReplicated", "Violating"].into_iter().filter_map(|reason| {
+        let note = lasting(new, reason).filter(|_| lasting(old, reason).is_none())?;
+        Some(ClusterEvent { warning: true, reason: reason.to_owned(), action: "Reconcile", note })
+    });
+    warnings.collect()
 }
 
 /// Returns the event for a new phase of an upgrade, or for its end.
@@ -232,7 +256,7 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             (stuck, stuck || reason == "AwaitingFinalize")
         }
         conditions::LOAD_BALANCER_READY => {
-            let failing = condition.reason == "ProxyFailing";
+            let failing = matches!(condition.reason.as_str(), "ProxyFailing" | "ReducedCapacity");
             (failing, failing || condition.reason == "Switching")
         }
         conditions::CONSTRAINTS_SATISFIED => (true, condition.reason == "Unsatisfiable"),

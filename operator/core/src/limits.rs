@@ -73,6 +73,9 @@ crdb_settings::limits! {
         /// The time after which an exhausted disruption budget produces an event. Every restart
         /// exhausts it briefly.
         pub eviction_blocked_after: Duration = Duration::from_secs(30), min MIN;
+        /// The time after which missing or misplaced replicas produce an event. Every restart and
+        /// change of a zone configuration causes some.
+        pub replica_warning_after: Duration = Duration::from_secs(300), min MIN;
         /// The time after a node failure during which zone configurations are skipped, because
         /// requests to its ranges would hang and delay the status.
         pub zone_config_pause: Duration = Duration::from_secs(15), min MIN;

@@ -109,7 +109,7 @@ impl<'a> ClusterObject<'a> {
         let params = PatchParams::apply(keys::STATUS_MANAGER).force();
         self.cluster = self.api.patch_status(name, &params, &Patch::Apply(&object)).await?;
 
-        for event in events(&old, new) {
+        for event in events(&old, new, &self.ctx.limits) {
             let event = Event {
                 type_: if event.warning { EventType::Warning } else { EventType::Normal },
                 reason: event.reason,

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crdb_api::v1alpha1::{Liveness, Membership};
 use crdb_operator_core::build::Objects;
-use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight};
+use crdb_operator_core::observed::{ClusterView, MachineLabels, Preflight, RepairProgress};
 use crdb_operator_core::outcome::Applied;
 use kube::ResourceExt;
 use tokio::time::Instant;
@@ -81,6 +81,7 @@ pub(super) struct ClusterState {
     pub(super) status_written_at: Option<Instant>,
     /// The time since which some ranges have been reported as unavailable.
     unavailable_since: Option<Instant>,
+    pub(super) repair: RepairProgress,
     pub(super) preflights: Option<CachedPreflights>,
     /// The labels of machines, each with the time at which they were read.
     pub(super) machines: BTreeMap<String, (Instant, MachineLabels)>,

@@ -7,6 +7,7 @@ mod balancer;
 mod failure;
 mod foreign;
 mod lookup;
+mod repair;
 mod slot;
 mod tls;
 mod upgrade;
@@ -27,6 +28,7 @@ pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::failure::{PodFailure, PodFailureKind};
 pub use self::foreign::ForeignSlot;
 pub use self::lookup::Lookup;
+pub use self::repair::RepairProgress;
 pub use self::slot::{ClaimTemplate, NEVER_JOINED, PodView, SlotView, VolumeMark, VolumeView};
 pub use self::tls::{
     Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, NodeSecurity,
@@ -34,6 +36,7 @@ pub use self::tls::{
 };
 pub use self::upgrade::{ImageCheck, StatementCounts};
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
+use crate::Limits;
 
 /// Whether at least `duration` has passed between two Kubernetes timestamps.
 pub fn has_elapsed(since: &Time, now: &Time, duration: Duration) -> bool {
@@ -103,6 +106,8 @@ pub struct Observed {
     pub retaining_classes: BTreeMap<String, Result<bool, String>>,
     /// The time for which some ranges have been reported as unavailable.
     pub unavailable_for: Duration,
+    /// The progress of the repair of under-replicated ranges.
+    pub repair: RepairProgress,
     /// The address that the cloud provider assigned to the SQL Service.
     pub external_address: Option<String>,
     /// The number of evictions that the nodes' disruption budget currently allows.
@@ -240,6 +245,35 @@ impl Observed {
     /// Returns the number of ranges of dropped data that can never be fully replicated.
     pub(crate) fn dropped_under_replicated(&self) -> u64 {
         self.zone_configs.as_ref().map_or(0, |configs| configs.dropped_under_replicated)
+    }
+
+    /// Counts the under-replicated ranges that can still gain a replica.
+    pub(crate) fn repairable_ranges(&self) -> Option<u64> {
+        let zones = self.zone_configs.iter().flat_map(|configs| configs.conformance.values());
+        let unsatisfiable = zones.filter(|zone| !zone.unsatisfiable.is_empty());
+        let settled = unsatisfiable.map(|it| it.under_replicated.saturating_sub(it.ranges_to_go));
+        let beyond_repair = settled.sum::<u64>() + self.dropped_under_replicated();
+        Some(self.view()?.ranges?.under_replicated.saturating_sub(beyond_repair))
+    }
+
+    /// Advances the `progress` of earlier reconciles by this observation.
+    pub fn track_repair(
+        &self,
+        mut progress: RepairProgress,
+        now: &Time,
+        limits: &Limits,
+    ) -> RepairProgress {
+        // A node that keeps restarting must not begin a new repair each time.
+        let is_stable = self.slots.keys().all(|slot| self.pod(slot).is_some_and(|pod| pod.stable));
+        // Each progress costs a write of the status.
+        let last = progress.time.as_ref();
+        let is_due = last.is_none_or(|it| has_elapsed(it, now, limits.status_refresh_busy));
+        match self.repairable_ranges() {
+            Some(0) if is_stable => return RepairProgress::default(),
+            Some(remaining @ 1..) if is_due => progress.record(remaining, now),
+            _ => {}
+        }
+        progress
     }
 
     /// Returns the slots of members that did not respond in this reconcile. The database still

@@ -40,11 +40,7 @@ pub(super) fn pending_repair(observed: &Observed) -> Option<String> {
     if ranges.unavailable > 0 {
         return Some("every range is available".to_owned());
     }
-    let zones = observed.zone_configs.iter().flat_map(|configs| configs.conformance.values());
-    let unsatisfiable = zones.filter(|zone| !zone.unsatisfiable.is_empty());
-    let settled = unsatisfiable.map(|zone| zone.under_replicated.saturating_sub(zone.ranges_to_go));
-    let beyond_repair = settled.sum::<u64>() + observed.dropped_under_replicated();
-    (ranges.under_replicated > beyond_repair && view.members() >= DEFAULT_REPLICAS)
+    (observed.repairable_ranges() > Some(0) && view.members() >= DEFAULT_REPLICAS)
         .then(|| "every range is fully replicated".to_owned())
 }
 

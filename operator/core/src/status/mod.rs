@@ -39,6 +39,7 @@ use self::tls::TlsInputs;
 #[cfg(test)]
 pub(crate) use self::zone_configs::zone_config_rows;
 use crate::certificates::Policy;
+use crate::events::replica_warnings;
 use crate::kstatus::{self, Class, Summary};
 use crate::observed::{ClusterView, Observed};
 use crate::outcome::Outcome;
@@ -215,6 +216,10 @@ pub fn should_write(
     since_last_write: Duration,
     limits: &Limits,
 ) -> bool {
+    // Events are published only with a write.
+    if !replica_warnings(old, new, limits).is_empty() {
+        return true;
+    }
     if *old == (CrdbClusterStatus { observed_time: old.observed_time.clone(), ..new.clone() }) {
         return old != new && since_last_write >= limits.status_refresh;
     }

@@ -5,7 +5,7 @@
 
 use crdb_api::conditions::{
     self, AVAILABLE, CERTIFICATES_VALID, CONSTRAINTS_SATISFIED, DATABASES_READY, DECOMMISSIONING,
-    DEGRADED, LOAD_BALANCER_READY, PROGRESSING, READY, SETTINGS_APPLIED, STORAGE_READY,
+    DEGRADED, LOAD_BALANCER_READY, PROGRESSING, READY, SETTINGS_APPLIED, STALLED, STORAGE_READY,
 };
 use crdb_api::v1alpha1::{CrdbClusterStatus, UpgradePhase, ZoneState, ZoneStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -28,6 +28,18 @@ const SOURCES: [&str; 11] = [
     DATABASES_READY,
     SETTINGS_APPLIED,
     CONSTRAINTS_SATISFIED,
+];
+
+/// The work that waits for the repair of ranges, and so progresses with it.
+const GATED: [Reason; 8] = [
+    Reason::AwaitingFinalize,
+    Reason::Decommissioning,
+    Reason::DrainPending,
+    Reason::Migrating,
+    Reason::Preflight,
+    Reason::Restarting,
+    Reason::RollingBack,
+    Reason::Upgrading,
 ];
 
 /// Returns the first condition of the worst class.
@@ -53,10 +65,12 @@ impl StatusInputs<'_> {
         updates: &[ConditionUpdate],
         now: &Time,
     ) {
-        if let Some(time) = self.last_progress(status, now) {
+        let summary = summarize(updates, |type_, reason| self.class(status, type_, reason));
+        let is_gated = GATED.iter().any(|reason| reason.as_str() == summary.reason);
+        let repaired = self.observed.repair.time.clone().filter(|_| is_gated);
+        if let Some(time) = self.last_progress(status, now).max(repaired) {
             kstatus::note_progress(&mut status.conditions, &time);
         }
-        let summary = summarize(updates, |type_, reason| self.class(status, type_, reason));
         kstatus::update(&mut status.conditions, summary, self.desired.generation, now, self.limits);
     }
 
@@ -85,6 +99,7 @@ impl StatusInputs<'_> {
             _ if self.plan.power.is_off && ![DEGRADED, PROGRESSING].contains(&type_) => {
                 Class::Current
             }
+            Reason::Restoring | Reason::Upgrading if self.is_job_stalled(status) => Class::Failed,
             // The running operation may be the cure, and a deployer would roll it back.
             _ if reason.class() == Class::Failed && is_progressing => Class::Waiting,
             _ if self.is_held_or_timed(status, reason) => Class::Working,
@@ -101,6 +116,25 @@ impl StatusInputs<'_> {
             Class::Waiting if is_restoring || self.is_moving_replicas() => Class::Working,
             class => class,
         }
+    }
+
+    /// Whether the restore or backup for which the cluster waits is itself Stalled. Its deadline
+    /// may be hours away.
+    fn is_job_stalled(&self, status: &CrdbClusterStatus) -> bool {
+        let restore = &self.plan.restore;
+        let awaits_backup =
+            status.upgrade.as_ref().is_some_and(|it| it.phase == UpgradePhase::Preflight);
+        let (metadata, job) = match (&self.observed.initial_restore, &self.observed.upgrade_backup)
+        {
+            (Lookup::Found(it), _) if restore.is_pending && restore.delete.is_none() => {
+                (&it.metadata, &it.status)
+            }
+            (_, Lookup::Found(it)) if awaits_backup => (&it.metadata, &it.status),
+            _ => return false,
+        };
+        let job = job.as_ref().filter(|it| !it.phase.is_finished());
+        metadata.deletion_timestamp.is_none()
+            && job.is_some_and(|it| conditions::is_true(&it.conditions, STALLED))
     }
 
     /// Whether the spec holds the work that a reason reports, or it has a timeout of its own.

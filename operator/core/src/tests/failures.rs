@@ -41,7 +41,11 @@ const RISKS: [(Reason, &str, State); 7] = [
 fn events_of(kind: &str, conditions: Vec<Condition>) -> Vec<ClusterEvent> {
     match kind {
         "CrdbCluster" => {
-            events(&Default::default(), &CrdbClusterStatus { conditions, ..Default::default() })
+            let limits = Limits::default();
+            let later = time_of(limits.replica_warning_after.as_secs().try_into().unwrap());
+            let new =
+                CrdbClusterStatus { conditions, observed_time: Some(later), ..Default::default() };
+            events(&Default::default(), &new, &limits)
         }
         "CrdbUser" => {
             user::events(&Default::default(), &CrdbUserStatus { conditions, ..Default::default() })
@@ -69,13 +73,12 @@ impl Table {
         let Condition { type_, status, reason, .. } = condition;
         let events = events_of(kind, vec![condition.clone()]);
         let warns = events.iter().any(|it| it.warning && it.reason == *reason);
-        assert!(warns || type_ != STALLED, "{kind} publishes no warning for {reason}");
+        assert!(warns, "{kind} publishes no warning for {reason}");
         let metric = match kind {
             "CrdbCluster" => "crdb_operator_cluster_condition_reason",
             _ => "crdb_operator_object_condition",
         };
-        let event = if warns { "Warning" } else { "-" };
-        self.line([kind, reason, &format!("{type_}={status}"), when, event, metric, alert]);
+        self.line([kind, reason, &format!("{type_}={status}"), when, "Warning", metric, alert]);
     }
 
     /// Adds a reason that must set Stalled by the deadline, unless it is harmless.
@@ -98,7 +101,7 @@ fn summary(class: Class, reason: &str) -> Summary<'_> {
 }
 
 #[test]
-fn every_failure_has_a_condition_a_metric_and_an_alert() {
+fn every_failure_has_a_condition_an_event_a_metric_and_an_alert() {
     let mut table = Table::default();
     table.line(["KIND", "REASON", "CONDITION", "WHEN", "EVENT", "METRIC", "ALERT"]);
     for reason in Reason::ALL.iter().filter(|reason| RISKS.iter().all(|it| it.0 != **reason)) {

@@ -85,6 +85,10 @@ pub(super) async fn observe_database(
     observed.joint_preflight = joint_preflight;
     observed.progress = progress;
     observed.zone_configs = zone_configs;
+    observed.repair = ctx.clusters.with(key, |state| {
+        state.repair = observed.track_repair(state.repair.clone(), &now(), &ctx.limits);
+        state.repair.clone()
+    });
     let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
     observed.ignore_stalls_after(now().0.as_second() - stalled_after);
     observed

@@ -13,17 +13,19 @@
 //!   `set-aside` (the slots of another cluster), `joint-refusal` (of a preflight check).
 //! - Certificates: see [`tls`].
 //! - Restores and backups: see [`restore`].
+//! - Cluster settings: see [`settings`].
 //! - Time: `wait` (in seconds).
 //!
 //! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
 //! of one that fails at the API server); `status`, or its parts `conditions`, `rows`, `numbers` and
 //! `running`; `objects`, `object`, or a `part` of it at a JSON pointer; `record` (the status
-//! written before a step); `kstatus`; `settings` (their planned writes).
+//! written before a step); `kstatus`.
 
 mod balancer;
 mod databases;
 mod print;
 mod restore;
+mod settings;
 mod show;
 mod tls;
 mod zones;
@@ -72,6 +74,7 @@ struct Scenario {
     observed: Observed,
     members: BTreeMap<u32, MemberView>,
     ranges: Option<RangeCounts>,
+    active_version: Option<String>,
     outcome: Outcome,
     limits: Limits,
     seconds: i64,
@@ -140,6 +143,7 @@ impl goldenscript::Runner for Scenario {
             ("tls", words) => return self.tls(words, &keys),
             ("database", words) => return self.database(words, &keys),
             ("jobs", words) => return self.jobs(words, &keys),
+            ("settings", words) => return self.settings(words),
             ("zone", [target]) => self.zone(target, &keys)?,
             ("dropped-zone", []) => {
                 let view = self.observed.zone_configs.get_or_insert_default();
@@ -354,7 +358,8 @@ impl Scenario {
             if let NodeResponse::Member { view, .. } = response {
                 view.nodes = self.members.values().cloned().collect();
                 view.ranges = self.ranges;
-                view.active_version = "v0.1".to_owned();
+                view.active_version =
+                    self.active_version.clone().unwrap_or_else(|| "v0.1".to_owned());
             }
         }
     }
@@ -520,6 +525,8 @@ impl Scenario {
             let new = status::invalid(&cluster, &self.observed, &violations, &self.limits, &now);
             return Ok(self.publish(new));
         };
+        let repair = self.observed.repair.clone();
+        self.observed.repair = self.observed.track_repair(repair, &now, &self.limits);
         self.outcome.applied.stateful_sets.clear();
         let acts = !plan.read_only && self.outcome.applied.conflicts.is_empty();
         if acts && self.outcome.applied.rejected.is_empty() {
@@ -556,7 +563,7 @@ impl Scenario {
             writeln!(text, "nothing worth writing").expect("writing to a String cannot fail");
             return text;
         }
-        for event in events(&self.status, &new) {
+        for event in events(&self.status, &new, &self.limits) {
             let type_ = if event.warning { "Warning" } else { "Normal" };
             writeln!(text, "{type_} {} {}: {}", event.reason, event.action, event.note)
                 .expect("writing to a String cannot fail");

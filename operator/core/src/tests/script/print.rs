@@ -25,7 +25,6 @@ impl Scenario {
                 let text = self.conditions("Reconciling") + &self.conditions("Stalled");
                 Ok(if text.is_empty() { "current\n".to_owned() } else { text })
             }
-            ("settings", []) => Ok(format!("writes {:?}\n", self.compute_plan()?.1.settings)),
             ("object", [kind, name]) => self.object(kind, name),
             ("part", [kind, name, pointer]) => {
                 let object: Value = serde_yaml::from_str(&self.object(kind, name)?)?;

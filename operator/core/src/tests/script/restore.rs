@@ -1,8 +1,8 @@
 //! Script commands for the CrdbRestore and the CrdbBackup for which a cluster waits.
 //!
-//! `jobs` prints the planned writes and carries them out. `jobs PHASE [cluster=ID] [message=TEXT]`
-//! sets the status of those objects, `jobs deleted` removes them, `jobs unreadable` makes reading
-//! them fail, and `jobs image-passes` ends the preflight pod.
+//! `jobs` prints the planned writes and carries them out. `jobs PHASE [cluster=ID] [message=TEXT]
+//! [reason=REASON]` sets the status of those objects, `jobs deleted` removes them,
+//! `jobs unreadable` makes reading them fail, and `jobs image-passes` ends the preflight pod.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -12,6 +12,7 @@ use crdb_api::v1alpha1::JobStatus;
 use serde_json::json;
 
 use super::Scenario;
+use crate::backup::with_conditions;
 use crate::observed::{ImageCheck, Lookup};
 
 impl Scenario {
@@ -39,8 +40,10 @@ impl Scenario {
                     phase: serde_json::from_value(json!(phase))?,
                     cluster_id: keys.get("cluster").or(self.status.cluster_id.as_ref()).cloned(),
                     message: keys.get("message").cloned().unwrap_or_default(),
+                    reason: keys.get("reason").cloned().unwrap_or_default(),
                     ..JobStatus::default()
                 };
+                let status = with_conditions(status, None, self.seconds, &self.limits);
                 if let Lookup::Found(restore) = &mut self.observed.initial_restore {
                     restore.status = Some(status.clone());
                 }
