@@ -4518,6 +4518,11 @@ spec:
                 maximum: 2592000
                 minimum: 1
                 type: integer
+              grants:
+                description: Restores the owners and grants of the databases, whose
+                  roles must exist. Otherwise all their objects belong to root. Needs
+                  cluster version 0.2. A whole cluster always keeps its grants.
+                type: boolean
               newDatabaseName:
                 description: A new name for the only database.
                 maxLength: 128

@@ -77,6 +77,9 @@ spec:
                 maximum: 2592000.0
                 minimum: 1.0
                 type: integer
+              grants:
+                description: Restores the owners and grants of the databases, whose roles must exist. Otherwise all their objects belong to root. Needs cluster version 0.2. A whole cluster always keeps its grants.
+                type: boolean
               newDatabaseName:
                 description: A new name for the only database.
                 maxLength: 128

@@ -193,6 +193,8 @@ async fn the_plugin_backs_up_lists_and_restores() -> Result<()> {
     run("restore --backup one --database shop --new-name copy", 0, "in chain chain-0").await?;
     let restore = fixture.database.state().jobs.restores[0].clone();
     assert_eq!(restore.as_of_nanos, fixture.database.state().jobs.stored[0].end_nanos);
+    assert!(!restore.grants);
+    run("restore --backup one --database shop --grants", 3, "needs cluster version 0.2").await?;
     run("restore --backup one --database defaultdb", 3, "already exists").await?;
     fixture.database.state().jobs.error = Some("access denied".to_owned());
     run("backup --url s3://b --secret s3", 1, "JobFailed: access denied").await?;

@@ -145,6 +145,7 @@ impl<'a> BackupAdmin<'a> {
                     new_database_name: new_database_name.clone().unwrap_or_default(),
                     skip_zone_configs: source.skip_zone_configs,
                     verify: source.verify,
+                    grants: spec.grants && !databases.is_empty(),
                 };
                 client.restore(request).await.map(drop)
             }

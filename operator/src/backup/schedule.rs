@@ -18,6 +18,7 @@ use crdb_operator_core::backup::{
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
+use kube::core::DeserializeGuard;
 
 use super::database::{BackupAdmin, JobSpec, fresh_job_id};
 use super::object::Stored;
@@ -81,7 +82,14 @@ impl Reconciler<'_> {
     async fn observe(&self) -> Result<ScheduleObserved, Error> {
         let backups = Api::<CrdbBackup>::namespaced(self.ctx.client.clone(), self.namespace);
         let selector = format!("{}={}", keys::LABEL_SCHEDULE, self.schedule.name_any());
-        let backups = backups.list(&ListParams::default().labels(&selector)).await?.items;
+        let mut backups = backups.list(&ListParams::default().labels(&selector)).await?.items;
+        // Somebody else's undecodable object must not stop the schedule.
+        let manual = Api::<DeserializeGuard<CrdbBackup>>::namespaced(
+            self.ctx.client.clone(),
+            self.namespace,
+        );
+        let unlabelled = ListParams::default().labels(&format!("!{}", keys::LABEL_SCHEDULE));
+        backups.extend(manual.list(&unlabelled).await?.into_iter().filter_map(|it| it.0.ok()));
         let cluster = self.cluster(&self.schedule.spec.cluster).await?;
         Ok(ScheduleObserved { cluster, backups, now: now().0.as_second() })
     }
@@ -174,8 +182,7 @@ impl Reconciler<'_> {
             DrillAction::Restore(source) => {
                 let Some(admin) = &mut admin else { return Ok(()) };
                 let cluster = self.schedule.spec.cluster.clone();
-                let (databases, new_database_name) = (Vec::new(), None);
-                let spec = CrdbRestoreSpec { cluster, source, databases, new_database_name };
+                let spec = CrdbRestoreSpec { cluster, source, ..CrdbRestoreSpec::default() };
                 let spec = JobSpec::Restore { spec: &spec, is_initial: false };
                 planner.drill_started(admin.start(spec, job.job_id.as_deref()).await);
             }

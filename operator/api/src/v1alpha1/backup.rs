@@ -129,6 +129,10 @@ pub struct CrdbRestoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub new_database_name: Option<String>,
+    /// Restores the owners and grants of the databases, whose roles must exist. Otherwise all their
+    /// objects belong to root. Needs cluster version 0.2. A whole cluster always keeps its grants.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub grants: bool,
 }
 
 /// The state of a backup or restore job.

@@ -18,6 +18,7 @@ use crdb_api::v1alpha1::{
 use crdb_api::{conditions, keys};
 use serde_json::Value;
 
+use super::inventory::timestamp;
 use super::job::{
     JobCall, JobInputs, JobReport, JobRequest, advance, after_start, deadline_exceeded, explain,
     fail,
@@ -111,7 +112,17 @@ impl SchedulePlanner<'_> {
         let is_possible = self.obstacle.is_none()
             && self.status.last_success.is_some()
             && self.newest().is_some();
-        is_possible && (is_requested || is_scheduled)
+        is_possible && (is_requested || is_scheduled || self.has_undrilled_chains())
+    }
+
+    /// Whether the schedule has no result of a drill, but chains from before it was created again.
+    /// The last drill of its predecessor may have failed.
+    pub(super) fn has_undrilled_chains(&self) -> bool {
+        let (status, spec) = (&self.status, self.schedule.spec.drill.as_ref());
+        let Some(start) = &status.start_time else { return false };
+        spec.is_some_and(|it| it.schedule.is_some() || !it.request.is_empty())
+            && status.last_drill.is_none()
+            && status.chains.iter().any(|it| it.managed && timestamp(&it.end_time) < start.0)
     }
 
     /// Stores a drill that was running, and its result if it has just ended.

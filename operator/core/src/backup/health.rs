@@ -81,6 +81,9 @@ impl SchedulePlanner<'_> {
             let text = format!("repair or delete chain {}: {}", gap.chain, gap.message);
             return (State::False, Reason::BackupDamaged.with(text));
         }
+        if let Some(problem) = self.failed_verification() {
+            return (State::False, problem);
+        }
         if self.is_last_backup_missing() {
             let text = format!("the last backup cannot be restored from {}", status.collection);
             return (State::False, Reason::BackupMissing.with(text));

@@ -13,6 +13,7 @@ use crdb_api::v1alpha1::{
     BackupInfo, CrdbBackup, CrdbCluster, CrdbRestore, JobPhase, JobStatus, Power, Reconcile,
 };
 use crdb_api::{conditions, names};
+use crdb_settings::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::problem::{Problem, Reason};
@@ -20,6 +21,10 @@ use crate::Limits;
 use crate::events::ClusterEvent;
 use crate::kstatus::{self, Class, Summary};
 use crate::observed::time_of;
+
+/// The notice of a restore of databases without `spec.grants`.
+const WITHOUT_GRANTS: &str =
+    "the restored objects belong to root and have no grants, because spec.grants is not set";
 
 /// The parts of a spec that decide when a job starts and stops. Times are Unix seconds.
 #[derive(Clone, Debug, Default)]
@@ -34,6 +39,8 @@ pub struct JobRequest {
     pub deadline: i64,
     /// The time at which the object was deleted.
     pub deleted_at: Option<i64>,
+    /// For a restore of databases, whether it includes their owners and grants.
+    pub grants: Option<bool>,
 }
 
 impl JobRequest {
@@ -49,7 +56,10 @@ impl JobRequest {
         let (cluster, source) = (&restore.spec.cluster, &restore.spec.source);
         let namespace = restore.metadata.namespace.as_deref().unwrap_or_default();
         let collection = source.storage.collection(namespace, cluster);
-        JobRequest::new(&restore.metadata, cluster, collection, source.deadline_seconds)
+        JobRequest {
+            grants: (!restore.spec.databases.is_empty()).then_some(restore.spec.grants),
+            ..JobRequest::new(&restore.metadata, cluster, collection, source.deadline_seconds)
+        }
     }
 
     fn new(metadata: &ObjectMeta, cluster: &str, collection: String, seconds: u32) -> JobRequest {
@@ -60,6 +70,7 @@ impl JobRequest {
             collection,
             deadline: created + i64::from(seconds),
             deleted_at: metadata.deletion_timestamp.as_ref().map(|time| time.0.as_second()),
+            grants: None,
         }
     }
 }
@@ -134,6 +145,10 @@ pub(super) fn cluster_id(cluster: Option<&CrdbCluster>) -> Option<&str> {
     let status = live(cluster)?.status.as_ref()?;
     let is_initialized = conditions::is_true(&status.conditions, conditions::INITIALIZED);
     status.cluster_id.as_deref().filter(|_| is_initialized)
+}
+
+fn active_version(cluster: Option<&CrdbCluster>) -> Option<Version> {
+    cluster?.status.as_ref()?.version.as_ref()?.active.as_ref()?.parse().ok()
 }
 
 /// Whether the status has a job to ask this very cluster about.
@@ -212,6 +227,11 @@ pub fn advance(inputs: JobInputs<'_>, stored: &JobStatus) -> (JobStatus, Option<
             fail(&mut status, deadline_exceeded(stored, request.deadline), now);
         }
         Err(problem) => explain(&mut status, problem),
+        // Old nodes would ignore the option.
+        Ok(_) if request.grants == Some(true) && active_version(cluster) < Some(Version::V0_2) => {
+            let text = "spec.grants needs cluster version 0.2: finalize an upgrade, or omit it";
+            fail(&mut status, Reason::NodesTooOld.with(text), now);
+        }
         Ok(id) => {
             status.job_id = Some(inputs.fresh_id.to_string());
             (status.cluster_id, status.active) = (Some(id.to_owned()), true);
@@ -260,6 +280,9 @@ fn follow(inputs: JobInputs<'_>, status: &mut JobStatus) -> Option<JobCall> {
             let is_cancellable = matches!(job.state, JobState::Running | JobState::Paused);
             call = (must_stop && is_cancellable).then_some(JobCall::Cancel);
             update(status, job, must_stop, request.deadline, now);
+            if status.phase == JobPhase::Succeeded && request.grants == Some(false) {
+                status.message = format!("{}; {WITHOUT_GRANTS}", status.message);
+            }
         }
     }
     if has_waited(request.deadline, now, limits) {

@@ -15,6 +15,9 @@ use super::problem::{Problem, Reason};
 use super::schedule::{SchedulePlanner, event, second};
 use crate::observed::time_of;
 
+/// The words by which a node refuses to delete a chain whose successor has a damaged file.
+pub(super) const FAILED_VERIFICATION: &str = "fails its verification";
+
 /// A request to list the storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Listing {
@@ -59,11 +62,13 @@ impl<'a> SchedulePlanner<'a> {
         let appended = self.appended.as_ref().map(|backup| &backup.chain);
         let attempt = status.listing.as_ref().and_then(|it| it.attempt_time.as_ref());
         let interval = match self.listing_error() {
-            Some(_) => self.limits.schedule_poll_interval,
-            None => self.limits.storage_list_interval,
+            // Each further attempt would read the damaged backup again.
+            Some(_) if self.failed_verification().is_none() => self.limits.schedule_poll_interval,
+            _ => self.limits.storage_list_interval,
         };
         let is_due = self.has_passed(attempt, interval)
             || status.listed_after != self.last_finished_name()
+            || attempt.is_some_and(|time| self.has_manual_backup_since(second(time)))
             || status.observed_generation != self.schedule.metadata.generation
             || appended.is_some_and(|name| status.chains.iter().all(|it| it.name != *name))
             // Another writer may have begun the chain that an old node would continue.
@@ -72,6 +77,16 @@ impl<'a> SchedulePlanner<'a> {
             true => Some(Listing::Collection(self.prune())),
             false => appended.cloned().map(Listing::Chain),
         }
+    }
+
+    /// Whether a CrdbBackup of no schedule has ended in this collection. Times are whole seconds,
+    /// so the listing waits for the next one, and is then known to be later.
+    fn has_manual_backup_since(&self, since: i64) -> bool {
+        let manual = self.observed.backups.iter().filter(|it| !self.owns(&it.metadata));
+        let jobs = manual.filter_map(|backup| backup.status.as_ref());
+        jobs.filter(|job| job.collection == self.status.collection)
+            .filter_map(|job| job.completion_time.as_ref())
+            .any(|end| (since..self.observed.now).contains(&second(end)))
     }
 
     fn last_finished_name(&self) -> Option<String> {
@@ -95,6 +110,7 @@ impl<'a> SchedulePlanner<'a> {
         let drill = self.status.drill.as_ref();
         let is_held = drill.is_some_and(|it| !it.restore.phase.is_finished())
             || self.has_drill_failed()
+            || self.has_undrilled_chains()
             || self.is_backing_up()
             || self.obstacle.is_some();
         Some(Prune {
@@ -110,7 +126,10 @@ impl<'a> SchedulePlanner<'a> {
         pruned: Result<Vec<String>, Problem>,
         inventory: Result<Inventory, Problem>,
     ) {
+        let (damage, chains) = (self.failed_verification(), self.managed_chains());
         let mut error = pruned.as_ref().err().map(|Problem { reason, message }| {
+            let is_damage = *reason == Reason::Rejected && message.contains(FAILED_VERIFICATION);
+            let reason = if is_damage { Reason::BackupDamaged } else { *reason };
             reason.with(format!("cannot delete expired backups: {message}"))
         });
         self.pruned = pruned.unwrap_or_default();
@@ -124,11 +143,36 @@ impl<'a> SchedulePlanner<'a> {
             Ok(inventory) => self.record_inventory(&inventory),
             Err(problem) => error = Some(problem),
         }
+        if let Some(new) = error.as_ref().filter(|it| it.reason == Reason::BackupDamaged)
+            && damage.is_none()
+        {
+            let time = Some(time_of(self.observed.now));
+            self.status.last_loss = Some(BackupLoss { time, message: new.message.clone() });
+        }
+        // A node reports a failed verification once, and no error while it runs the next.
+        let is_unchanged = self.pruned.is_empty() && chains.is_subset(&self.managed_chains());
+        let error = error.or(damage.filter(|_| is_unchanged && self.has_expired_chain()));
         self.status.listed_after = self.last_finished_name();
         let listing = self.status.listing.get_or_insert_default();
         (listing.attempt_time, listing.stale) = (Some(time_of(self.observed.now)), stale);
         (listing.reason, listing.message) =
             error.map(|it| (it.reason.name(), it.message)).unwrap_or_default();
+    }
+
+    fn managed_chains(&self) -> BTreeSet<String> {
+        self.status.chains.iter().filter(|it| it.managed).map(|it| it.name.clone()).collect()
+    }
+
+    fn has_expired_chain(&self) -> bool {
+        let oldest = self.status.chains.iter().find(|chain| chain.managed);
+        oldest
+            .zip(self.keep_from())
+            .is_some_and(|(it, from)| timestamp(&it.end_time).as_second() < from)
+    }
+
+    /// Returns the damage that the retention has found in the successor of an expired chain.
+    pub(super) fn failed_verification(&self) -> Option<Problem> {
+        self.listing_error().filter(|problem| problem.reason == Reason::BackupDamaged)
     }
 
     /// Takes the times of the chain to which a backup was just appended.
@@ -282,17 +326,32 @@ impl<'a> SchedulePlanner<'a> {
             && self.keep_from().is_none_or(|from| timestamp(&gap.end_time).as_second() < from)
     }
 
+    /// Returns the time of this cluster's last full backup with `takeOver`, also one by hand.
+    fn last_takeover(&self) -> Option<Timestamp> {
+        let (status, all) = (&self.status, self.observed.backups.iter());
+        let jobs = all.filter(|it| it.spec.take_over).filter_map(|it| it.status.as_ref());
+        let here = jobs
+            .filter(|it| it.collection == status.collection && it.cluster_id == status.cluster_id);
+        here.filter_map(|it| it.backup.as_ref()).filter(|it| !it.incremental).map(end_of).max()
+    }
+
     /// Describes the backups of another cluster that a restore could take for this one's.
     pub(super) fn rival(&self) -> Option<String> {
-        let (status, since) = (&self.status, self.status.last_full_time.as_ref()?);
-        let later = status.chains.iter().rfind(|chain| {
-            !chain.cluster_id.is_empty()
-                && status.cluster_id.as_ref() != Some(&chain.cluster_id)
-                && timestamp(&chain.end_time) > since.0
-        });
+        let (status, last_full) = (&self.status, self.status.last_full_time.as_ref()?.0);
+        let takeover = self.last_takeover();
+        let since = takeover.map_or(last_full, |time| time.max(last_full));
+        let is_foreign = |chain: &&ChainStatus| {
+            !chain.cluster_id.is_empty() && status.cluster_id.as_ref() != Some(&chain.cluster_id)
+        };
+        let foreign = || status.chains.iter().filter(is_foreign);
+        let later = foreign().rfind(|chain| timestamp(&chain.end_time) > since);
+        // A notice holds until a takeover, or until the other cluster's chains are deleted.
         let notice = || {
-            let notices = &self.written().rfind(|backup| !backup.incremental)?.notices;
-            notices.iter().find(|notice| notice.contains(UNRELATED_CLUSTER)).cloned()
+            let full = self.written().rfind(|backup| !backup.incremental)?;
+            let is_truncated = status.listing.as_ref().is_some_and(|it| it.truncated);
+            let holds =
+                takeover <= Some(end_of(full)) && (is_truncated || foreign().next().is_some());
+            full.notices.iter().find(|it| holds && it.contains(UNRELATED_CLUSTER)).cloned()
         };
         let describe = |chain: &ChainStatus| {
             format!("cluster {} also writes here: give it another directory", chain.cluster_id)

@@ -36,7 +36,7 @@ const KIND: &str = "CrdbBackupSchedule";
 pub struct ScheduleObserved {
     /// The cluster, unless it does not exist.
     pub cluster: Option<CrdbCluster>,
-    /// The CrdbBackups that have the schedule's label.
+    /// The CrdbBackups that have the schedule's label, and those of no schedule.
     pub backups: Vec<CrdbBackup>,
     /// The time in Unix seconds.
     pub now: i64,
@@ -261,15 +261,23 @@ impl<'a> SchedulePlanner<'a> {
         last.is_some_and(|drill| drill.restore.phase == JobPhase::Failed)
     }
 
-    /// Returns the time at which a drill or a listing found the newest chain unusable, unless a
-    /// full backup has replaced it.
+    /// Returns the time at which a drill, a listing or the retention put the newest chain in doubt,
+    /// unless a full backup has replaced it.
     fn broken_since(&self) -> Option<&Time> {
         let drill = self.status.last_drill.as_ref().map(|drill| &drill.restore);
         let drill = drill.filter(|job| job.reason == Reason::JobFailed.name());
-        let loss = self.status.last_loss.as_ref().filter(|_| self.is_last_backup_missing());
+        let is_broken = self.is_last_backup_missing() || self.failed_verification().is_some();
+        let loss = self.status.last_loss.as_ref().filter(|_| is_broken);
         let failed_at = drill.and_then(|job| job.completion_time.as_ref());
         let since = failed_at.max(loss.and_then(|loss| loss.time.as_ref()));
         since.filter(|_| since > self.status.last_full_time.as_ref())
+    }
+
+    /// Whether `spec.takeOver` was just set to cure ForeignBackups, which takes a full backup.
+    fn is_takeover_due(&self) -> bool {
+        self.schedule.spec.take_over
+            && self.backups.last().is_some_and(|backup| !backup.spec.take_over)
+            && self.rival().is_some()
     }
 
     /// Reports an error of this reconcile.
@@ -289,6 +297,7 @@ impl<'a> SchedulePlanner<'a> {
         let last = self.status.last_schedule_time.as_ref().max(created.filter(|_| created >= born));
         match last {
             _ if self.broken_since() > last => self.broken_since().map(second),
+            Some(last) if self.is_takeover_due() => Some(second(last) + 1),
             Some(last) => self.crons.as_ref()?.backups.next_after(second(last)),
             None => Some(second(start)),
         }
@@ -307,6 +316,7 @@ impl<'a> SchedulePlanner<'a> {
             self.lacks_series() && self.status.chains.last().is_some_and(|it| !it.managed);
         let incremental = chain.is_some_and(|(full, since)| !full.is_due(second(since), now))
             && self.broken_since().is_none()
+            && !self.is_takeover_due()
             && !is_foreign;
         if incremental && self.is_appending {
             return None;

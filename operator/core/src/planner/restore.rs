@@ -71,8 +71,7 @@ fn follow(
     let spec = CrdbRestoreSpec {
         cluster: desired.name.clone(),
         source: source.clone(),
-        databases: Vec::new(),
-        new_database_name: None,
+        ..CrdbRestoreSpec::default()
     };
     let found = match &observed.initial_restore {
         Lookup::Found(found) => found,

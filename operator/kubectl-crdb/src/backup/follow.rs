@@ -142,7 +142,9 @@ fn progress(status: Option<&JobStatus>) -> Progress {
             Progress::waiting(format!("{reason}  {bar}  {message}").trim_end())
         }
         JobPhase::Succeeded => Progress::done(&format!("{reason}  {message}")),
-        JobPhase::Failed if matches!(reason.as_str(), "Rejected" | "ForeignBackups") => {
+        JobPhase::Failed
+            if matches!(reason.as_str(), "Rejected" | "ForeignBackups" | "NodesTooOld") =>
+        {
             Progress::failed(Failure::refused(message))
         }
         JobPhase::Failed => Progress::failed(Failure::new(format!("{reason}: {message}"))),
@@ -165,5 +167,6 @@ mod tests {
         assert_eq!(exit_code(of("{phase: Failed, reason: DeadlineExceeded}")), Some(1));
         assert_eq!(exit_code(of("{phase: Failed, reason: Rejected}")), Some(3));
         assert_eq!(exit_code(of("{phase: Failed, reason: ForeignBackups}")), Some(3));
+        assert_eq!(exit_code(of("{phase: Failed, reason: NodesTooOld}")), Some(3));
     }
 }

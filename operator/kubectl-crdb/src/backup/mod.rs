@@ -65,6 +65,9 @@ pub(crate) struct RestoreArgs {
     /// New name for the only database
     #[arg(long, value_name = "NAME", requires = "databases")]
     new_name: Option<String>,
+    /// Restore the owners and grants of the databases; otherwise their objects belong to root
+    #[arg(long, requires = "databases")]
+    grants: bool,
     /// Leave out the zone configurations, so that rows may leave their regions
     #[arg(long)]
     skip_zone_configs: bool,
@@ -136,7 +139,13 @@ pub(crate) async fn restore(global: &GlobalFlags, args: &RestoreArgs) -> Result<
     };
     let metadata = metadata(args.name.as_ref(), format!("{name}-restore-"));
     let (databases, new_database_name) = (args.databases.clone(), args.new_name.clone());
-    let spec = CrdbRestoreSpec { cluster: name, source, databases, new_database_name };
+    let spec = CrdbRestoreSpec {
+        cluster: name,
+        source,
+        databases,
+        new_database_name,
+        grants: args.grants,
+    };
     let object = CrdbRestore { metadata, spec, status: None };
     Box::pin(create_and_follow(&handle, &object, &args.job_flags, |it| it.status.as_ref())).await
 }

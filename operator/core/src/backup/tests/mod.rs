@@ -5,10 +5,12 @@
 //!   `null` removes it, and the pointer `""` stands for the whole object. `wait SECONDS`.
 //! - `job [REPORT] [start=REASON]` reconciles the CrdbBackup. The report is `missing`,
 //!   `unreachable` or the status of the job, and `start` is the error of starting it.
+//!   With `spec.databases`, the object is read as a CrdbRestore.
 //! - `reconcile [REPORT] [start|list|prune=REASON] [pruned=CHAIN]` reconciles the schedule. The
 //!   report is of the drill or the interval, whose backup `unlisted=yes` keeps out of the storage.
-//! - `end succeeded|failed [chain=NAME] [history=SECONDS]` ends the schedule's newest backup, and
-//!   `forget` loses the last write of the status. `limits TEXT` overrides limits.
+//!   `prune=damaged` is a failed verification.
+//! - `end succeeded|failed [chain=NAME] [history=SECONDS] [notice=TEXT]` ends the schedule's newest
+//!   backup, and `forget` loses the last write of the status. `limits TEXT` overrides limits.
 //! - `volume SLOT [cluster=ID]` and `no-volumes` set the claims of the scratch cluster.
 //! - `show scratch|schedule POINTER` prints a field.
 
@@ -28,6 +30,7 @@ use serde_json::{Value, from_value, json};
 use test_each_file::test_each_path;
 
 use self::storage::Storage;
+use super::listing::FAILED_VERIFICATION;
 use super::{
     DrillAction, IntervalAction, JobCall, JobInputs, JobReport, JobRequest, JobState, JobView,
     Listing, Problem, Reason, ScheduleObserved, SchedulePlanner, Scratch, advance, after_start,
@@ -133,6 +136,9 @@ fn result(keys: &Keys, key: &str) -> std::result::Result<(), Problem> {
     let reasons =
         [Reason::Rejected, Reason::Unreachable, Reason::SecretNotAllowed, Reason::ForeignBackups];
     let Some(name) = keys.get(key) else { return Ok(()) };
+    if name == "damaged" {
+        return Err(Reason::Rejected.with(format!("the newer backup {FAILED_VERIFICATION}")));
+    }
     Err(reasons.iter().find(|it| it.name() == *name).expect("a reason").with("the error"))
 }
 
@@ -201,7 +207,11 @@ impl Scenario {
     fn job(&mut self, word: Option<&&str>, keys: &Keys) -> Result<String> {
         let backup: CrdbBackup = from_value(self.backup.clone())?;
         let cluster: Option<CrdbCluster> = from_value(self.cluster.clone())?;
-        let (request, cluster) = (&JobRequest::of_backup(&backup), cluster.as_ref());
+        let request = match self.backup.pointer("/spec/databases") {
+            Some(_) => JobRequest::of_restore(&from_value(self.backup.clone())?),
+            None => JobRequest::of_backup(&backup),
+        };
+        let (request, cluster) = (&request, cluster.as_ref());
         let (before, limits, now) = (backup.status.unwrap_or_default(), &self.limits, self.now);
         let report = can_query(&before, cluster).then(|| report(word));
         let inputs = JobInputs { request, cluster, report, fresh_id: now - START + 1, now, limits };
@@ -237,6 +247,7 @@ impl Scenario {
             let chain = keys.get("chain").map_or("A", String::as_str);
             status.phase = JobPhase::Succeeded;
             let mut info = info(chain, self.now, backup.spec.incremental);
+            info.notices.extend(keys.get("notice").cloned());
             if let Some(seconds) = keys.get("history") {
                 info.history_start_time =
                     Some(time_of(self.now - seconds.parse::<i64>()?).0.to_string());
@@ -251,7 +262,8 @@ impl Scenario {
 
     fn reconcile(&mut self, word: Option<&&str>, keys: &Keys) -> Result<String> {
         let schedule: CrdbBackupSchedule = from_value(self.schedule.clone())?;
-        let (cluster, backups) = (from_value(self.cluster.clone())?, self.backups.clone());
+        let (cluster, mut backups) = (from_value(self.cluster.clone())?, self.backups.clone());
+        backups.push(from_value(self.backup.clone())?);
         let (observed, limits) =
             (ScheduleObserved { cluster, backups, now: self.now }, self.limits);
         let mut planner = SchedulePlanner::new(&schedule, &observed, &limits);
