@@ -8,7 +8,7 @@ use std::time::Duration;
 use crdb_allocator::StoreInfo;
 use crdb_keys::{NodeId, layout};
 use crdb_proto::kv::{DeleteRequest, request};
-use crdb_sql::{BackupMode, JobCommand, JobInfo, Limits, SqlError};
+use crdb_sql::{BackupMode, BackupSpec, JobCommand, JobInfo, Limits, SqlError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
@@ -201,4 +201,15 @@ fn an_older_copy_ends_the_chains_once() {
     assert!(!back_up(&cluster, &spec).incremental);
     sql(&cluster, "BACKUP INTO 'memory://other'");
     assert!(back_up(&cluster, &spec).incremental);
+}
+
+#[test]
+fn a_backup_by_hand_inherits_history_in_a_chain_that_began_without_a_series() {
+    let cluster = small_tasks();
+    sql(&cluster, "BACKUP INTO 'memory://b' WITH revision_history");
+    let chain = sql(&cluster, "SHOW BACKUPS IN 'memory://b'").pop();
+    let by_hand = spec(BackupMode::Incremental(chain));
+    let series = "schedule".to_owned();
+    back_up(&cluster, &BackupSpec { series, revision_history: true, ..by_hand.clone() });
+    assert_ne!(back_up(&cluster, &by_hand).history_from_nanos, 0);
 }
