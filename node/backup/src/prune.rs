@@ -97,15 +97,13 @@ fn restorable_end(chain: &Inspection) -> Option<Timestamp> {
     chain.timeline().newest().map(|it| it.to)
 }
 
-/// Whether a chain of the origin `new` holds all objects of the chain `old`.
-fn replaces(new: &Origin, old: &Inspection) -> bool {
-    let names = |targets: &[Target]| -> BTreeSet<String> {
-        targets.iter().map(|target| target.name.clone()).collect()
-    };
+/// Whether a chain of the origin `new` holds all objects of the chain `old`, compared by `key`.
+fn replaces<K: Ord>(new: &Origin, old: &Inspection, key: fn(&Target) -> K) -> bool {
+    let keys = |targets: &[Target]| -> BTreeSet<K> { targets.iter().map(key).collect() };
     let holds = |old: &Scope| match (&new.scope, old) {
         (Scope::Cluster, Scope::Cluster) => true,
         (Scope::Databases(new), Scope::Databases(old))
-        | (Scope::Tables(new), Scope::Tables(old)) => names(new).is_superset(&names(old)),
+        | (Scope::Tables(new), Scope::Tables(old)) => keys(new).is_superset(&keys(old)),
         _ => false,
     };
     old.readable.as_ref().is_some_and(|chain| {
@@ -209,7 +207,9 @@ impl Repository {
         }
         self.check_destinations(&chain)?;
         // The tables that a schedule's patterns match change over time.
-        let holds = |new: &Origin| is_series || chain.unreadable.is_none() && replaces(new, &chain);
+        let holds = |new: &Origin| {
+            is_series || chain.unreadable.is_none() && replaces(new, &chain, |it| it.name.clone())
+        };
         let holds = |it: &Inspection| it.summary.origin.as_ref().is_some_and(holds);
         // A chain may have been continued after its successor began.
         let reaches = |it: &Inspection| holds(it) && restorable_end(it) >= restorable_end(&chain);
@@ -279,7 +279,9 @@ impl Repository {
         let own_end = restorable_end(&chain);
         let restorable = self.timeline().await?.restorable;
         let mut newer = restorable.iter().filter(|it| Some(it.to) > own_end);
-        if let Some(new) = newer.rfind(|it| it.origin.iter().any(|it| replaces(it, &chain))) {
+        // By id, since no retention period has passed in which to miss a dropped namesake.
+        let holds = |new: &Origin| replaces(new, &chain, |it| it.id);
+        if let Some(new) = newer.rfind(|it| it.origin.as_ref().is_some_and(holds)) {
             let successor = self.inspect(&new.chain).await?;
             if restorable_end(&successor) > own_end {
                 to.rely_on(&successor, chain.end());

@@ -96,3 +96,13 @@ fn a_large_successor_is_verified_between_two_calls() {
     assert_eq!([prune(), prune()], [Err("XX001"), Ok(Vec::new())]);
     assert_eq!(chains(&cluster, "queued").len(), 2);
 }
+
+#[test]
+fn drop_backup_tells_a_renamed_database_from_a_new_one_of_its_name() {
+    let cluster = Cluster::new(1).upgraded();
+    let create = "CREATE DATABASE a; BACKUP DATABASE a INTO 'memory://named'";
+    sql(&cluster, &format!("{create}; ALTER DATABASE a RENAME TO b; {create}"));
+    let drop = format!("DROP BACKUP '{}' IN 'memory://named'", chains(&cluster, "named")[0]);
+    assert_eq!(block_on(run(&mut cluster.session(0), &drop)).unwrap_err().code.0, "55000");
+    sql(&cluster, &format!("BACKUP DATABASE b INTO 'memory://named'; {drop}"));
+}
