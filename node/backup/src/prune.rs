@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::{Timestamp, nanos};
+use futures::TryStreamExt as _;
 use object_store::PutPayload;
 
 use crate::error::{Error, ErrorKind, Result};
@@ -35,6 +36,8 @@ pub struct Deletion {
     successors: BTreeMap<String, Vec<DataFile>>,
     /// The chains that stay because they are damaged or cannot be read, with the reason.
     pub skipped: Vec<(String, Error)>,
+    /// The reason for which a forced deletion leaves some files behind.
+    pub incomplete: Option<Error>,
 }
 
 impl Deletion {
@@ -172,8 +175,9 @@ impl Repository {
             // A backup may have begun since the plan. One that begins after this check fails.
             let listing = self.listing(name).await?;
             if planned.as_ref().is_none_or(|it| *it == listing) {
+                let existed = listing != Listing::default() || self.has_files_of(name).await?;
                 Box::pin(self.delete_files_of(name)).await?;
-                deleted.extend((listing != Listing::default()).then(|| name.clone()));
+                deleted.extend(existed.then(|| name.clone()));
             } else if deletion.is_requested {
                 let message = format!("the chain {name} has changed meanwhile; try again");
                 return Err(Error::new(ErrorKind::Conflict, message));
@@ -258,7 +262,10 @@ impl Repository {
         let name = self.chain_name(name)?;
         let listing = self.listing(name).await?;
         let mut deletion = Deletion { is_requested: true, ..Deletion::default() };
-        if listing.last().is_some() && !force {
+        if force {
+            let chain = Box::pin(self.inspect_listed(name, &listing)).await?;
+            deletion.incomplete = self.check_destinations(&chain).err();
+        } else if listing.last().is_some() {
             Box::pin(self.add_successor(&mut deletion, name, &listing)).await?;
         }
         deletion.chains.push((name.to_owned(), (!force).then_some(listing)));
@@ -293,6 +300,15 @@ impl Repository {
              option force to delete it"
         );
         Err(Error::new(ErrorKind::Conflict, message))
+    }
+
+    async fn has_files_of(&self, name: &str) -> Result<bool> {
+        for destination in self.destinations() {
+            if destination.list(name).await?.try_next().await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     async fn delete_files_of(&self, name: &str) -> Result<()> {

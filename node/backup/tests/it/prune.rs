@@ -1,11 +1,12 @@
 //! Deleting old chains.
 
 use crdb_backup::{
-    Discarded, ErrorKind, Limits, Manifest, Repository, Result, Retained, Scope, Target,
+    Destinations, Discarded, ErrorKind, Limits, Manifest, Repository, Result, Retained, Scope,
+    Target,
 };
 
 use crate::fixture::{
-    at, back_up, back_up_as, delete, in_memory, plan, prune, restore, version, write,
+    at, back_up, back_up_as, delete, in_memory, open, plan, prune, restore, version, write,
 };
 
 async fn drop_chain(repository: &Repository, name: &str, force: bool) -> Result<bool> {
@@ -207,5 +208,24 @@ async fn a_chain_that_was_continued_past_its_successor_stays() -> Result<()> {
     assert!(prune(&repository, 1000).await?.is_empty());
     back_up(&repository, 40, true).await?;
     assert_eq!(prune(&repository, 1000).await?, [old, new]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_forced_deletion_reports_regional_files_that_a_second_one_deletes() -> Result<()> {
+    let destinations = Destinations::in_memory();
+    let uris = ["memory://m", "memory://eu?COCKROACH_LOCALITY=region%3Deu"];
+    let all = open(&destinations, &uris, None).await?;
+    let pending = plan(&all, 10, true).await?;
+    let manifest = write(&all, &pending, &[]).await?;
+    let mut writer = all.writer(&pending, Some("region=eu")).await?;
+    writer.add(b"k", at(1), Some(b"v")).await?;
+    all.commit(&pending, &Manifest { files: writer.finish().await?, ..manifest }, &[]).await?;
+    let partial = open(&destinations, &uris[..1], None).await?;
+    let deletion = partial.plan_drop(pending.chain(), true).await?;
+    assert!(deletion.incomplete.is_some());
+    partial.delete(&deletion).await?;
+    assert!(drop_chain(&all, pending.chain(), true).await?);
+    assert!(destinations.memory("eu").unwrap().files().is_empty());
     Ok(())
 }

@@ -262,7 +262,9 @@ impl Session {
         let deletion = Box::pin(plan).await.map_err(backup_error)?;
         let existed = !node.delete_chains(&repository, &deletion).await?.is_empty();
         if node.forget_chain(&location, name).await? || existed {
-            return Ok(ExecResult::default());
+            let notice =
+                deletion.incomplete.map(|it| Notice::new(format!("some files stay: {it}")));
+            return Ok(ExecResult { notices: Vec::from_iter(notice), ..ExecResult::default() });
         }
         let message = format!("{location} has no backup {name}");
         if !if_exists {
