@@ -21,7 +21,7 @@ use crdb_keys::nanos;
 use self::plan::MergedCatalog;
 use crate::chain::Chain;
 use crate::error::{Error, Result};
-use crate::layout::{self, Positions};
+use crate::layout::{self, Listing, Positions};
 use crate::manifest::{DataFile, Manifest};
 use crate::repository::Repository;
 use crate::writer::DataWriter;
@@ -147,9 +147,27 @@ impl Repository {
             }
             let merged_at = self.read_manifest(name, *positions).await?.merged_at;
             if merged_at.is_some_and(|at| at.add_nanos(grace) <= chain.last().end) {
+                self.verify_rewritten(name, backup, &listing).await?;
                 self.delete_replaced_data(name, backup, *positions).await?;
                 // These go last, so that the next call finishes an interrupted one.
                 self.default.delete(&replaced).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Verifies the files of a merged backup whose originals still exist, and are about to go.
+    async fn verify_rewritten(
+        &self,
+        chain: &str,
+        merged: &Manifest,
+        listing: &Listing,
+    ) -> Result<()> {
+        for file in &merged.files {
+            if let Some(layout::DataOwner::Compaction(run)) = layout::data_owner(&file.path)
+                && !listing.replaced_by(chain, run).is_empty()
+            {
+                self.verify_file(file).await?;
             }
         }
         Ok(())

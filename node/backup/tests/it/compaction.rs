@@ -164,3 +164,23 @@ async fn a_stale_job_neither_takes_a_merged_position_nor_deletes_its_files() -> 
     assert_eq!(repository.discard(&winner).await?, Discarded::Undecided);
     repository.verify(&repository.chain(&name).await?).await
 }
+
+#[tokio::test]
+async fn originals_stay_if_their_merged_file_is_damaged_during_the_grace_period() -> Result<()> {
+    let (repository, memory) = in_memory(pairs(), None).await?;
+    let name = back_up(&repository, 10, true).await?;
+    for end in [20, 30, 40] {
+        back_up(&repository, end, false).await?;
+    }
+    repository.compact(&name).await?;
+    let path = memory.files().into_iter().find(|it| it.contains("/data/c")).unwrap();
+    let mut bytes = memory.read(&path).unwrap().to_vec();
+    bytes[5] ^= 1;
+    memory.write(&path, bytes);
+    assert_eq!(repository.compact(&name).await.unwrap_err().kind(), ErrorKind::Damaged);
+    assert!(repository.timeline().await?.gaps[0].is_damage());
+    memory.remove(&format!("{name}/000001-000002.manifest"));
+    repository.verify(&repository.chain(&name).await?).await?;
+    assert_eq!(restore(&repository).await?, "k=40");
+    Ok(())
+}
