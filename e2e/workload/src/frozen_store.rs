@@ -57,6 +57,7 @@ const QUERIES: &[&str] = &[
     "SELECT * FROM [SHOW EXTERNAL CONNECTIONS]",
     "SELECT label, next_run, recurrence, owner FROM [SHOW SCHEDULES]",
     "SHOW CLUSTER SETTING server.time_until_store_dead",
+    "SHOW CLUSTER SETTING cluster.managed_settings",
 ];
 
 /// Returns the three nodes for the stores in `dir`, not yet started.

@@ -76,6 +76,7 @@ INSERT INTO app.altered (id, n, feeling, filled) VALUES (3, 5, 'happy', 'new');
 CREATE VIEW app.viewed AS SELECT id, twice, filled FROM app.altered WHERE feeling > 'sad';
 COMMENT ON TABLE app.altered IS 'A comment';
 RESET database;
+SET CLUSTER SETTING cluster.managed_settings = 'server.time_until_store_dead';
 CREATE EXTERNAL CONNECTION store AS 'file:///frozen';
 CREATE SCHEDULE nightly FOR BACKUP DATABASE shop INTO 'external://store' RECURRING '@daily'
     WITH SCHEDULE OPTIONS first_run = '2100-01-01 00:00:00+00', retention = '14 days';
