@@ -7,10 +7,13 @@
 //!    have a readable manifest and all their files, with their sizes and no mark of damage.
 //! 2. Every complete backup is in a restorable interval or in a gap.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use crdb_keys::Timestamp;
 
 use crate::error::{Error, ErrorKind};
 use crate::manifest::{Coverage, Manifest, Scope};
+use crate::wire::TablePatterns;
 
 /// The writer and the objects of a chain.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,18 +24,37 @@ pub struct Origin {
     pub series: String,
     /// The objects of its full backup.
     pub scope: Scope,
+    patterns: Option<TablePatterns>,
 }
 
 impl Origin {
     pub(crate) fn of(full: &Manifest) -> Self {
         let (cluster_id, series) = (full.cluster_id.clone(), full.lineage.series.clone());
-        Self { cluster_id, series, scope: full.scope.clone() }
+        Self {
+            cluster_id,
+            series,
+            scope: full.scope.clone(),
+            patterns: full.lineage.patterns.clone(),
+        }
     }
 
     /// Whether the chains of both origins are meant to form one history.
     fn is_continued_by(&self, other: &Self) -> bool {
         (&self.cluster_id, &self.series) == (&other.cluster_id, &other.series)
             && (!self.series.is_empty() || self.scope == other.scope)
+    }
+
+    /// Whether a name of this origin's schedule has passed to another object in `next`.
+    fn loses_objects_in(&self, next: &Self) -> bool {
+        match (&self.scope, &next.scope) {
+            _ if self.patterns.is_some() => self.patterns != next.patterns,
+            (Scope::Databases(old), Scope::Databases(new))
+            | (Scope::Tables(old), Scope::Tables(new)) => {
+                let ids: BTreeSet<u64> = new.iter().map(|it| it.id).collect();
+                next.patterns.is_none() && old.iter().any(|it| !ids.contains(&it.id))
+            }
+            _ => false,
+        }
     }
 }
 
@@ -105,6 +127,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
+    /// Takes chains in the order of their full backups.
     pub(crate) fn of(chains: &[ChainSummary]) -> Self {
         let mut timeline = Self::default();
         for chain in chains {
@@ -122,6 +145,7 @@ impl Timeline {
             }
         }
         timeline.gaps.extend(timeline.history_gaps());
+        timeline.gaps.extend(replacement_gaps(chains));
         timeline.restorable.sort_by_key(|it| it.to);
         timeline.gaps.sort_by_key(|it| it.interval.to);
         timeline
@@ -159,6 +183,27 @@ impl Timeline {
     }
 }
 
+/// Finds the times after the last backup of an object whose name a schedule has then resolved to
+/// another. The next chain's history reaches back over them, but only for its own objects.
+fn replacement_gaps(chains: &[ChainSummary]) -> Vec<Gap> {
+    let (mut gaps, mut previous) = (Vec::new(), BTreeMap::new());
+    for chain in chains {
+        let Some(origin) = chain.origin.as_ref().filter(|it| !it.series.is_empty()) else {
+            continue;
+        };
+        let before = previous.insert((&origin.cluster_id, &origin.series), (origin, chain.end));
+        if let Some((old, from)) = before.filter(|(_, end)| *end < chain.begin)
+            && old.loses_objects_in(origin)
+            && chain.intact.first().is_some_and(|full| full.earliest() <= from.next())
+        {
+            let (name, origin) = (chain.name.clone(), Some(origin.clone()));
+            let interval = TimeInterval { chain: name, origin, from, to: chain.begin };
+            gaps.push(Gap { interval, cause: None });
+        }
+    }
+    gaps
+}
+
 /// Joins the times that consecutive backups cover into closed intervals.
 pub(crate) fn covered_times(backups: &[Coverage]) -> Vec<(Timestamp, Timestamp)> {
     let mut intervals: Vec<(Timestamp, Timestamp)> = Vec::new();
@@ -189,7 +234,7 @@ mod tests {
         let (cluster_id, series) = ("c".to_owned(), series.to_owned());
         ChainSummary {
             name: series.clone(),
-            origin: Some(Origin { cluster_id, series, scope: Scope::Cluster }),
+            origin: Some(Origin { cluster_id, series, scope: Scope::Cluster, patterns: None }),
             intact: backups.iter().map(coverage).collect(),
             problem: None,
             begin: at(backups[0].1),

@@ -216,6 +216,49 @@ fn an_audit_finds_lost_history_and_the_lost_end_of_an_older_chain() {
 }
 
 #[test]
+fn a_name_that_passes_to_another_object_leaves_a_gap() {
+    let swap = "ALTER DATABASE shop RENAME TO old; ALTER DATABASE other RENAME TO shop";
+    let recreate = "DROP TABLE shop.t; CREATE TABLE shop.t (k INT)";
+    let cases = [
+        ("DATABASE shop", swap, true),
+        ("TABLE shop.*", swap, true),
+        ("TABLE shop.t, other.t", recreate, true),
+        ("TABLE shop.*", recreate, false),
+    ];
+    for (nth, (objects, change, has_gap)) in cases.into_iter().enumerate() {
+        let cluster = Cluster::new(1).upgraded();
+        let session = &mut cluster.session(0);
+        query(session, &format!("{SHOP}; CREATE DATABASE other; CREATE TABLE other.t (k INT)"));
+        let rest = "WITH revision_history RECURRING '@hourly' FULL BACKUP ALWAYS";
+        query(
+            session,
+            &format!("CREATE SCHEDULE FOR BACKUP {objects} INTO 'memory://n{nth}' {rest}"),
+        );
+        settle(&cluster, HOUR);
+        query(session, change);
+        settle(&cluster, HOUR);
+        let state = query(session, STATE).concat();
+        assert_eq!(state.contains("not restorable: the revision"), has_gap, "{objects}: {state}");
+    }
+}
+
+#[test]
+fn a_schedule_without_revision_history_misses_none() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    create(session, "memory://points", "RECURRING '@hourly' FULL BACKUP '@yearly'");
+    for _ in 0..2 {
+        settle(&cluster, HOUR);
+        query(
+            session,
+            "BACKUP DATABASE shop INTO LATEST IN 'memory://points' WITH revision_history",
+        );
+    }
+    settle(&cluster, HOUR / 6);
+    assert_eq!(query(session, STATE), ["ACTIVE NULL"]);
+}
+
+#[test]
 fn an_altered_schedule_keeps_its_chains_until_it_moves() {
     let cluster = Cluster::new(1).upgraded();
     let session = &mut cluster.session(0);

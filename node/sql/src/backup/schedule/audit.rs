@@ -64,7 +64,7 @@ impl Schedule {
         let damage = gaps.iter().rfind(|it| it.is_damage() || is_unreadable(it)).map(Gap::problem);
         self.state.audit_error = damage.or(deleted).or(behind);
         self.state.audited_nanos = is_behind.then_some(newest);
-        let gap = gaps.iter().rfind(|it| it.cause.is_none());
+        let gap = gaps.iter().rfind(|it| it.cause.is_none() && self.revision_history);
         self.state.history_gap = gap.map(Gap::problem);
         // Nothing can mend a gap, so it counts as a failure only for long enough to alert.
         let alerting = limits.schedule_gap_alert_audits * nanos(limits.schedule_audit_interval);
