@@ -222,12 +222,14 @@ pub(crate) struct Listing {
     done: BTreeMap<u32, Option<Stamp>>,
     /// The newest end, in nanoseconds, of a backup that has a marker.
     pub unfinished: Option<u64>,
+    /// The id and the end of each backup that is marked as running, and not as discarding.
+    pub running: BTreeSet<(u64, u64)>,
     pub pruning: bool,
 }
 
 impl Listing {
     pub(crate) fn new(names: &[String]) -> Self {
-        let mut listing = Self::default();
+        let (mut listing, mut discarding) = (Self::default(), BTreeSet::new());
         for name in names {
             match name.split_once('.') {
                 Some((name, "manifest")) => listing.manifests.extend(Positions::parse(name)),
@@ -237,13 +239,20 @@ impl Listing {
                         .done
                         .extend(position.parse::<u32>().map(|it| (it, Stamp::parse(stamp))));
                 }
-                Some((backup, "running" | "committing" | "discarding")) => {
-                    let end = backup.split_once('-').and_then(|(_, end)| end.parse().ok());
-                    listing.unfinished = listing.unfinished.max(end);
+                Some((backup, marker @ ("running" | "committing" | "discarding"))) => {
+                    let (id, end) = backup.split_once('-').unwrap_or_default();
+                    let backup: Option<(u64, u64)> = id.parse().ok().zip(end.parse().ok());
+                    listing.unfinished = listing.unfinished.max(backup.map(|(_, end)| end));
+                    match marker {
+                        "running" => listing.running.extend(backup),
+                        "discarding" => discarding.extend(backup),
+                        _ => {}
+                    }
                 }
                 _ => listing.pruning |= name == PRUNING,
             }
         }
+        listing.running.retain(|backup| !discarding.contains(backup));
         listing
     }
 

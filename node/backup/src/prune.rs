@@ -69,14 +69,21 @@ pub enum Retained<'a> {
         series: &'a str,
         /// Chains that belong to the schedule if their manifests name no series, or are unreadable.
         known: &'a [String],
+        /// The cluster's unfinished jobs. The marker of any other was left behind in an outage.
+        active_jobs: &'a [u64],
     },
 }
 
 impl Retained<'_> {
+    /// Whether a job that has written to one of these chains is known to have ended.
+    fn has_ended(&self, job: u64) -> bool {
+        matches!(self, Self::Series { active_jobs, .. } if !active_jobs.contains(&job))
+    }
+
     fn includes(&self, name: &str, origin: Option<&Origin>) -> bool {
         match *self {
             Self::Cluster(id) => origin.is_none_or(|it| it.cluster_id == id),
-            Self::Series { cluster_id, series, known } => {
+            Self::Series { cluster_id, series, known, .. } => {
                 let is_known = known.iter().any(|it| it == name);
                 origin.map_or(is_known, |it| {
                     it.cluster_id == cluster_id
@@ -126,7 +133,11 @@ impl Repository {
         // An unfinished backup that ends before this time, in nanoseconds, is abandoned.
         let mut abandoned_before = 0;
         for (name, listing) in self.listings(self.root().await?.chains).await?.into_iter().rev() {
-            let running = listing.unfinished.is_some_and(|end| end >= abandoned_before);
+            let running = listing.running.iter().any(|&(job, end)| {
+                // A directory without a manifest may be of another cluster.
+                let is_stale = listing.last().is_some() && end < keep_from.wall_nanos;
+                end >= abandoned_before && !(is_stale && chains.has_ended(job))
+            });
             let dispensable = if listing.pruning {
                 if Box::pin(self.may_finish_deletion(&name, chains)).await? {
                     Box::pin(self.delete_files_of(&name)).await?;

@@ -122,7 +122,7 @@ async fn a_series_deletes_only_its_own_chains_whatever_their_tables() -> Result<
     back_up(&repository, 70, true).await?;
     memory.write(&format!("{}/000000.manifest", names[1]), "damaged");
     let known = &[0, 1, 4].map(|index| names[index].clone());
-    let own = Retained::Series { cluster_id: "cluster", series: "own", known };
+    let own = Retained::Series { cluster_id: "cluster", series: "own", known, active_jobs: &[] };
     assert_eq!(delete(&repository, repository.plan_prune(own, at(1000)).await?).await?, names[..3]);
     Ok(())
 }
@@ -227,5 +227,25 @@ async fn a_forced_deletion_reports_regional_files_that_a_second_one_deletes() ->
     partial.delete(&deletion).await?;
     assert!(drop_chain(&all, pending.chain(), true).await?);
     assert!(destinations.memory("eu").unwrap().files().is_empty());
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_markers_of_a_failed_backup_keep_no_chain() -> Result<()> {
+    let (repository, memory) = in_memory(Limits::default(), None).await?;
+    let mut known = Vec::new();
+    for end in [10, 30, 50] {
+        known.push(back_up(&repository, end, true).await?);
+        repository.begin(&plan(&repository, end + 10, false).await?).await?;
+    }
+    memory.write(&format!("{}/20-{}.discarding", known[0], at(20).wall_nanos), "");
+    for (active_jobs, deleted) in [(&[20, 40][..], &known[..1]), (&[], &known[1..2])] {
+        let own =
+            Retained::Series { cluster_id: "cluster", series: "s", known: &known, active_jobs };
+        assert_eq!(
+            delete(&repository, repository.plan_prune(own, at(1000)).await?).await?,
+            deleted
+        );
+    }
     Ok(())
 }

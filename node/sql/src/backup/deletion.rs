@@ -43,6 +43,10 @@ impl SqlNode {
         })
     }
 
+    pub(super) async fn active_job_ids(&self) -> Result<Vec<u64>> {
+        Ok(self.active_jobs().await?.iter().map(|job| job.id.cast_unsigned()).collect())
+    }
+
     /// Deletes the expired chains of a series, or nothing while its successors are being verified.
     pub(super) async fn prune_series(
         self: &Arc<Self>,
@@ -50,7 +54,8 @@ impl SqlNode {
         (series, known): (&str, &[String]),
         keep_from: Timestamp,
     ) -> Result<Vec<String>> {
-        let own = Retained::Series { cluster_id: &self.env.cluster_id, series, known };
+        let active_jobs = &self.active_job_ids().await?;
+        let own = Retained::Series { cluster_id: &self.env.cluster_id, series, known, active_jobs };
         let (collection, now) = (repository.collection(), self.clock.wall_nanos());
         let state = self.verifications.lock().take(series, collection, now);
         let mut last_error = None;

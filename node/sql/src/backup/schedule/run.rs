@@ -257,7 +257,8 @@ impl SqlNode {
         let keep_from = Timestamp::new(self.clock.wall_nanos().saturating_sub(retention), 0);
         let known = &Vec::from_iter(schedule.state.own_chains.iter().map(|it| it.name.clone()));
         let (cluster_id, series) = (&self.env.cluster_id, &schedule.series());
-        let own = Retained::Series { cluster_id, series, known };
+        let active_jobs = &self.active_job_ids().await?;
+        let own = Retained::Series { cluster_id, series, known, active_jobs };
         let deletion = repository.plan_prune(own, keep_from).await.map_err(backup_error)?;
         let files = deletion.files_to_verify().collect();
         let verified = self.verify_successors(&collection, files);
@@ -274,7 +275,9 @@ impl SqlNode {
         {
             (_, None) => return Ok(()),
             (Some((_, error)), _) => error.to_string(),
-            (None, Some(kept)) => format!("no newer backup replaces all of {kept}"),
+            (None, Some(kept)) => {
+                format!("{kept} has an unfinished backup, or no newer one replaces all of it")
+            }
         };
         Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message))
     }
