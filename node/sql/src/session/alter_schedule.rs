@@ -8,6 +8,7 @@ use crdb_value::{Result, SqlError};
 use super::schedules::{schedule_row, set_options};
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::backup::{Arguments, Schedule};
+use crate::catalog::Need;
 use crate::context::Params;
 
 impl Session {
@@ -23,6 +24,10 @@ impl Session {
             let (node, rights) = (&self.info.node, &self.info.env.rights);
             let old = node.controlled_schedule(id, rights).await?;
             let (mut new, now) = (old.clone(), node.clock.wall_nanos());
+            if node.catalog().pin().await?.roles.by_id(old.owner).is_none() {
+                rights.check(&[Need::Admin("alter a schedule without an owner")])?;
+                new.owner = rights.role()?;
+            }
             let arguments = self.backup_arguments(params);
             changes.iter().try_for_each(|change| apply(&mut new, change, arguments, now))?;
             let take_over = changes.iter().any(|change| {

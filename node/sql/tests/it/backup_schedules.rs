@@ -378,6 +378,14 @@ fn a_schedule_stops_when_its_owner_loses_the_privilege() {
     assert_eq!(statuses(root), ["succeeded"]);
     let state = "ACTIVE failed: user ann does not have BACKUP system privilege";
     assert_eq!(query(root, STATE), [state]);
+    query(root, "ALTER TABLE shop.t OWNER TO root; ALTER DATABASE shop OWNER TO root");
+    query(root, "DROP USER ann");
+    settle(&cluster, HOUR / 6);
+    assert!(query(root, STATE)[0].contains("the owner of the schedule was dropped"));
+    let id = query(root, "SELECT id FROM [SHOW SCHEDULES]").concat();
+    query(root, &format!("ALTER BACKUP SCHEDULE {id} EXECUTE IMMEDIATELY"));
+    settle(&cluster, Duration::ZERO);
+    assert_eq!(query(root, "SELECT owner, state FROM [SHOW SCHEDULES]"), ["root NULL"]);
 }
 
 #[test]

@@ -23,6 +23,9 @@ use crate::jobs::{BackupStatus, JobStatus};
 use crate::node::SqlNode;
 use crate::schema::is_transient;
 
+const OWNER_DROPPED: &str =
+    "the owner of the schedule was dropped; an admin who alters the schedule becomes its owner";
+
 /// A step of a schedule that waits for its destination, and must not hold up other schedules. If it
 /// is dropped, a later poll decides it again.
 #[derive(Debug)]
@@ -176,11 +179,18 @@ impl SqlNode {
             Step::Audit(chains) => {
                 let outcome = Box::pin(self.read_timeline(&schedule, &chains)).await;
                 let (expected, now) = (schedule.state.last_success_nanos, self.clock.wall_nanos());
-                let record = |it: &mut Schedule| match &outcome {
-                    Ok(timeline) => {
-                        it.record_audit((&chains, timeline), expected, (now, &self.limits))
+                let catalog = self.catalog().pin().await?.data();
+                let record = |it: &mut Schedule| {
+                    match &outcome {
+                        Ok(timeline) => {
+                            it.record_audit((&chains, timeline), expected, (now, &self.limits));
+                        }
+                        Err(error) => it.state.audit_error = Some(error.message.clone()),
                     }
-                    Err(error) => it.state.audit_error = Some(error.message.clone()),
+                    // The next run is certain to fail, and may be a week away.
+                    if catalog.roles.by_id(it.owner).is_none() {
+                        it.state.run_error = Some(OWNER_DROPPED.to_owned());
+                    }
                 };
                 self.edit_schedule(schedule.id, None, record).await.and(outcome.map(drop))
             }
@@ -192,7 +202,7 @@ impl SqlNode {
     async fn authorize_schedule(&self, it: &Schedule) -> Result<(Arc<CatalogData>, Collection)> {
         let catalog = self.catalog().pin().await?.data();
         if catalog.roles.by_id(it.owner).is_none() {
-            return Err(denied("the owner of the schedule was dropped"));
+            return Err(denied(OWNER_DROPPED));
         }
         let rights = Rights::of(&catalog, it.owner);
         rights.check(&[Need::system(SystemPrivilege::Backup)])?;
