@@ -180,6 +180,14 @@ impl SqlNode {
         let present = spec.as_of.map_or(end, |_| self.clock.now());
         Box::pin(self.detect_older_copy(&repository, present)).await?;
         let status = self.backup_status().await?;
+        let floor = Timestamp::new(status.history_floor_nanos(), 0);
+        if spec.as_of.is_some_and(|at| at < floor) {
+            return Err(invalid(format!(
+                "AS OF SYSTEM TIME: the cluster may lack writes from before {}, when it was \
+                 recovered, restored, or found to be an older copy",
+                floor.utc()
+            )));
+        }
         let start = Start { node: self, id: id.cast_unsigned(), spec, repository, end, status };
         let mut notices = Vec::new();
         let Placed { pending, revision_history, contents } = start.place(&mut notices).await?;

@@ -319,6 +319,8 @@ fn a_recovery_pauses_schedules_once_and_fails_their_running_backups() {
     settle(&cluster, HOUR);
     assert_eq!(statuses(session), ["failed"]);
     assert!(query(session, STATE)[0].starts_with("PAUSED failed: paused by a recovery"));
+    let earlier = format!("BACKUP INTO 'memory://lost' AS OF SYSTEM TIME {}", epoch - 1);
+    assert!(block_on(run(session, &earlier)).unwrap_err().message.contains("may lack writes"));
     query(session, "RESUME SCHEDULES SELECT id FROM [SHOW SCHEDULES]");
     block_on(cluster.nodes[0].fence_backups(epoch)).unwrap();
     settle(&cluster, Duration::ZERO);
