@@ -39,7 +39,8 @@ impl SqlNode {
     }
 
     /// Ends all chains and the revision history at `now` if the collection shows that the stores
-    /// were put back from a copy. Their history would deny the writes that were lost.
+    /// were put back from a copy. Their history would deny the writes that were lost. It pauses the
+    /// schedules, which would hide those writes, or delete the chains of an original that is alive.
     pub(super) async fn detect_older_copy(&self, of: &Repository, now: Timestamp) -> Result<()> {
         let newest = of.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
         let Some((chain, end)) = newest else { return Ok(()) };
@@ -47,13 +48,17 @@ impl SqlNode {
         if receipt >= end || receipt.is_zero() && self.has_evicted_receipts_of(end).await? {
             return Ok(());
         }
-        self.edit_backup_status(|it| {
-            // Another collection may have shown the same copy, and sound chains have begun since.
-            if it.older_copy_nanos < end.wall_nanos {
-                it.older_copy_nanos = now.wall_nanos;
-            }
-        })
-        .await
+        // A recovery loses receipts too, and another collection may have shown the same copy.
+        let (status, cut) = (self.backup_status().await?, now.wall_nanos);
+        if end.wall_nanos <= status.older_copy_nanos.max(status.recovery_epoch) {
+            return Ok(());
+        }
+        let reason = format!(
+            "paused because {chain} has a backup that these stores do not know: they are an older \
+             copy, or a copy of them runs elsewhere"
+        );
+        self.fence_schedules(&reason, cut).await?;
+        self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut)).await
     }
 
     /// Whether newer receipts have displaced those of the chains that end at `end`.

@@ -180,6 +180,9 @@ impl SqlNode {
         let present = spec.as_of.map_or(end, |_| self.clock.now());
         Box::pin(self.detect_older_copy(&repository, present)).await?;
         let status = self.backup_status().await?;
+        if let Some(schedule) = spec.keep_protected.and_then(|it| it.schedule) {
+            self.check_not_fenced(schedule).await?;
+        }
         let floor = Timestamp::new(status.history_floor_nanos(), 0);
         if spec.as_of.is_some_and(|at| at < floor) {
             return Err(invalid(format!(

@@ -151,16 +151,29 @@ impl SqlNode {
         if self.backup_status().await?.recovery_epoch >= epoch {
             return Ok(());
         }
+        self.fence_schedules("paused by a recovery from a loss of quorum", epoch).await?;
+        self.edit_backup_status(|it| it.recovery_epoch = it.recovery_epoch.max(epoch)).await
+    }
+
+    /// Pauses the schedules of a cluster that has lost writes by the time `now`.
+    pub(in crate::backup) async fn fence_schedules(&self, reason: &str, now: u64) -> Result<()> {
         let pause = |it: &mut Schedule| {
-            let reason = "paused by a recovery from a loss of quorum; restore what was lost, and \
-                          then RESUME SCHEDULE";
-            (it.state.is_paused, it.state.run_error) = (true, Some(reason.to_owned()));
+            let reason = format!("{reason}; restore what was lost, and then RESUME SCHEDULE");
+            (it.state.is_paused, it.state.run_error) = (true, Some(reason));
             (it.state.run, it.state.chain) = (None, None);
-            it.state.next_full_nanos = it.state.next_full_nanos.min(epoch);
+            it.state.next_full_nanos = it.state.next_full_nanos.min(now);
         };
         for schedule in self.schedules().await?.iter().filter(|it| !it.state.is_paused) {
             self.edit_schedule(schedule.id, None, pause).await?;
         }
-        self.edit_backup_status(|it| it.recovery_epoch = it.recovery_epoch.max(epoch)).await
+        Ok(())
+    }
+
+    /// Fails if [`Self::fence_schedules`] has ended the run that is starting.
+    pub(in crate::backup) async fn check_not_fenced(&self, id: i64) -> Result<()> {
+        let state = self.schedules().await?.into_iter().find(|it| it.id == id).map(|it| it.state);
+        let reason =
+            state.filter(|it| it.is_paused && it.run.is_none()).and_then(|it| it.run_error);
+        reason.map_or(Ok(()), |it| Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, it)))
     }
 }

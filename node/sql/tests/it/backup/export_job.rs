@@ -13,6 +13,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::export_fixture::*;
+use crate::backup_schedules::settle;
 use crate::harness::{Cluster, block_on, poll_for};
 
 type Runner<'a> = BoxFuture<'a, Result<(), SqlError>>;
@@ -190,13 +191,33 @@ fn an_evicted_receipt_ends_no_other_chain() {
     assert!(back_up(&cluster, &spec(BackupMode::IncrementalOrFull(None))).incremental);
 }
 
+fn lose_receipts(cluster: &Cluster) {
+    for (key, _) in stored(cluster, layout::backup_receipt_span(), None) {
+        execute(cluster, None, request::Kind::Delete(DeleteRequest { key }));
+    }
+}
+
+#[test]
+fn an_older_copy_pauses_its_schedules_before_they_write() {
+    let (cluster, hour) = (small_tasks(), Duration::from_secs(3600));
+    sql(&cluster, "CREATE SCHEDULE FOR BACKUP INTO 'memory://b' RECURRING '@hourly'");
+    settle(&cluster, hour);
+    let files = destination("b").files();
+    lose_receipts(&cluster);
+    settle(&cluster, hour);
+    let state = || sql(&cluster, "SELECT schedule_status, state FROM [SHOW SCHEDULES]").concat();
+    assert!(state().starts_with("PAUSED failed: paused because"), "{}", state());
+    assert_eq!(destination("b").files(), files);
+    sql(&cluster, "RESUME SCHEDULES SELECT id FROM [SHOW SCHEDULES]");
+    settle(&cluster, Duration::ZERO);
+    assert_eq!(state(), "ACTIVE NULL");
+}
+
 #[test]
 fn an_older_copy_ends_the_chains_once() {
     let cluster = small_tasks();
     sql(&cluster, "BACKUP INTO 'memory://other'; BACKUP INTO 'memory://b'");
-    for (key, _) in stored(&cluster, layout::backup_receipt_span(), None) {
-        execute(&cluster, None, request::Kind::Delete(DeleteRequest { key }));
-    }
+    lose_receipts(&cluster);
     let spec = spec(BackupMode::IncrementalOrFull(None));
     assert!(!back_up(&cluster, &spec).incremental);
     sql(&cluster, "BACKUP INTO 'memory://other'");

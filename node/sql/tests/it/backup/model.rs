@@ -314,6 +314,7 @@ impl History {
         }
         self.begin_period();
         self.back_up("LATEST IN");
+        self.try_sql("RESUME SCHEDULES SELECT id FROM [SHOW SCHEDULES]").unwrap();
         self.wait();
     }
 
