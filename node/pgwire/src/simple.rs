@@ -32,6 +32,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         // A simple query replaces the unnamed statement and portal.
         self.unnamed = None;
         self.portals.remove("");
+        // Only here, because a cancel between two statements is meant for the whole query.
+        self.interrupts.flag.reset();
         let outcome = match latency::parse_request(text) {
             Some(Ok(wanted)) => Box::pin(self.send_latencies(&wanted)).await,
             Some(Err(error)) => Err(WorkerError::Sql(error)),
@@ -76,6 +78,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let whole = (count == 1).then_some(text);
         for (at, parsed) in statements.into_iter().enumerate() {
             tokio::task::consume_budget().await;
+            if at > 0 && self.interrupts.flag.is_cancelled() {
+                return Err(self.interrupts.cancelled());
+            }
             if parsed.placeholders > 0 {
                 let message = format!("there is no parameter ${}", parsed.placeholders);
                 return Err(SqlError::new(SqlState::UNDEFINED_PARAMETER, message).into());
@@ -99,7 +104,6 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         last: bool,
     ) -> WorkerResult {
         self.count_statement();
-        self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
         let session = &mut self.session;
         let began = Instant::now();

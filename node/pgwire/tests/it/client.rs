@@ -229,10 +229,34 @@ async fn cancel_stops_a_statement_and_not_the_session() {
     client.query("SELECT * FROM t", &[]).await.unwrap();
 }
 
+/// Sends a cancel request, and waits until the server has handled it and closed its connection.
+async fn cancel(client: &Client, port: u16) {
+    let mut stream = connect(port).await;
+    client.cancel_token().cancel_query_raw(&mut stream, NoTls).await.unwrap();
+    stream.read_to_end(&mut Vec::new()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancel_that_comes_too_late_for_one_statement_stops_the_next() {
+    let (node, port) = started().await;
+    let client = client(port).await;
+    client.batch_execute("CREATE TABLE t (a INT PRIMARY KEY)").await.unwrap();
+    client.batch_execute("BEGIN; INSERT INTO t VALUES (1)").await.unwrap();
+    node.gate.close().await;
+    let during_commit = async {
+        node.gate.wait_until_blocked().await;
+        cancel(&client, port).await;
+        node.gate.open();
+    };
+    let (outcome, ()) = tokio::join!(client.batch_execute("COMMIT; DELETE FROM t"), during_commit);
+    assert_eq!(outcome.unwrap_err().code(), Some(&SqlState::QUERY_CANCELED));
+    assert_eq!(column(&client, "TABLE t").await, ["1"]);
+}
+
 /// Cancels a 30 MB result after its first row, and reads the rest. Returns the row count and the
 /// error code, if any.
 async fn cancel_mid_result<T>(
-    client: &Client,
+    (client, port): (&Client, u16),
     answer: impl Stream<Item = Result<T, tokio_postgres::Error>>,
     is_row: impl Fn(&T) -> bool,
 ) -> (usize, Option<SqlState>) {
@@ -245,7 +269,7 @@ async fn cancel_mid_result<T>(
             Err(error) => return (count, error.code().cloned()),
         }
         if count == 1 {
-            client.cancel_token().cancel_query(NoTls).await.expect("the cancel request is sent");
+            cancel(client, port).await;
         }
     }
     (count, None)
@@ -259,12 +283,12 @@ async fn cancel_truncates_results_unless_they_are_committed() {
     let cut = Some(SqlState::QUERY_CANCELED);
     let prepared = async |query: &str| {
         let rows = client.query_raw(query, std::iter::empty::<i32>()).await.unwrap();
-        cancel_mid_result(&client, rows, |_| true).await
+        cancel_mid_result((&client, port), rows, |_| true).await
     };
     let simple = async |query: &str| {
         let messages = client.simple_query_raw(query).await.unwrap();
         let is_row = |message: &SimpleQueryMessage| matches!(message, SimpleQueryMessage::Row(_));
-        cancel_mid_result(&client, messages, is_row).await
+        cancel_mid_result((&client, port), messages, is_row).await
     };
     let read = "SELECT repeat('x', 100000) FROM generate_series(1, 300)";
     assert_eq!((prepared(read).await.1, simple(read).await.1), (cut.clone(), cut.clone()));
