@@ -297,7 +297,16 @@ impl Repository {
     /// The manifest of this backup, if it has one; a conflict if another has taken its place.
     async fn own_manifest(&self, pending: &PendingBackup) -> Result<Option<StoredManifest>> {
         match Box::pin(self.read_manifest(&pending.chain, pending.positions())).await {
-            Ok(stored) if stored.manifest.id == pending.id => Ok(Some(stored)),
+            Ok(stored) if stored.manifest.id == pending.id => {
+                match stored.manifest.end == pending.end {
+                    true => Ok(Some(stored)),
+                    // No conflict, on which `discard` would delete the directory that both jobs share.
+                    false => Err(Error::invalid(format!(
+                        "cannot add a backup to {}: a copy of this cluster has run the same job",
+                        pending.chain
+                    ))),
+                }
+            }
             Ok(stored) => {
                 Err(pending.conflict(&format!("job {} has added one first", stored.manifest.id)))
             }

@@ -20,6 +20,21 @@ async fn two_incremental_backups_cannot_fork_a_chain() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_job_neither_adopts_nor_discards_the_backup_of_its_clone() -> Result<()> {
+    let (repository, _) = in_memory(Limits::default(), None).await?;
+    let chain = repository.chain(&back_up(&repository, 10, true).await?).await?;
+    let same_id = PendingBackup::incremental(20, at(21), &chain)?;
+    let manifest = write(&repository, &same_id, &[version("k", 21, Some("lost"))]).await?;
+    back_up(&repository, 20, false).await?;
+    let error = repository.commit(&same_id, &manifest, &[]).await.unwrap_err();
+    assert!(error.to_string().contains("a copy of this cluster"), "{error}");
+    assert!(!repository.withdraw_if_overtaken(&same_id).await?);
+    assert!(repository.discard(&same_id).await.is_err());
+    assert_eq!(restore(&repository).await?, "k=20");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_task_that_runs_twice_shares_no_name_and_no_key() -> Result<()> {
     let (repository, memory) = in_memory(Limits::default(), Some("secret")).await?;
     let pending = PendingBackup::decode(&plan(&repository, 10, true).await?.encode())?;
