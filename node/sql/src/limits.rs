@@ -192,6 +192,8 @@ crdb_settings::limits! {
         /// The number of chains whose newest backup the cluster remembers. Older chains cannot be
         /// continued.
         pub backup_receipts: usize = 10_000, min 256;
+        /// The number of earlier attempts whose ends the receipt of a chain remembers.
+        pub backup_receipt_ends: usize = 16, min 4;
         /// The number of times that an incremental backup starts again because another has
         /// continued its chain first.
         pub backup_restarts: u32 = 5, min 2;

@@ -23,19 +23,43 @@ use crate::node::SqlNode;
 struct Receipt {
     #[prost(message, required, tag = "1")]
     end: kv::Timestamp,
+    /// The ends of the attempts before it, in nanoseconds and ascending. Any of them may have won
+    /// the commit, but an end between them is that of a copy of the stores that runs elsewhere.
+    #[prost(uint64, repeated, tag = "2")]
+    earlier: Vec<u64>,
 }
 
-fn end_of(stored: Option<&[u8]>) -> Result<Timestamp> {
-    let receipt: Option<Receipt> =
-        stored.map(|it| decode_stored(it, "backup receipt")).transpose()?;
-    Ok(receipt.map_or(Timestamp::ZERO, |it| it.end.into()))
+impl Receipt {
+    fn from_stored(stored: Option<&[u8]>) -> Result<Self> {
+        stored.map_or_else(|| Ok(Self::default()), |it| decode_stored(it, "backup receipt"))
+    }
+
+    fn end(&self) -> Timestamp {
+        self.end.into()
+    }
+
+    /// Whether this cluster may have taken the backup that ends at `end`.
+    fn covers(&self, end: Timestamp) -> bool {
+        let (end, newest) = (end.wall_nanos, self.end().wall_nanos);
+        let oldest = self.earlier.first().copied().unwrap_or(newest);
+        end == newest || end <= oldest || self.earlier.contains(&end)
+    }
+
+    /// Adds an attempt, and remembers at most `earlier_max` before the newest.
+    fn with(mut self, end: Timestamp, earlier_max: usize) -> Self {
+        self.earlier.push(self.end().min(end).wall_nanos);
+        self.earlier.sort_unstable();
+        self.earlier.dedup();
+        self.earlier.drain(..self.earlier.len().saturating_sub(earlier_max));
+        Self { end: self.end().max(end).into(), ..self }
+    }
 }
 
 impl SqlNode {
     /// Whether the cluster has a receipt for the newest backup of a chain, or that needs none.
     pub(super) async fn has_receipt(&self, chain: &Chain) -> Result<bool> {
         let Manifest { cluster_version, end, .. } = *chain.last();
-        Ok(cluster_version < Version::V0_2 || self.receipt(chain.name()).await? >= end)
+        Ok(cluster_version < Version::V0_2 || self.receipt(chain.name()).await?.covers(end))
     }
 
     /// Ends all chains and the revision history at `now` if the collection shows that the stores
@@ -45,7 +69,9 @@ impl SqlNode {
         let newest = of.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
         let Some((chain, end)) = newest else { return Ok(()) };
         let receipt = self.receipt(&chain).await?;
-        if receipt >= end || receipt.is_zero() && self.has_evicted_receipts_of(end).await? {
+        if receipt.covers(end)
+            || receipt.end().is_zero() && self.has_evicted_receipts_of(end).await?
+        {
             return Ok(());
         }
         // A recovery loses receipts too, and another collection may have shown the same copy.
@@ -67,10 +93,10 @@ impl SqlNode {
         Ok(newer + 1 >= self.limits.backup_receipts)
     }
 
-    async fn receipt(&self, chain: &str) -> Result<Timestamp> {
+    async fn receipt(&self, chain: &str) -> Result<Receipt> {
         let mut batch = Batch::new();
         batch.get(layout::backup_receipt_key(chain));
-        end_of(sql(self.kv.send(batch, None, None).await)?.value(0)?.as_deref())
+        Receipt::from_stored(sql(self.kv.send(batch, None, None).await)?.value(0)?.as_deref())
     }
 
     /// Stores the receipt for a backup that is about to be committed.
@@ -81,9 +107,9 @@ impl SqlNode {
         if !backup.is_incremental() {
             self.trim_receipts().await?;
         }
-        // Of two concurrent backups, either may win.
         self.edit_key(layout::backup_receipt_key(chain), None, |stored| {
-            Ok(Some(encode_stored(&Receipt { end: end_of(stored)?.max(backup.end).into() })))
+            let receipt = Receipt::from_stored(stored)?;
+            Ok(Some(encode_stored(&receipt.with(backup.end, self.limits.backup_receipt_ends))))
         })
         .await
     }
@@ -95,7 +121,7 @@ impl SqlNode {
             let mut batch = Batch::new();
             batch.scan(&span, self.limits.scan_rows, self.limits.scan_bytes, false);
             for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut spans) {
-                all.push((end_of(Some(&row.value))?, row.key));
+                all.push((Receipt::from_stored(Some(&row.value))?.end(), row.key));
             }
         }
         Ok(all)
@@ -109,5 +135,22 @@ impl SqlNode {
         let mut batch = Batch::new();
         all.into_iter().for_each(|(_, key)| batch.delete(key));
         if batch.is_empty() { Ok(()) } else { sql(self.kv.send(batch, None, None).await).map(drop) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_receipt_covers_its_own_attempts_and_no_end_between_them() {
+        let at = |nanos| Timestamp::new(nanos, 0);
+        let covered = |ends: &[u64]| {
+            let receipt = ends.iter().fold(Receipt::default(), |it, end| it.with(at(*end), 3));
+            Vec::from_iter((1..10).filter(|end| receipt.covers(at(*end))))
+        };
+        assert!(covered(&[]).is_empty());
+        assert_eq!(covered(&[2, 6, 4]), [2, 4, 6]);
+        assert_eq!(covered(&[2, 3, 6, 4, 8]), [1, 2, 3, 4, 6, 8], "the oldest are forgotten");
     }
 }
