@@ -55,6 +55,14 @@ impl Receipt {
     }
 }
 
+/// Describes a chain of this cluster's id whose last backup has no receipt.
+pub(super) fn unknown_backup(chain: &str) -> String {
+    format!(
+        "{chain} has a backup that these stores do not know: they may be an older copy, or a copy \
+         of them runs elsewhere"
+    )
+}
+
 impl SqlNode {
     /// Whether the cluster has a receipt for the newest backup of a chain, or that needs none.
     pub(super) async fn has_receipt(&self, chain: &Chain) -> Result<bool> {
@@ -65,26 +73,34 @@ impl SqlNode {
     /// Ends all chains and the revision history at `now` if the collection shows that the stores
     /// were put back from a copy. Their history would deny the writes that were lost. It pauses the
     /// schedules, which would hide those writes, or delete the chains of an original that is alive.
-    pub(super) async fn detect_older_copy(&self, of: &Repository, now: Timestamp) -> Result<()> {
+    /// Returns the notice for a backup that goes on.
+    pub(super) async fn detect_older_copy(
+        &self,
+        of: &Repository,
+        now: Timestamp,
+    ) -> Result<Option<String>> {
         let newest = of.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
-        let Some((chain, end)) = newest else { return Ok(()) };
+        let Some((chain, end)) = newest else { return Ok(None) };
         let receipt = self.receipt(&chain).await?;
         if receipt.covers(end)
             || receipt.end().is_zero() && self.has_evicted_receipts_of(end).await?
         {
-            return Ok(());
+            return Ok(None);
         }
-        // A recovery loses receipts too, and another collection may have shown the same copy.
         let (status, cut) = (self.backup_status().await?, now.wall_nanos);
-        if end.wall_nanos <= status.older_copy_nanos.max(status.recovery_epoch) {
-            return Ok(());
+        // A recovery loses receipts too.
+        if end.wall_nanos <= status.recovery_epoch {
+            return Ok(None);
         }
-        let reason = format!(
-            "paused because {chain} has a backup that these stores do not know: they are an older \
-             copy, or a copy of them runs elsewhere"
-        );
-        self.fence_schedules(&reason, cut).await?;
-        self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut)).await
+        let reason = unknown_backup(&chain);
+        let notice = format!("{reason}; this backup replaces it as LATEST");
+        // Another collection may have shown the same copy, and sound chains have begun since.
+        if end.wall_nanos <= status.older_copy_nanos {
+            return Ok(Some(notice));
+        }
+        self.fence_schedules(&format!("paused because {reason}"), cut).await?;
+        self.edit_backup_status(|it| it.older_copy_nanos = it.older_copy_nanos.max(cut)).await?;
+        Ok(Some(format!("{notice}, and all schedules are now paused")))
     }
 
     /// Whether newer receipts have displaced those of the chains that end at `end`.

@@ -10,6 +10,7 @@ use crdb_keys::{Key, Timestamp};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::error::backup_error;
+use super::receipts::unknown_backup;
 use super::restore::{RestoreSpec, RestoreTargets};
 use super::targets::matching_relations;
 use crate::catalog::CatalogData;
@@ -107,12 +108,18 @@ impl SqlNode {
                 .map(|(chain, at)| Resolved { chain, at, notices: Vec::new() }),
             None => Box::pin(repository.resolve_latest(spec.as_of, &wanted)).await,
         };
-        let Resolved { chain, at, notices } = match resolved {
+        let Resolved { chain, at, mut notices } = match resolved {
             Ok(resolved) => resolved,
             Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
         };
         if spec.chain.is_none() {
             Box::pin(self.check_not_of_clone(repository, &chain)).await?;
+            // No error: stores that were put back restore their lost writes this way.
+            if chain.last().cluster_id == self.env.cluster_id
+                && !Box::pin(self.has_receipt(&chain)).await?
+            {
+                notices.push(unknown_backup(chain.name()));
+            }
         }
         Ok((chain, at, notices))
     }

@@ -178,7 +178,7 @@ impl SqlNode {
         let repository = self.destinations.open(&spec.collection).await.map_err(backup_error)?;
         let end = self.backup_end(spec.as_of).await?;
         let present = spec.as_of.map_or(end, |_| self.clock.now());
-        Box::pin(self.detect_older_copy(&repository, present)).await?;
+        let notice = Box::pin(self.detect_older_copy(&repository, present)).await?;
         let status = self.backup_status().await?;
         if let Some(schedule) = spec.keep_protected.and_then(|it| it.schedule) {
             self.check_not_fenced(schedule).await?;
@@ -192,7 +192,7 @@ impl SqlNode {
             )));
         }
         let start = Start { node: self, id: id.cast_unsigned(), spec, repository, end, status };
-        let mut notices = Vec::new();
+        let mut notices = Vec::from_iter(notice);
         let Placed { pending, revision_history, contents } = start.place(&mut notices).await?;
         let plan = Plan {
             collection: spec.collection.clone(),

@@ -214,6 +214,17 @@ fn an_older_copy_pauses_its_schedules_before_they_write() {
 }
 
 #[test]
+fn a_backup_of_another_copy_is_neither_restored_nor_hidden_without_a_notice() {
+    let cluster = small_tasks();
+    sql(&cluster, "CREATE DATABASE d; BACKUP INTO 'memory://b'");
+    lose_receipts(&cluster);
+    sql(&cluster, "RESTORE DATABASE d FROM LATEST IN 'memory://b' WITH new_db_name = 'e'");
+    sql(&cluster, "BACKUP INTO 'memory://b'");
+    let warned = "SELECT job_type FROM [SHOW JOBS] WHERE notices LIKE '%do not know%' ORDER BY 1";
+    assert_eq!(sql(&cluster, warned), ["BACKUP", "RESTORE"]);
+}
+
+#[test]
 fn an_older_copy_ends_the_chains_once() {
     let cluster = small_tasks();
     sql(&cluster, "BACKUP INTO 'memory://other'; BACKUP INTO 'memory://b'");

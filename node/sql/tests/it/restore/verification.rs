@@ -83,8 +83,10 @@ fn constraints_that_old_rows_may_violate_do_not_fail_it() {
         ALTER TABLE odd ALTER s TYPE INT8; ALTER TABLE odd ADD late DECIMAL DEFAULT 1.0; CREATE INDEX ON odd (late);\
         UPDATE odd SET late = 1.00, i = '1 day', f = 0, n = 1.5 WHERE s = 1; UPDATE odd SET late = NULL WHERE s = 2";
     let (source, target) = (cluster_with(seed, &format!("{TABLES}; {script}")), cluster(seed));
-    let statement =
-        format!("RESTORE DATABASE d FROM LATEST IN 'memory://{}' WITH verify", backed_up(&source));
+    let uri = format!("'memory://{}'", backed_up(&source));
+    // Both clusters have one id, so LATEST would add a notice about a copy.
+    let chain = sql(&source, &format!("SHOW BACKUPS IN {uri}")).concat();
+    let statement = format!("RESTORE DATABASE d FROM '{chain}' IN {uri} WITH verify");
     let notices = notices_of(&target, &statement);
     assert!(matches!(&notices[..], [it] if it.starts_with("check constraint own")), "{notices:?}");
     assert_eq!(dump(&target, "d"), dump(&source, "d"));
