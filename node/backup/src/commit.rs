@@ -131,7 +131,7 @@ pub enum Discarded {
     Deleted,
     /// The backup is complete, and stays.
     Complete,
-    /// A commit was interrupted, and its manifest may yet arrive or may have been merged. The
+    /// A commit was interrupted, and its manifest may yet arrive or be in another place. The
     /// files stay until the chain is pruned.
     Undecided,
 }
@@ -269,10 +269,21 @@ impl Repository {
             Err(error) if error.kind() != ErrorKind::Conflict => return Err(error),
             Ok(None) | Err(_) => {}
         }
-        // A merged manifest may list the files.
-        let is_merged = self.listing(&pending.chain).await?.is_merged(pending.position);
-        Box::pin(self.clean(pending, &|_| is_merged)).await?;
-        Ok(if is_merged { Discarded::Undecided } else { Discarded::Deleted })
+        let is_listed = Box::pin(self.may_list_files_of(pending)).await?;
+        Box::pin(self.clean(pending, &|_| is_listed)).await?;
+        Ok(if is_listed { Discarded::Undecided } else { Discarded::Deleted })
+    }
+
+    /// Whether a manifest in another place may list the job's files: a merged one, or that of a
+    /// later attempt, which stores from a copy do not remember.
+    async fn may_list_files_of(&self, pending: &PendingBackup) -> Result<bool> {
+        let listing = self.listing(&pending.chain).await?;
+        if listing.last() <= Some(pending.position) {
+            return Ok(listing.is_merged(pending.position));
+        }
+        let (chain, failure) = self.read_prefix(&pending.chain, &listing, Timestamp::MAX).await?;
+        let mut backups = chain.iter().flat_map(Chain::backups);
+        Ok(failure.is_some() || backups.any(|it| it.includes(pending.id)))
     }
 
     /// Gives up the place of an incremental backup if another has taken it, and returns whether one

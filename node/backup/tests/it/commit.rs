@@ -35,6 +35,18 @@ async fn a_job_neither_adopts_nor_discards_the_backup_of_its_clone() -> Result<(
 }
 
 #[tokio::test]
+async fn discarding_an_overtaken_attempt_keeps_the_files_of_the_next() -> Result<()> {
+    let (repository, _) = in_memory(Limits::default(), None).await?;
+    back_up(&repository, 10, true).await?;
+    let overtaken = plan(&repository, 30, false).await?;
+    back_up(&repository, 20, false).await?;
+    back_up(&repository, 30, false).await?;
+    assert_eq!(repository.discard(&overtaken).await?, Discarded::Undecided);
+    assert_eq!(restore(&repository).await?, "k=30");
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_task_that_runs_twice_shares_no_name_and_no_key() -> Result<()> {
     let (repository, memory) = in_memory(Limits::default(), Some("secret")).await?;
     let pending = PendingBackup::decode(&plan(&repository, 10, true).await?.encode())?;
