@@ -311,7 +311,7 @@ impl Repository {
             Ok(stored) if stored.manifest.id == pending.id => {
                 match stored.manifest.end == pending.end {
                     true => Ok(Some(stored)),
-                    // No conflict, on which `discard` would delete the directory that both jobs share.
+                    // After a conflict, `discard` would delete the directory of both jobs.
                     false => Err(Error::invalid(format!(
                         "cannot add a backup to {}: a copy of this cluster has run the same job",
                         pending.chain
