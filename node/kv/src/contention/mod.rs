@@ -67,6 +67,9 @@ struct LockWaitState<'a> {
     /// The latest lock wait. `repeats` counts the preceding waits for the same holder.
     wait: Option<LockWait>,
     repeats: usize,
+    /// The start of the first wait for that holder. It outlasts interruptions of the wait, which
+    /// could otherwise postpone the first push forever.
+    blocked_at: Mono,
     /// The running push of the holder.
     push: Option<BoxFuture<'a, kv::Error>>,
     deadline: Option<BoxFuture<'static, ()>>,
@@ -151,6 +154,7 @@ impl<'a> LockWaitState<'a> {
             recheck: None,
             wait: None,
             repeats: 0,
+            blocked_at: Mono::default(),
             push: None,
             deadline: None,
             waiting: None,
@@ -185,14 +189,18 @@ impl<'a> LockWaitState<'a> {
     fn push(&mut self, wait: LockWait) -> &mut BoxFuture<'a, kv::Error> {
         let same_holder = self.wait.as_ref().is_some_and(|w| w.holder.id == wait.holder.id);
         let same_key = self.wait.as_ref().is_some_and(|w| w.key == wait.key);
+        if !same_holder {
+            self.blocked_at = self.host.mono();
+        }
         if !(same_holder && same_key) {
             self.repeats = if same_holder { self.repeats + 1 } else { 0 };
             self.push = None;
             self.wait = Some(wait.clone());
         }
-        let (waiter, host, repeats) = (self.waiter, self.host, self.repeats);
-        self.push
-            .get_or_insert_with(|| Box::pin(push::push_until_released(host, waiter, wait, repeats)))
+        let Self { waiter, host, repeats, blocked_at, .. } = *self;
+        self.push.get_or_insert_with(|| {
+            Box::pin(push::push_until_released(host, waiter, wait, repeats, blocked_at))
+        })
     }
 }
 
@@ -216,5 +224,62 @@ impl Drop for WaitGuard<'_> {
         if let Some(metrics) = self.host.metrics() {
             metrics.record_wait_end(self.host.mono().since(self.since));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use crdb_keys::hlc::{Clock, ManualClock};
+    use futures::FutureExt as _;
+    use parking_lot::Mutex;
+
+    use super::*;
+    use crate::Sender;
+    use crate::local::LocalSender;
+
+    /// A host that records its sleeps, none of which ends.
+    struct Host {
+        now: Mutex<Mono>,
+        sleeps: Mutex<Vec<u128>>,
+        sender: Arc<LocalSender>,
+    }
+
+    impl EvalHost for Host {
+        fn mono(&self) -> Mono {
+            *self.now.lock()
+        }
+
+        fn propose(&self, _: crdb_raftstore::Proposal) {}
+
+        fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+            self.sleeps.lock().push(duration.as_millis());
+            std::future::pending().boxed()
+        }
+
+        fn sender(&self) -> Option<Arc<dyn Sender>> {
+            Some(Arc::<LocalSender>::clone(&self.sender))
+        }
+    }
+
+    #[test]
+    fn interruptions_of_a_lock_wait_do_not_postpone_the_first_push() {
+        let clock = Clock::new(Arc::new(ManualClock::new(1_000)), Duration::from_nanos(500));
+        let sender = Arc::new(LocalSender::new(clock));
+        let host = Host { now: Mutex::default(), sleeps: Mutex::default(), sender };
+        let (waiter, key) = (Waiter::default(), bytes::Bytes::from_static(b"\x05a"));
+        let id = vec![1; 16].into();
+        let holder = kv::TxnMeta { id, anchor: key.clone(), ..Default::default() };
+        let strength = kv::LockStrength::LockExclusive;
+        let wait = LockWait { key, holder, replicated: true, strength };
+        let mut state = LockWaitState::new(&waiter, &host);
+        for millis in [0, 30, 60] {
+            *host.now.lock() = Mono(0).after(Duration::from_millis(millis));
+            assert!(state.push(wait.clone()).now_or_never().is_none());
+            state.push = None;
+        }
+        // The last sleep is the interval after a push.
+        assert_eq!(*host.sleeps.lock(), [50, 20, 100]);
     }
 }

@@ -11,7 +11,7 @@ use crdb_proto::kv::{
     self, BatchRequest, PushTxnRequest, ReleaseLocksRequest, Request, ResolveIntentRequest,
     TxnMeta, TxnPriority, TxnRecord, TxnStatus, error, request, response,
 };
-use crdb_raftstore::LockWait;
+use crdb_raftstore::{LockWait, Mono};
 
 use super::host::EvalHost;
 use super::metrics::{ContentionMetrics, PushOutcome};
@@ -59,6 +59,7 @@ pub(super) async fn push_until_released(
     waiter: &Waiter,
     wait: LockWait,
     repeats: usize,
+    blocked_at: Mono,
 ) -> kv::Error {
     let Some(sender) = host.sender().filter(|_| !wait.holder.anchor.is_empty()) else {
         // A holder without a record cannot be pushed and finishes by itself.
@@ -66,9 +67,10 @@ pub(super) async fn push_until_released(
     };
     let own = waiter.txn.as_ref();
     let urgent = own.map_or(1, rank) > rank(&wait.holder);
+    let delay = FIRST_PUSH_DELAY.saturating_sub(host.mono().since(blocked_at));
     // Skip the delay for a holder that was just found dead and has left more intents.
-    if !urgent && repeats == 0 {
-        host.sleep(FIRST_PUSH_DELAY).await;
+    if !urgent && repeats == 0 && !delay.is_zero() {
+        host.sleep(delay).await;
     }
     loop {
         match query_and_push(host, &*sender, waiter, &wait, repeats).await {
