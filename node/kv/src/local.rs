@@ -9,6 +9,8 @@
 //!
 //! Timestamps come from the given clock. The store's monotonic time advances only during sleeps and
 //! lease renewals, so a slow test cannot make a lease expire. Nor does a waiting batch time out.
+//! A sleep ends as soon as either the real or the monotonic time has passed. By real time alone, a
+//! test could advance its clock by hours during one lock wait, the more the faster its machine.
 //!
 //! Invariants:
 //! 1. A request that waits for another holds nothing that the other needs.
@@ -23,7 +25,8 @@ use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, layout};
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_raftstore::{Input, Mono, Proposal, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
-use futures::future::BoxFuture;
+use futures::channel::oneshot;
+use futures::future::{BoxFuture, select};
 use parking_lot::Mutex;
 
 use crate::contention::{self, ContentionCounts, ContentionMetrics, EvalHost};
@@ -70,6 +73,8 @@ struct Local {
     store: Mutex<Store<MemoryEngine>>,
     /// Nanoseconds of the store's monotonic time.
     mono: AtomicU64,
+    /// The end of each sleep, and the channel whose closing ends it.
+    sleeps: Mutex<Vec<(Mono, oneshot::Sender<()>)>>,
     contention: ContentionMetrics,
 }
 
@@ -182,6 +187,7 @@ impl Local {
             handle: store.handle(),
             store: Mutex::new(store),
             mono: AtomicU64::new(0),
+            sleeps: Mutex::default(),
             contention: ContentionMetrics::default(),
         }))
     }
@@ -206,6 +212,7 @@ impl Local {
     fn advance_time(&self, until: Mono) {
         self.mono.fetch_max(until.0, Ordering::Relaxed);
         self.step(Vec::new());
+        self.sleeps.lock().retain(|(end, sleep)| *end > until && !sleep.is_canceled());
     }
 
     /// Renews the lease of a range if it does not cover the present.
@@ -233,8 +240,10 @@ impl EvalHost for Local {
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         let me = Weak::clone(&self.me);
         let until = EvalHost::mono(self).after(duration);
+        let (sleeping, passed) = oneshot::channel();
+        self.sleeps.lock().push((until, sleeping));
         Box::pin(async move {
-            sleep(duration).await;
+            select(passed, sleep(duration)).await;
             if let Some(local) = me.upgrade() {
                 local.advance_time(until);
             }
@@ -292,7 +301,7 @@ impl Transport for Local {
 /// Sleeps on a temporary thread, because the caller may have no async runtime.
 fn sleep(duration: Duration) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let (alive, ended) = futures::channel::oneshot::channel::<()>();
+        let (alive, ended) = oneshot::channel::<()>();
         std::thread::spawn(move || {
             std::thread::sleep(duration);
             drop(alive);
@@ -379,6 +388,14 @@ mod tests {
             .unwrap();
         local.advance_time(EvalHost::mono(&*local).after(Duration::from_secs(60)));
         assert!(keepalive.last() > Some(local.elapsed()));
+    }
+
+    #[test]
+    fn a_sleep_ends_when_the_monotonic_time_has_passed() {
+        let (local, day) = (sender().local, Duration::from_secs(86_400));
+        let sleep = EvalHost::sleep(&*local, day);
+        local.advance_time(EvalHost::mono(&*local).after(day));
+        assert_eq!(futures::FutureExt::now_or_never(sleep), Some(()));
     }
 
     #[test]
