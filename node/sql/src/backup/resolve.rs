@@ -12,7 +12,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::error::backup_error;
 use super::receipts::unknown_backup;
 use super::restore::{RestoreSpec, RestoreTargets};
-use super::targets::matching_relations;
+use super::targets::{matching_relations, with_searched_schema};
 use crate::catalog::CatalogData;
 use crate::node::SqlNode;
 
@@ -28,7 +28,7 @@ fn is_meant_to_hold(
     let has_database = |held: &[Target], name: &str| {
         catalog.database(name).is_some_and(|database| held.iter().any(|it| it.id == database.id))
     };
-    let (held, names, wildcards, current) = match (scope, targets) {
+    let (held, names, wildcards, current, search_path) = match (scope, targets) {
         (Scope::Cluster, _) => return true,
         (_, RestoreTargets::Cluster) | (Scope::Tables(_), RestoreTargets::Databases(_)) => {
             return false;
@@ -38,8 +38,8 @@ fn is_meant_to_hold(
         }
         (
             Scope::Databases(held) | Scope::Tables(held),
-            RestoreTargets::Tables { names, wildcards, current_database },
-        ) => (held, names, wildcards, current_database),
+            RestoreTargets::Tables { names, wildcards, current_database, search_path },
+        ) => (held, names, wildcards, current_database, search_path),
     };
     let is_schema = |name: &String| {
         catalog.database(current).and_then(|it| catalog.schema(it.id, name)).is_some()
@@ -62,6 +62,9 @@ fn is_meant_to_hold(
             }
         })
     };
+    let searched =
+        names.iter().map(|it| with_searched_schema(&catalog, (current, search_path), it));
+    let names = Vec::from_iter(searched);
     let mut names = names.iter().filter_map(|parts| parts.split_last());
     names.all(|(table, qualifiers)| has(qualifiers, Some(table)))
         && wildcards.iter().all(|qualifiers| has(qualifiers, None))

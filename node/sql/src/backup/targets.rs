@@ -91,6 +91,21 @@ pub(super) fn matching_relations(
         .relations(catalog)
 }
 
+/// Returns the parts of a relation's name with a schema, if it has none and one of `search_path`
+/// has such a relation in the catalog of a backup. Other names without a schema mean `public`.
+pub(super) fn with_searched_schema(
+    catalog: &CatalogData,
+    (database, search_path): (&str, &[String]),
+    parts: &[String],
+) -> Vec<String> {
+    let ([name], Some(database)) = (parts, catalog.database(database)) else {
+        return parts.to_vec();
+    };
+    let mut schemas = search_path.iter().filter_map(|it| catalog.schema(database.id, it));
+    let found = schemas.find(|schema| catalog.has_live_relation(schema.id, name));
+    found.map(|schema| &schema.name).into_iter().chain(parts).cloned().collect()
+}
+
 fn database_id(catalog: &CatalogData, name: &str) -> Result<u64> {
     Ok(catalog.database(name).ok_or_else(|| undefined_database(name))?.id)
 }

@@ -102,7 +102,7 @@ pub(crate) use rights::{Identity, NO_ROLE, Need, Object, ObjectInfo, Rights, den
 pub use role::RoleDesc;
 pub use schemas::{InitialSchema, OnCommit, SchemaDesc};
 pub(crate) use schemas::{dropped_schema, undefined_schema};
-pub(crate) use search_path::{BUILT_IN_SCHEMAS, PathSource, SchemaRef, SearchPath};
+pub(crate) use search_path::{BUILT_IN_SCHEMAS, PathSource, SchemaRef, SearchPath, named_schemas};
 pub use sequence::SequenceDesc;
 pub(crate) use sequence::SequenceOwner;
 pub(crate) use snapshot::PRIVATE_VERSION;

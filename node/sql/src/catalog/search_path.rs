@@ -50,6 +50,12 @@ pub(crate) struct PathSource<'a> {
     pub(crate) session: u128,
 }
 
+/// Lists the schemas that a value of `search_path` names for `user`, whether or not they exist.
+pub(crate) fn named_schemas(setting: &str, user: &str) -> Vec<String> {
+    let names = split_names(setting, ',').into_iter();
+    names.map(|name| if name == "$user" { user.to_owned() } else { name }).collect()
+}
+
 /// A search path, resolved for one user at one catalog version.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct SearchPath {
@@ -85,8 +91,7 @@ impl SearchPath {
         let has_role = source.rights.role().is_ok();
         let is_usable =
             |id| !has_role || source.rights.held(Object::Schema(id)).privileges & USAGE != 0;
-        for name in split_names(source.setting, ',') {
-            let name = if name == "$user" { source.user } else { &name };
+        for name in &named_schemas(source.setting, source.user) {
             path.creates_temporary |= name == PG_TEMP && path.schemas.is_empty();
             let found = path.schema(catalog, source.database, name).filter(|schema| {
                 let is_allowed = |id| is_usable(id) && !path.is_foreign(catalog, id);

@@ -19,7 +19,7 @@ use crate::backup::{
     Arguments, BackupMode, BackupSpec, Connection, RestoreOptions, RestoreSpec, RestoreTargets,
     Targets, backup_error,
 };
-use crate::catalog::{Need, Object};
+use crate::catalog::{Need, Object, named_schemas};
 use crate::context::Params;
 use crate::kv::Batch;
 
@@ -151,11 +151,13 @@ impl Session {
                         .map(|it| it.parts.iter().map(|it| it.value.clone()).collect())
                         .collect()
                 };
-                let current_database = self.info.env.database.clone();
+                let env = &self.info.env;
+                let setting = env.vars.get("search_path").unwrap_or_default();
                 RestoreTargets::Tables {
                     names: parts(false),
                     wildcards: parts(true),
-                    current_database,
+                    current_database: env.database.clone(),
+                    search_path: named_schemas(setting, env.current_user()),
                 }
             }
         };

@@ -13,6 +13,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::spec::{RestoreOptions, RestoreTargets};
 use crate::analyze::named_enums;
 use crate::backup::spans::SpanSet;
+use crate::backup::targets::with_searched_schema;
 use crate::catalog::definition::foreign_key;
 use crate::catalog::role::PUBLIC_ROLE;
 use crate::catalog::{CatalogData, Descriptor, SearchPath, TableDesc};
@@ -108,10 +109,11 @@ pub(super) fn select(
             let ids = names.iter().map(find).collect::<Result<BTreeSet<u64>>>()?;
             objects.retain(|_, it| database_of(it).is_some_and(|id| ids.contains(&id)));
         }
-        RestoreTargets::Tables { names, wildcards, current_database } => {
+        RestoreTargets::Tables { names, wildcards, current_database, search_path } => {
             let lookup = Lookup { source, available: &available, current_database };
-            let mut ids =
-                names.iter().map(|it| lookup.relation(it)).collect::<Result<BTreeSet<_>>>()?;
+            let path = (current_database.as_str(), search_path.as_slice());
+            let names = names.iter().map(|it| with_searched_schema(source, path, it));
+            let mut ids = names.map(|it| lookup.relation(&it)).collect::<Result<BTreeSet<_>>>()?;
             for prefix in wildcards {
                 ids.extend(lookup.relations(prefix)?);
             }

@@ -35,6 +35,8 @@ pub enum RestoreTargets {
         wildcards: Vec<Vec<String>>,
         /// The session's database, for the names that have none.
         current_database: String,
+        /// The schemas in which to look for a name that has none.
+        search_path: Vec<String>,
     },
 }
 

@@ -154,6 +154,7 @@ pub(super) fn tables(patterns: &str) -> RestoreTargets {
         names: patterns().filter(|it| !it.ends_with('*')).map(parts).collect(),
         wildcards: patterns().filter_map(|it| it.strip_suffix(".*")).map(parts).collect(),
         current_database: "defaultdb".to_owned(),
+        search_path: Vec::new(),
     }
 }
 

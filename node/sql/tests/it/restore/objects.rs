@@ -275,3 +275,13 @@ fn a_cluster_restore_adds_to_the_list_of_managed_settings() {
     assert_eq!(finish(&target, id).status, "succeeded");
     assert_eq!(sql(&target, "SHOW CLUSTER SETTING cluster.managed_settings"), ["a,b,c"]);
 }
+
+#[test]
+fn a_name_without_a_schema_follows_the_search_path() {
+    let script = "CREATE SCHEMA root; CREATE TABLE root.t AS SELECT 'own' AS v; \
+        CREATE TABLE public.t AS SELECT 'public' AS v; BACKUP DATABASE defaultdb INTO 'memory://path'; \
+        BACKUP TABLE public.t INTO 'memory://path'; DROP SCHEMA root CASCADE";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    sql(&cluster, "RESTORE TABLE t FROM LATEST IN 'memory://path' WITH new_table_name = 'copy'");
+    assert_eq!(sql(&cluster, "TABLE root.copy"), ["own"]);
+}
