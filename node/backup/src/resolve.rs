@@ -4,6 +4,7 @@
 //! 1. Without a time, damage to the newest backup is an error. It never gives an older state.
 //! 2. With a time, damage to one chain hides no other.
 //! 3. No chain is chosen among those of unrelated clusters.
+//! 4. The revision history of a cluster hides no backup from before its takeover.
 
 use std::collections::BTreeMap;
 
@@ -129,6 +130,11 @@ impl Repository {
         if !self.is_wanted(&chain, at, wanted).await? {
             notices.push(format!("the backup {} has only some of the objects", chain.name));
         }
+        if heads.predates_takeover(&chain.last().cluster_id, at) {
+            let name = &chain.name;
+            notices
+                .push(format!("the cluster of {name} took this collection over after that time"));
+        }
         Ok(Resolved { chain, at, notices })
     }
 
@@ -181,7 +187,7 @@ impl Repository {
         at: Timestamp,
         wanted: ScopeFilter<'_>,
     ) -> Result<Chain> {
-        let (mut best, mut refusal) = (None::<((bool, bool), Chain)>, None::<Error>);
+        let (mut best, mut refusal) = (None::<((bool, bool, bool), Chain)>, None::<Error>);
         for head in heads.chains.iter().rev() {
             let ends_before = head.unreadable.is_none() && head.end_nanos < at.wall_nanos;
             if ends_before && (best.is_some() || refusal.is_some()) {
@@ -198,7 +204,8 @@ impl Repository {
                 }
             };
             let is_wanted = self.is_wanted(&chain, at, wanted).await?;
-            let rank = (is_wanted, self.check_files(&chain).await.is_ok());
+            let was_writer = !heads.predates_takeover(&chain.last().cluster_id, at);
+            let rank = (is_wanted, was_writer, self.check_files(&chain).await.is_ok());
             // Of equal backups the one taken first counts: the stores may have been put back from
             // a copy before the other, which then lacks some writes of that time.
             let is_better = best.as_ref().is_none_or(|(best_rank, best)| {

@@ -61,6 +61,14 @@ impl Heads {
         newest.filter(|it| Some(it.end_nanos) > taken)
     }
 
+    /// Whether the collection was another cluster's at `at`, and `cluster_id` took it over later.
+    pub(crate) fn predates_takeover(&self, cluster_id: &str, at: Timestamp) -> bool {
+        let writer = WriterId::of(cluster_id);
+        let mut own = self.chains.iter().filter(|it| it.writer == Some(writer));
+        self.takeovers.get(&writer).is_some_and(|until| at.wall_nanos <= *until)
+            && own.all(|it| at.wall_nanos < layout::chain_nanos(&it.name))
+    }
+
     /// Whether `writer` has added to the collection after `other` with a release before 0.2, which
     /// recorded no takeover.
     pub(crate) fn has_legacy_takeover(&self, writer: WriterId, other: &Head) -> bool {

@@ -55,12 +55,14 @@ async fn only_a_successor_may_follow_another_cluster() -> Result<()> {
     let pending = PendingBackup::full(20, at(20));
     back_up_as(&repository, pending, |it| "new".clone_into(&mut it.cluster_id)).await?;
     assert_eq!(restore(&repository).await?, "k=20");
+    assert_eq!(repository.resolve(None, Some(at(10))).await?.0.last().cluster_id, "cluster");
 
     // The first cluster turns out to be alive.
     assert!(repository.claim(claim("cluster")).await?.is_some());
     back_up(&repository, 30, true).await?;
     assert!(restore(&repository).await.unwrap_err().to_string().contains("unrelated clusters"));
     repository.claim(Claim { take_over: true, ..claim("cluster") }).await?;
+    assert_eq!(repository.resolve(None, Some(at(15))).await?.0.last().cluster_id, "cluster");
     assert_eq!(restore(&repository).await?, "k=30");
     Ok(())
 }

@@ -116,7 +116,7 @@ impl SqlNode {
             Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
         };
         if spec.chain.is_none() {
-            Box::pin(self.check_not_of_clone(repository, &chain)).await?;
+            notices.extend(Box::pin(self.check_not_of_clone(repository, &chain)).await?);
             // No error: stores that were put back restore their lost writes this way.
             if chain.last().cluster_id == self.env.cluster_id
                 && !Box::pin(self.has_receipt(&chain)).await?
@@ -128,13 +128,21 @@ impl SqlNode {
     }
 
     /// Fails if `latest` is of a cluster that has taken the collection over from this one. This one
-    /// is alive, so the other may be a clone and not a successor.
-    async fn check_not_of_clone(&self, repository: &Repository, latest: &Chain) -> Result<()> {
+    /// is alive, so the other may be a clone and not a successor. Returns a notice if it is of an
+    /// earlier writer.
+    async fn check_not_of_clone(
+        &self,
+        repository: &Repository,
+        latest: &Chain,
+    ) -> Result<Option<String>> {
         if latest.last().cluster_id == self.env.cluster_id {
-            return Ok(());
+            return Ok(None);
         }
         let own = repository.newest_of(&self.env.cluster_id).await.map_err(backup_error)?;
-        let Some((own, _)) = own.filter(|(_, end)| *end < latest.last().end) else { return Ok(()) };
+        let Some((own, end)) = own else { return Ok(None) };
+        if end >= latest.last().end {
+            return Ok(Some(format!("the backup {} is of another cluster", latest.name())));
+        }
         let message = format!(
             "the backup {} is of another cluster, and the newest of this one is {own}; name the \
              chain to restore",
