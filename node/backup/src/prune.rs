@@ -47,6 +47,12 @@ impl Deletion {
         self.successors.values().flatten()
     }
 
+    /// Whether the chain `name` is to be deleted.
+    #[must_use]
+    pub fn includes(&self, name: &str) -> bool {
+        self.chains.iter().any(|(chain, _)| chain == name)
+    }
+
     /// Records that `successor` takes the place of a chain that ends at `end`.
     fn rely_on(&mut self, successor: &Inspection, end: Timestamp) {
         let backups = successor.readable.iter().flat_map(|it| it.backups());

@@ -8,6 +8,7 @@ use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::error::backup_error;
+use crate::jobs::JobKind;
 use crate::node::SqlNode;
 use crate::verification_queue::{Verification, VerificationState};
 
@@ -47,6 +48,13 @@ impl SqlNode {
         Ok(self.active_jobs().await?.iter().map(|job| job.id.cast_unsigned()).collect())
     }
 
+    /// Whether an unfinished restore of this cluster reads a chain of `deletion`.
+    pub(super) async fn is_restoring_from(&self, deletion: &Deletion) -> Result<bool> {
+        let restores =
+            self.active_jobs().await?.into_iter().filter(|it| it.kind() == JobKind::Restore);
+        Ok(restores.filter_map(|it| it.backup).any(|it| deletion.includes(&it.chain)))
+    }
+
     /// Deletes the expired chains of a series, or nothing while its successors are being verified.
     pub(super) async fn prune_series(
         self: &Arc<Self>,
@@ -70,13 +78,18 @@ impl SqlNode {
                 // With the new period, frequent full backups would give each call a new successor.
                 let plan = repository.plan_prune(own, verified.keep_from.min(keep_from));
                 let deletion = Box::pin(plan).await.map_err(backup_error)?;
-                if deletion.files_to_verify().eq(&verified.files) {
+                if deletion.files_to_verify().eq(&verified.files)
+                    && !self.is_restoring_from(&deletion).await?
+                {
                     return Box::pin(repository.delete(&deletion)).await.map_err(backup_error);
                 }
             }
         }
         let plan = repository.plan_prune(own, keep_from);
         let deletion = Box::pin(plan).await.map_err(backup_error)?;
+        if self.is_restoring_from(&deletion).await? {
+            return Ok(Vec::new());
+        }
         let files = Vec::from_iter(deletion.files_to_verify().cloned());
         if files.len() <= self.limits.prune_inline_files {
             return self.delete_chains(repository, &deletion).await;

@@ -270,12 +270,18 @@ impl SqlNode {
         let active_jobs = &self.active_job_ids().await?;
         let own = Retained::Series { cluster_id, series, known, active_jobs };
         let deletion = repository.plan_prune(own, keep_from).await.map_err(backup_error)?;
+        if self.is_restoring_from(&deletion).await? {
+            return Ok(());
+        }
         let files = deletion.files_to_verify().collect();
         let verified = self.verify_successors(&collection, files);
         self.while_postponing_prunes(schedule.id, verified).await?;
         // The verification may have taken hours.
         let current = self.controlled_schedule(schedule.id, &Rights::of_node()).await?;
-        if current.state.is_paused || current.definition() != schedule.definition() {
+        if current.state.is_paused
+            || current.definition() != schedule.definition()
+            || self.is_restoring_from(&deletion).await?
+        {
             return Ok(());
         }
         repository.delete(&deletion).await.map_err(backup_error)?;

@@ -106,3 +106,22 @@ fn drop_backup_tells_a_renamed_database_from_a_new_one_of_its_name() {
     assert_eq!(block_on(run(&mut cluster.session(0), &drop)).unwrap_err().code.0, "55000");
     sql(&cluster, &format!("BACKUP DATABASE b INTO 'memory://named'; {drop}"));
 }
+
+#[test]
+fn retention_waits_for_a_restore_of_an_expired_chain() {
+    let cluster = Cluster::new(1).upgraded();
+    sql(&cluster, ROWS);
+    let schedule = "CREATE SCHEDULE FOR BACKUP INTO 'memory://used' RECURRING '@hourly'
+        FULL BACKUP ALWAYS WITH SCHEDULE OPTIONS retention = '5m'";
+    sql(&cluster, schedule);
+    settle(&cluster, HOUR);
+    let restore =
+        "RESTORE TABLE t FROM LATEST IN 'memory://used' WITH new_table_name = 'u', detached";
+    let job = sql(&cluster, restore).concat();
+    sql(&cluster, &format!("PAUSE JOB {job}"));
+    settle(&cluster, HOUR);
+    settle(&cluster, HOUR / 10);
+    sql(&cluster, &format!("RESUME JOB {job}"));
+    (0..2).for_each(|_| settle(&cluster, HOUR / 10));
+    assert_eq!((sql(&cluster, "TABLE u").len(), chains(&cluster, "used").len()), (1, 1));
+}
