@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_kv::AsOf;
+use crdb_settings::Version;
 use crdb_sqlfront::ast::{
     Argument, Backup, BackupOptions, BackupStatement, BackupTargets, CancelIds, CollectionUris,
     Expr, Restore,
@@ -53,7 +54,10 @@ impl Session {
         self.begin_statement().await?;
         let result = match statement {
             BackupStatement::Backup(backup) => {
-                let spec = JobSpec::Backup(Box::pin(self.backup_spec(backup, params)).await?);
+                let spec = match Box::pin(self.backup_spec(backup, params)).await {
+                    Ok(spec) => JobSpec::Backup(spec),
+                    Err(error) => return Err(Box::pin(self.count_failed_start(error)).await),
+                };
                 Box::pin(self.run_job(spec, &backup.options, cancel)).await?
             }
             BackupStatement::Restore(restore) => {
@@ -189,6 +193,18 @@ impl Session {
         self.info.env.rights.check(&[need])
     }
 
+    /// Counts a backup that has failed before it had a job, and returns its error.
+    async fn count_failed_start(&self, error: SqlError) -> SqlError {
+        let node = &self.info.node;
+        if error.code != SqlState::INSUFFICIENT_PRIVILEGE
+            && node.has_version(Version::BACKUPS).await.unwrap_or(false)
+            && let Err(error) = node.record_backup_failure(node.env.unique_row_id()).await
+        {
+            tracing::warn!(%error, "cannot count a failed backup");
+        }
+        error
+    }
+
     /// Starts a job, and follows it unless it is detached.
     async fn run_job(
         &mut self,
@@ -206,7 +222,11 @@ impl Session {
         node.send_audited(Batch::new(), Some(&event.with("JobID", id.to_string()))).await?;
         self.running_job = Some((id, token));
         match spec {
-            JobSpec::Backup(spec) => Box::pin(node.start_backup(id, &user, spec)).await?,
+            JobSpec::Backup(spec) => {
+                if let Err(error) = Box::pin(node.start_backup(id, &user, spec)).await {
+                    return Err(Box::pin(self.count_failed_start(error)).await);
+                }
+            }
             JobSpec::Restore(spec) => Box::pin(node.start_restore(id, &user, spec)).await?,
         }
         if options.has("detached") {

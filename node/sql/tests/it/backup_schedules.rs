@@ -437,3 +437,11 @@ fn wrong_schedules_are_refused() {
     assert_eq!([query(session, sql).len(), query(session, sql).len()], [1, 0]);
     assert_eq!(query(session, "SELECT full_recurrence FROM [SHOW SCHEDULES]"), ["@weekly"]);
 }
+
+#[test]
+fn a_backup_by_hand_that_does_not_start_counts_as_failed() {
+    let cluster = Cluster::new(1).upgraded();
+    let backup = "BACKUP INTO LATEST IN 'memory://empty'";
+    block_on(crate::harness::run(&mut cluster.session(0), backup)).unwrap_err();
+    assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().status.failures, 1);
+}
