@@ -18,7 +18,7 @@ use super::elements::{Check, Elements, ForeignKey, IndexKeyPart, SecondaryIndex}
 use super::enums::{EnumDesc, EnumValue};
 use super::extension::{Extension, Extensions};
 use super::partition::{Partition, Partitioning};
-use super::role::{RoleDesc, RoleId};
+use super::role::{ManagedObject, RoleDesc, RoleId};
 use super::sequence::{SequenceDesc, SequenceOwner};
 use super::view::{Reference, ViewDesc};
 use super::{ColumnDesc, DatabaseDesc, Descriptor, IndexDesc, SchemaDesc, TableDesc, index_oid};
@@ -111,9 +111,16 @@ impl IdMap {
             system_grantable: _,
             managed_by: _,
             managed_record: _,
+            ref managed_objects,
         } = role;
         let member_of = member_of.iter().map(|(parent, admin)| Ok((self.id(*parent)?, *admin)));
-        Ok(RoleDesc { id: self.id(id)?, member_of: member_of.collect::<Result<_>>()?, ..role })
+        let member_of = member_of.collect::<Result<_>>()?;
+        // The list may still have dropped objects.
+        let managed = managed_objects.iter().filter_map(|it| {
+            let ids = if it.path.len() == 2 { &self.schemas } else { &self.objects };
+            Some(ManagedObject { id: *ids.get(&it.id)?, path: it.path.clone() })
+        });
+        Ok(RoleDesc { id: self.id(id)?, member_of, managed_objects: managed.collect(), ..role })
     }
 
     fn database(&self, database: DatabaseDesc) -> Result<DatabaseDesc> {

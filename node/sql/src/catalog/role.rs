@@ -60,6 +60,20 @@ pub struct RoleDesc {
     /// That controller's record of its grants. Written from `Version::V0_2` on.
     #[prost(string, tag = "12")]
     pub(crate) managed_record: String,
+    /// The objects of that controller's grants. Written from `Version::V0_2` on.
+    #[prost(message, repeated, tag = "13")]
+    pub(crate) managed_objects: Vec<ManagedObject>,
+}
+
+/// An object under the name by which a controller has granted it, so that a revocation by that name
+/// finds it after a rename. Written from `Version::V0_2` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct ManagedObject {
+    /// The name of a database, of a schema in it, and of a relation in that, as far as they apply.
+    #[prost(string, repeated, tag = "1")]
+    pub(crate) path: Vec<String>,
+    #[prost(uint64, tag = "2")]
+    pub(crate) id: u64,
 }
 
 impl RoleDesc {

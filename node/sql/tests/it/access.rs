@@ -314,3 +314,40 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     assert_eq!(["me", "me"].map(drop_user), [Ok(true), Ok(false)]);
     assert!(cluster.nodes[1].login(name).is_none());
 }
+
+#[test]
+fn a_managed_grant_is_revoked_after_its_object_was_renamed() {
+    let renames = [
+        "SET database = defaultdb; ALTER DATABASE d RENAME TO e; CREATE DATABASE d; SET database = e; SET search_path = s",
+        "ALTER SCHEMA s RENAME TO r; SET search_path = r",
+    ];
+    for (rename, target) in renames.into_iter().zip([GrantTarget::AllTables, GrantTarget::Table]) {
+        let (cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "CREATE DATABASE d; SET database = d; CREATE SCHEMA s; CREATE TABLE s.t ()",
+        );
+        let [database, schema, name, select] = ["d", "s", "t", "SELECT"].map(str::to_owned);
+        let grant =
+            Grant { privileges: vec![select], target: target.into(), database, schema, name };
+        let apply = |grants, revokes| {
+            let [name, managed_by, user, address] = ["u", "me", "root", ""].map(str::to_owned);
+            let managed_record = Some(String::new());
+            let request = ApplyUserRequest {
+                name,
+                managed_by,
+                managed_record,
+                grants,
+                revokes,
+                ..Default::default()
+            };
+            block_on(cluster.nodes[0].apply_user(&request, &Actor { user, address })).unwrap();
+        };
+        let held = "SELECT 1 WHERE has_table_privilege('u', 't', 'SELECT')";
+        apply(vec![grant.clone()], Vec::new());
+        must(&mut root, rename);
+        assert_eq!(must(&mut root, held).len(), 1);
+        apply(Vec::new(), vec![grant]);
+        assert_eq!(must(&mut root, held).len(), 0, "{rename}");
+    }
+}

@@ -80,6 +80,7 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
                 system_grantable: own.system_grantable | role.system_grantable,
                 // The operator must know of the restored grants to revoke them.
                 managed_record: own.managed_record.clone() + &role.managed_record,
+                managed_objects: [&*own.managed_objects, &*role.managed_objects].concat(),
                 ..RoleDesc::clone(own)
             },
         }));

@@ -18,6 +18,7 @@ use crdb_value::system_names::{PUBLIC, SYSTEM};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
+use super::renamed::{remember, with_renamed};
 use super::roles::{RoleChange, check_role_name, duplicate_role, reserved_name};
 use crate::analyze::{grant_objects, resolve_schema, undefined_database};
 use crate::audit::{Actor, AuditEvent};
@@ -214,11 +215,17 @@ fn apply_user(
     };
     edits.alter_role(id, change)?;
     edits.edit_role(id, |role| role.managed_by.clone_from(&request.managed_by))?;
+    let catalog = edits.snapshot;
     if let Some(record) = record {
-        edits.edit_role(id, |role| role.managed_record.clone_from(record))?;
+        edits.edit_role(id, |role| {
+            role.managed_record.clone_from(record);
+            remember(catalog, &mut role.managed_objects, &request.grants);
+        })?;
     }
     let revokes = request.revokes.iter().map(without_impossible).collect::<Result<Vec<_>>>()?;
-    let revokes = revokes.into_iter().flatten().collect();
+    let known = edits.roles().by_id(id).map_or(&[][..], |role| &role.managed_objects);
+    let revokes =
+        revokes.into_iter().flatten().flat_map(|it| with_renamed(catalog, known, it)).collect();
     let mut missing = Vec::new();
     for (action, roles, grants) in
         [(REVOKE, &request.revoke_roles, &revokes), (GRANT, &request.grant_roles, &request.grants)]

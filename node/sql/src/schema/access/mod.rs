@@ -11,6 +11,7 @@ mod edits;
 mod grants;
 mod managed;
 mod owners;
+mod renamed;
 mod roles;
 mod statement;
 
