@@ -110,6 +110,8 @@ impl SqlNode {
         let commit = || repository.commit(pending, &manifest, &contents.system);
         let commit = || commit().map_err(backup_error);
         let manifest = self.retry_step(job, COMMITTING, commit).await?;
+        self.retry_step(job, COMMITTING, || self.confirm_receipt(pending.chain(), &manifest))
+            .await?;
         let is_compacted = !plan.series.is_empty() && manifest.cluster_version >= Version::V0_2;
         if is_compacted
             && let Err(error) =

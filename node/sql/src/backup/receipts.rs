@@ -27,6 +27,9 @@ struct Receipt {
     /// the commit, but an end between them is that of a copy of the stores that runs elsewhere.
     #[prost(uint64, repeated, tag = "2")]
     earlier: Vec<u64>,
+    /// The end of the newest backup whose commit has succeeded, in nanoseconds.
+    #[prost(uint64, tag = "3")]
+    committed: u64,
 }
 
 impl Receipt {
@@ -128,6 +131,27 @@ impl SqlNode {
             Ok(Some(encode_stored(&receipt.with(backup.end, self.limits.backup_receipt_ends))))
         })
         .await
+    }
+
+    /// Records that the destination has had `backup`.
+    pub(super) async fn confirm_receipt(&self, chain: &str, backup: &Manifest) -> Result<()> {
+        if backup.cluster_version < Version::V0_2 {
+            return Ok(());
+        }
+        self.edit_key(layout::backup_receipt_key(chain), None, |stored| {
+            let mut receipt = Receipt::from_stored(stored)?;
+            receipt.committed = receipt.committed.max(backup.end.wall_nanos);
+            Ok(Some(encode_stored(&receipt)))
+        })
+        .await
+    }
+
+    /// Whether the newest backups of a chain have vanished. Continuing it would hide that.
+    pub(super) async fn has_lost_its_end(&self, of: &Repository, chain: &Chain) -> Result<bool> {
+        let committed = self.receipt(chain.name()).await?.committed;
+        let is_short = |chain: &Chain| chain.last().end.wall_nanos < committed;
+        // Another backup may have been committed since the chain was read.
+        Ok(is_short(chain) && is_short(&of.chain(chain.name()).await.map_err(backup_error)?))
     }
 
     /// Lists the end and the key of every receipt.

@@ -115,6 +115,11 @@ impl SqlNode {
             Ok(resolved) => resolved,
             Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
         };
+        if spec.as_of.is_none() && Box::pin(self.has_lost_its_end(repository, &chain)).await? {
+            let message = format!("{} has lost its newest backup", chain.name());
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
+                .with_hint(format!("Restore AS OF SYSTEM TIME '{}'.", at.utc())));
+        }
         if spec.chain.is_none() {
             notices.extend(Box::pin(self.check_not_of_clone(repository, &chain)).await?);
             // No error: stores that were put back restore their lost writes this way.

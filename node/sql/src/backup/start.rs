@@ -275,6 +275,9 @@ impl Start<'_> {
                 chain.name()
             )));
         }
+        if Box::pin(self.node.has_lost_its_end(&self.repository, &chain)).await? {
+            return Err(cannot_continue(format!("{} has lost its newest backup", chain.name())));
+        }
         // A chain that has lost a file cannot be restored, however much is added to it.
         self.repository.check_files(&chain).await.map_err(backup_error)?;
         let end = match self.spec.as_of {

@@ -445,3 +445,23 @@ fn a_backup_by_hand_that_does_not_start_counts_as_failed() {
     block_on(crate::harness::run(&mut cluster.session(0), backup)).unwrap_err();
     assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().status.failures, 1);
 }
+
+#[test]
+fn the_next_run_does_not_hide_a_loss_in_the_current_chain() {
+    for (name, lost) in [("whole", "/"), ("end", "/000001")] {
+        let cluster = Cluster::new(1).upgraded();
+        let session = &mut cluster.session(0);
+        create(session, &format!("memory://{name}"), "RECURRING '@hourly'");
+        (0..2).for_each(|_| settle(&cluster, HOUR));
+        let lost = query(session, &format!("SHOW BACKUPS IN 'memory://{name}'")).remove(0) + lost;
+        let files = DESTINATIONS.with(|it| it.memory(name)).unwrap();
+        files.files().iter().filter(|it| it.starts_with(&lost)).for_each(|it| files.remove(it));
+        let restore = format!(
+            "RESTORE DATABASE shop FROM LATEST IN 'memory://{name}' WITH new_db_name = 'x'"
+        );
+        block_on(crate::harness::run(session, &restore)).unwrap_err();
+        settle(&cluster, HOUR);
+        settle(&cluster, HOUR / 6);
+        assert!(query(session, STATE)[0].contains("has lost backups"), "{name}");
+    }
+}

@@ -40,14 +40,24 @@ impl Schedule {
     ) {
         let Timeline { restorable, gaps } = timeline;
         let intervals = || restorable.iter().chain(gaps.iter().map(|it| &it.interval));
-        // Without a retention, a bucket's lifecycle rule may be meant to delete old chains.
-        let retained = self.state.own_chains.iter().skip(self.expired_chains(now).len());
-        let mut audited =
-            retained.filter(|it| self.retention_nanos.is_some() && chains.contains(&it.name));
-        let deleted = audited.find(|own| {
-            let end = own.end_nanos.min(expected.unwrap_or_default());
-            !intervals().any(|it| it.chain == own.name && it.to.wall_nanos >= end)
-        });
+        // Nothing can mend a gap, so it counts as a failure only for long enough to alert.
+        let alerting = limits.schedule_gap_alert_audits * nanos(limits.schedule_audit_interval);
+        let own_chains = &self.state.own_chains;
+        let successors = own_chains.iter().skip(1).map(Some).chain([None]);
+        let retained = own_chains.iter().zip(successors).skip(self.expired_chains(now).len());
+        let deleted =
+            retained.filter(|(it, _)| chains.contains(&it.name)).find_map(|(own, next)| {
+                let ends = intervals().filter(|it| it.chain == own.name).map(|it| it.to.wall_nanos);
+                let is_lost = match ends.max() {
+                    Some(end) => end < own.end_nanos.min(expected.unwrap_or_default()),
+                    // Without a retention, a bucket's lifecycle rule may be meant to delete old chains.
+                    None => {
+                        self.retention_nanos.is_some()
+                            || next.is_some_and(|it| now.saturating_sub(it.full_nanos) < alerting)
+                    }
+                };
+                is_lost.then_some(own)
+            });
         let deleted = deleted
             .map(|it| format!("the chain {} has lost backups; DROP BACKUP forgets it", it.name));
         let newest = timeline.newest().map_or(0, |it| it.to.wall_nanos);
@@ -66,8 +76,6 @@ impl Schedule {
         self.state.audited_nanos = is_behind.then_some(newest);
         let gap = gaps.iter().rfind(|it| it.cause.is_none() && self.revision_history);
         self.state.history_gap = gap.map(Gap::problem);
-        // Nothing can mend a gap, so it counts as a failure only for long enough to alert.
-        let alerting = limits.schedule_gap_alert_audits * nanos(limits.schedule_audit_interval);
         let backup_after = |gap: &Gap| {
             let own = self.state.own_chains.iter().find(|it| it.name == gap.interval.chain);
             own.map_or(0, |it| it.full_nanos).max(gap.interval.to.wall_nanos)
