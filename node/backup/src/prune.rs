@@ -300,7 +300,7 @@ impl Repository {
             return chain.unreadable.filter(|it| !is_damage(it)).map_or(Ok(()), Err);
         }
         // Only a newer chain counts, so that concurrent deletions cannot rely on each other.
-        let own_end = restorable_end(&chain);
+        let own_end = restorable_end(&chain).or(Some(chain.summary.begin));
         let restorable = self.timeline().await?.restorable;
         let mut newer = restorable.iter().filter(|it| Some(it.to) > own_end);
         // By id, since no retention period has passed in which to miss a dropped namesake.

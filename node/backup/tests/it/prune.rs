@@ -160,7 +160,8 @@ async fn the_last_restorable_chain_is_deleted_only_by_force() -> Result<()> {
     memory.remove(&memory.files().pop().unwrap());
     assert_eq!(drop_chain(&repository, &old, false).await.unwrap_err().kind(), ErrorKind::Conflict);
     assert!(drop_chain(&repository, "..", true).await.is_err());
-    assert!(drop_chain(&repository, &new, false).await?);
+    assert_eq!(drop_chain(&repository, &new, false).await.unwrap_err().kind(), ErrorKind::Conflict);
+    assert!(drop_chain(&repository, &new, true).await?);
     assert!(drop_chain(&repository, &old, true).await?);
     assert!(!drop_chain(&repository, &old, false).await? && memory.files().is_empty());
     Ok(())

@@ -125,3 +125,13 @@ fn retention_waits_for_a_restore_of_an_expired_chain() {
     (0..2).for_each(|_| settle(&cluster, HOUR / 10));
     assert_eq!((sql(&cluster, "TABLE u").len(), chains(&cluster, "used").len()), (1, 1));
 }
+
+#[test]
+fn drop_backup_keeps_a_damaged_chain_that_has_no_successor() {
+    let cluster = Cluster::new(1).upgraded();
+    sql(&cluster, ROWS);
+    (0..2).for_each(|_| drop(sql(&cluster, "BACKUP INTO 'memory://last'")));
+    destination("last").remove(&destination("last").files().pop().unwrap());
+    let drop = format!("DROP BACKUP '{}' IN 'memory://last'", chains(&cluster, "last")[1]);
+    assert_eq!(block_on(run(&mut cluster.session(0), &drop)).unwrap_err().code.0, "55000");
+}
