@@ -7,6 +7,7 @@ use crdb_backup::{
     Chain, Collection, Gap, Repository, Resolved, Scope, Target, TimeInterval, Timeline,
 };
 use crdb_keys::{Key, Timestamp};
+use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::error::backup_error;
@@ -45,6 +46,11 @@ fn is_meant_to_hold(
         catalog.database(current).and_then(|it| catalog.schema(it.id, name)).is_some()
     };
     let held_ids: BTreeSet<u64> = held.iter().map(|it| it.id).collect();
+    let is_held = |id: &u64| {
+        let owner = catalog.sequence_by_id(*id).and_then(|it| it.owner);
+        held_ids.contains(id) || owner.is_some_and(|it| held_ids.contains(&it.table))
+    };
+    let public = PUBLIC.to_owned();
     let has = |qualifiers: &[String], table: Option<&String>| {
         let parents = match qualifiers {
             [] => (current, None),
@@ -55,11 +61,10 @@ fn is_meant_to_hold(
             return has_database(held, parents.0);
         }
         // The catalog describes the whole database, also the tables that the backup lacks.
+        let parents = (parents.0, parents.1.or(table.map(|_| &public)));
         matching_relations(&catalog, parents, table).is_ok_and(|ids| match table {
-            Some(_) => ids.iter().any(|id| held_ids.contains(id)),
-            None => {
-                ids.iter().all(|id| held_ids.contains(id) || catalog.table_by_id(*id).is_none())
-            }
+            Some(_) => ids.iter().any(is_held),
+            None => ids.iter().all(is_held),
         })
     };
     let searched =

@@ -285,3 +285,19 @@ fn a_name_without_a_schema_follows_the_search_path() {
     sql(&cluster, "RESTORE TABLE t FROM LATEST IN 'memory://path' WITH new_table_name = 'copy'");
     assert_eq!(sql(&cluster, "TABLE root.copy"), ["own"]);
 }
+
+#[test]
+fn latest_knows_the_sequences_and_schemas_of_a_backup_of_tables() {
+    let script = "CREATE DATABASE d; CREATE DATABASE e; CREATE DATABASE f; SET database = d; CREATE SEQUENCE free; \
+        CREATE TABLE t (id INT GENERATED ALWAYS AS IDENTITY); BACKUP DATABASE d INTO 'memory://held'; \
+        INSERT INTO t DEFAULT VALUES; BACKUP TABLE t INTO 'memory://held'; \
+        CREATE SCHEMA s; CREATE TABLE s.t (); BACKUP TABLE s.t INTO 'memory://held'";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    sql(&cluster, "RESTORE TABLE d.* FROM LATEST IN 'memory://held' WITH into_db = 'e'");
+    assert_eq!(sql(&cluster, "SELECT nextval('e.public.free')"), ["1"]);
+    sql(
+        &cluster,
+        "RESTORE TABLE d.t, d.t_id_seq FROM LATEST IN 'memory://held' WITH into_db = 'f'",
+    );
+    assert_eq!(sql(&cluster, "TABLE f.t"), ["1"]);
+}
