@@ -288,7 +288,9 @@ fn the_admin_calls_are_idempotent_and_take_names_as_data() {
     let other =
         |name: &str, adopt| ApplyUserRequest { name: name.to_owned(), adopt, ..request.clone() };
     assert_eq!(apply(&other("bob", false), "root"), Err("42710"));
+    must(&mut root, "ALTER USER bob VALID UNTIL '2020-01-01'");
     assert_eq!(apply(&other("bob", true), "root"), Ok((true, 1)));
+    assert_eq!(node.login("bob").unwrap().valid_until, None);
     assert_eq!(apply(&other("root", true), "root"), Err("42939"));
 
     let database = |owner: &str| {

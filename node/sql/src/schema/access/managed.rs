@@ -104,7 +104,10 @@ impl SqlNode {
                 Some(Some(parsed.to_text()))
             }
         };
-        let change = RoleChange { login: Some(true), verifier, ..RoleChange::default() };
+        // An expiration that SQL has set would lock the declared password out.
+        let valid_until = verifier.is_some().then_some(None);
+        let change =
+            RoleChange { login: Some(true), verifier, valid_until, ..RoleChange::default() };
         let stores_record = self.has_version(Version::V0_2).await?;
         let record = request.managed_record.as_ref().filter(|_| stores_record);
         let event = AuditEvent::new("apply_user", actor.clone())
