@@ -53,6 +53,14 @@ impl ClusterConfig {
         1 + self.zones.len() * usize::from(self.workers_per_zone)
     }
 
+    /// Returns the names that kind gives to the workers' containers.
+    pub fn worker_names(&self) -> impl Iterator<Item = String> {
+        (1..self.nodes()).map(|number| match number {
+            1 => format!("{}-worker", self.name),
+            _ => format!("{}-worker{number}", self.name),
+        })
+    }
+
     /// Returns the zone of each worker. Zones are assigned round-robin.
     pub fn worker_zones(&self) -> impl Iterator<Item = &str> {
         (0..self.workers_per_zone).flat_map(|_| self.zones.iter().map(String::as_str))

@@ -130,6 +130,13 @@ pub fn create(config: &ClusterConfig, facts: &HostFacts) -> Vec<Step> {
     // Pulling the stock image can take long on a slow network. After a failure, kind deletes the
     // nodes.
     steps.push(Step::Run("create the cluster", kind.words("--wait 180s").seconds(1200)));
+    // A pod's packet to a Service address that kube-proxy does not translate, such as a wrong
+    // port, would follow the default route and leave the machine. This is kind's range of them.
+    for worker in config.worker_names() {
+        let exec = Cmd::new("docker").envs(&facts.docker_env).arg("exec").arg(worker);
+        let drop = exec.words("iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP");
+        steps.push(Step::Run("keep traffic to Services in the cluster", drop));
+    }
     let wait =
         |what: &str| facts.kubectl_cmd(name).words(what).words("--timeout=180s").seconds(200);
     steps.push(Step::Run(
@@ -231,6 +238,12 @@ mod tests {
                 make kubectl-and-helm
                 write STATE/crdb.kind.yaml
                 /usr/bin/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --wait 180s
+                docker exec crdb-worker iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker2 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker3 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker4 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker5 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker6 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
@@ -243,6 +256,12 @@ mod tests {
                 make kubectl-and-helm, kind
                 write STATE/crdb.kind.yaml
                 CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --wait 180s
+                docker exec crdb-worker iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker2 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker3 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker4 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker5 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                docker exec crdb-worker6 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
@@ -263,6 +282,12 @@ mod tests {
                 DOCKER_HOST=unix://CACHE/docker.sock docker load --quiet --input CACHE/node-image.tar
                 write STATE/crdb.kind.yaml
                 DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.3-KEY --wait 180s
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker2 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker3 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker4 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker5 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker6 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
@@ -276,6 +301,12 @@ mod tests {
                 make node-image
                 write STATE/crdb.kind.yaml
                 DOCKER_HOST=unix://CACHE/docker.sock CACHE/kind create cluster --name crdb --config STATE/crdb.kind.yaml --kubeconfig STATE/crdb.kubeconfig --image localhost/crdb-kind-node:v1.34.3-KEY --wait 180s
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker2 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker3 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker4 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker5 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
+                DOCKER_HOST=unix://CACHE/docker.sock docker exec crdb-worker6 iptables --wait -A FORWARD -d 10.96.0.0/16 -j DROP
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig wait --for=condition=Ready node --all --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=kube-system rollout status deployment/coredns --timeout=180s
                 CACHE/kubectl --kubeconfig=STATE/crdb.kubeconfig --namespace=local-path-storage rollout status deployment/local-path-provisioner --timeout=180s
