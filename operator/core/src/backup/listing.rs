@@ -282,7 +282,7 @@ impl<'a> SchedulePlanner<'a> {
         if let Some(old) = &before.oldest_restorable_time
             && let Some(new) = &self.status.oldest_restorable_time
             && is_comparable
-            && is_retained(old)
+            && is_retained(new)
             && timestamp(old) < timestamp(new)
             && self.pruned.is_empty()
         {
@@ -292,6 +292,9 @@ impl<'a> SchedulePlanner<'a> {
             && self.newest() < Some(timestamp(old))
         {
             loss = Some(format!("the backup of {old} can no longer be restored"));
+        }
+        if let Some(chain) = self.lost_chain(before).filter(|_| is_comparable) {
+            loss.get_or_insert(format!("chain {chain} has lost backups"));
         }
         let present: BTreeSet<&String> = inventory.spans().map(|span| &span.chain).collect();
         for chain in before.chains.iter().filter(|it| it.managed && !present.contains(&it.name)) {
@@ -305,10 +308,15 @@ impl<'a> SchedulePlanner<'a> {
         let is_new = |gap: &BackupGap| {
             before.gaps.iter().all(|it| (&it.chain, &it.end_time) != (&gap.chain, &gap.end_time))
         };
-        if let Some(gap) =
-            self.status.gaps.iter().rfind(|it| it.managed && !it.damaged && is_new(it))
+        let keeps_history = self.protects() && self.schedule.spec.revision_history;
+        // Another passphrase or a missing region leaves the rest of its chain unreadable.
+        let ends_chain = |gap: &BackupGap| {
+            let mut own = inventory.restorable.iter().filter(|it| it.chain == gap.chain);
+            own.all(|it| it.to < timestamp(&gap.end_time))
+        };
+        let mut gaps = self.status.gaps.iter().filter(|it| it.managed && !it.damaged);
+        if let Some(gap) = gaps.rfind(|it| is_new(it) && (keeps_history || ends_chain(it)))
             && is_comparable
-            && self.protects()
         {
             let BackupGap { start_time: from, end_time: to, message, .. } = gap;
             loss = Some(format!("no time between {from} and {to} can be restored: {message}"));
@@ -317,6 +325,19 @@ impl<'a> SchedulePlanner<'a> {
             let time = Some(time_of(self.observed.now));
             self.status.last_loss = Some(BackupLoss { time, message });
         }
+    }
+
+    /// Returns a chain whose loss no lifecycle rule explains: it was the current one, or it has
+    /// kept its oldest backups. A newer backup may already hide the loss from the restorable times.
+    fn lost_chain<'b>(&self, before: &'b CrdbBackupScheduleStatus) -> Option<&'b str> {
+        let newest_first = before.chains.iter().rev().filter(|it| it.managed);
+        newest_first.enumerate().find_map(|(age, old)| {
+            let is_lost = match self.status.chains.iter().find(|it| it.name == old.name) {
+                Some(new) => timestamp(&new.end_time) < timestamp(&old.end_time),
+                None => age == 0 && self.pruned.is_empty(),
+            };
+            is_lost.then_some(old.name.as_str())
+        })
     }
 
     /// Whether a gap is the remainder of an old chain that a lifecycle rule deletes file by file.
