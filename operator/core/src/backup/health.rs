@@ -127,6 +127,16 @@ impl SchedulePlanner<'_> {
         })
     }
 
+    /// Returns the failure of the last CrdbBackup after somebody has deleted that object.
+    fn deleted_failure(&self) -> Option<Problem> {
+        let stored = self.schedule.status.as_ref()?;
+        let condition = conditions::find(&stored.conditions, BACKUP_CURRENT)?;
+        let holds = condition.reason == Reason::BackupFailed.name()
+            && condition.message.starts_with(&format!("{}-", self.name()))
+            && stored.last_success == self.status.last_success;
+        holds.then(|| Reason::BackupFailed.with(&condition.message))
+    }
+
     fn backup_current(&self) -> (State, Problem) {
         let spec = &self.schedule.spec;
         if let Some(backup) = self.finished().pop()
@@ -139,7 +149,7 @@ impl SchedulePlanner<'_> {
             let text = format!("no backup of this cluster is in {} yet", self.status.collection);
             return (State::False, Reason::NoBackup.with(text));
         };
-        if let Some(problem) = self.interval_problem() {
+        if let Some(problem) = self.deleted_failure().or_else(|| self.interval_problem()) {
             return (State::False, problem);
         }
         let next = self.crons.as_ref().and_then(|it| it.backups.next_after(second(&last.time)));

@@ -97,6 +97,15 @@ fn phase(backup: &CrdbBackup) -> JobPhase {
     backup.status.as_ref().map(|status| status.phase).unwrap_or_default()
 }
 
+/// Returns the last time at which the successor of `backup` can start and finish under its
+/// protection from garbage collection.
+fn protected_start(backup: &CrdbBackup) -> Option<i64> {
+    let CrdbBackupSpec { protect_seconds, deadline_seconds, .. } = backup.spec;
+    let period = protect_seconds.checked_sub(deadline_seconds)?;
+    let created = second(backup.metadata.creation_timestamp.as_ref()?);
+    (protect_seconds < CrdbBackupSpec::PROTECT_SECONDS_MAX).then(|| created + i64::from(period))
+}
+
 pub(super) fn event(warning: bool, reason: &str, note: String) -> ClusterEvent {
     ClusterEvent { warning, reason: reason.to_owned(), action: "Reconcile", note }
 }
@@ -144,6 +153,10 @@ impl<'a> SchedulePlanner<'a> {
             planner.obstacle.take().or(suspended).or_else(|| planner.check_cluster().err());
         planner.follow_cluster();
         planner.record_successes();
+        if planner.withdrawn().next().is_some() {
+            // Its run is due again once it is deleted.
+            planner.status.last_schedule_time = None;
+        }
         planner
     }
 
@@ -252,6 +265,14 @@ impl<'a> SchedulePlanner<'a> {
         self.backups.iter().copied().filter(|backup| !phase(backup).is_finished())
     }
 
+    /// Returns the CrdbBackups that must not start: the schedule is suspended, or has corrected the
+    /// storage for which they wait.
+    fn withdrawn(&self) -> impl Iterator<Item = &'a CrdbBackup> {
+        let spec = &self.schedule.spec;
+        let pending = self.unfinished().filter(|backup| phase(backup) == JobPhase::Pending);
+        pending.filter(|backup| spec.suspend || backup.spec.storage != spec.storage)
+    }
+
     pub(super) fn is_backing_up(&self) -> bool {
         self.unfinished().next().is_some()
     }
@@ -298,7 +319,12 @@ impl<'a> SchedulePlanner<'a> {
         match last {
             _ if self.broken_since() > last => self.broken_since().map(second),
             Some(last) if self.is_takeover_due() => Some(second(last) + 1),
-            Some(last) => self.crons.as_ref()?.backups.next_after(second(last)),
+            Some(last) => {
+                let next = self.crons.as_ref()?.backups.next_after(second(last));
+                // The cron expression may have been more frequent at the last backup.
+                let latest = newest.copied().filter(|_| self.protects()).and_then(protected_start);
+                next.into_iter().chain(latest.filter(|time| *time > second(last))).min()
+            }
             None => Some(second(start)),
         }
     }
@@ -363,15 +389,14 @@ impl<'a> SchedulePlanner<'a> {
     }
 
     /// Returns the CrdbBackups to delete: those beyond the history limit, those without files, and
-    /// those that would start although the schedule is suspended.
+    /// those that are withdrawn.
     pub fn expired_objects(&self) -> Vec<&'a CrdbBackup> {
         let limit = usize::try_from(self.schedule.spec.history_limit).unwrap_or(usize::MAX).max(1);
         let is_pruned = |backup: &CrdbBackup| {
             let job = backup.status.as_ref().filter(|it| it.collection == self.status.collection);
             job.and_then(|it| it.backup.as_ref()).is_some_and(|it| self.pruned.contains(&it.chain))
         };
-        let pending = self.unfinished().filter(|backup| phase(backup) == JobPhase::Pending);
-        let mut expired: Vec<_> = pending.filter(|_| self.schedule.spec.suspend).collect();
+        let mut expired: Vec<_> = self.withdrawn().collect();
         for wanted in [JobPhase::Succeeded, JobPhase::Failed] {
             let all = self.backups.iter().copied().rev().filter(|it| phase(it) == wanted);
             let old = all.enumerate().filter(|(age, it)| *age >= limit || is_pruned(it));

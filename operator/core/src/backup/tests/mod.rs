@@ -173,6 +173,7 @@ impl goldenscript::Runner for Scenario {
             ("reconcile", words) => return self.reconcile(words.first(), &keys),
             ("wait", [seconds]) => self.now += seconds.parse::<i64>()?,
             ("end", [phase]) => self.end(phase, &keys)?,
+            ("delete-last-backup", []) => drop(self.backups.pop()),
             ("storage", words) => return self.storage.run(words, &keys),
             ("limits", [text]) => self.limits = text.parse()?,
             ("forget", []) => self.schedule["status"] = self.previous.clone(),
