@@ -297,3 +297,65 @@ ALTER TYPE old_state ADD VALUE 'paid'
 UPDATE orders SET s = 'paid'
 
 COMMIT
+
+CREATE TYPE shade AS ENUM ('a', 'b')
+
+CREATE TABLE shown (i INT PRIMARY KEY, x shade, y shade[], b BYTEA, bs BYTEA[], fs FLOAT[], ts TEXT[])
+
+CREATE INDEX ON shown ((array_to_string(y, ',')))
+
+CREATE INDEX ON shown ((array_to_string(ARRAY[x], '', '')))
+
+CREATE INDEX ON shown ((array_to_string(coalesce(array_append(y, x), y), '')))
+
+CREATE INDEX ON shown ((row(i, row(x))::text))
+
+CREATE INDEX ON shown ((array_to_string(ARRAY[row(x)], '')))
+
+CREATE INDEX ON shown ((row(i, 'a'::shade)::text))
+
+CREATE INDEX ON shown ((ts[1] || array_to_string(ARRAY['a'::shade], '')))
+
+CREATE INDEX ON shown ((format('%s', x)))
+
+CREATE INDEX ON shown ((to_jsonb(y) ->> 0))
+
+CREATE INDEX ON shown ((b::text))
+
+CREATE INDEX ON shown ((bs::text))
+
+CREATE INDEX ON shown (((bs::text[])[1]))
+
+CREATE INDEX ON shown ((ts[1] || b))
+
+CREATE INDEX ON shown ((row(b)::varchar))
+
+CREATE INDEX ON shown ((array_to_string(bs, '')))
+
+CREATE INDEX ON shown ((array_to_string(fs, '')))
+
+CREATE INDEX ON shown ((array_to_string(ts, '')))
+
+CREATE INDEX ON shown ((row(i, x = 'a', length(b))::text))
+
+CREATE INDEX ON shown ((encode(b, 'hex')))
+
+CREATE INDEX ON shown ((ts[1]::bytea))
+
+CREATE INDEX ON shown (i) WHERE array_to_string(y, '') = 'a'
+
+ALTER TABLE shown ADD g TEXT GENERATED ALWAYS AS (row(x)::text) STORED
+
+ALTER TABLE shown ADD g TEXT GENERATED ALWAYS AS (b) STORED
+
+ALTER TABLE shown ADD g BYTEA GENERATED ALWAYS AS (b) STORED
+
+ALTER TABLE shown ALTER g TYPE TEXT
+
+ALTER TABLE shown ADD CHECK (array_to_string(y, '') <> 'z'), ADD CHECK (ts[1] <> concat('a'::shade))
+
+ALTER TYPE shade RENAME VALUE 'a' TO 'z'
+
+INSERT INTO shown (i, y) VALUES (1, '{z}')
+
+INSERT INTO shown (i, ts) VALUES (1, '{z}')

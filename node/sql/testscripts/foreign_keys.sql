@@ -209,3 +209,81 @@ INSERT INTO narrow VALUES ('ab');
 UPDATE wide SET k = 'abc';
 
 DELETE FROM wide;
+
+CREATE TABLE padded (k CHAR(4) PRIMARY KEY);
+
+INSERT INTO padded VALUES ('a'), ('a  b'), ('é'), ('');
+
+CREATE TABLE to_padded (i INT PRIMARY KEY, t TEXT REFERENCES padded ON UPDATE CASCADE ON DELETE CASCADE, v VARCHAR REFERENCES padded ON UPDATE CASCADE ON DELETE SET NULL, c CHAR(6) REFERENCES padded ON UPDATE CASCADE, INDEX (t), INDEX (v DESC), INDEX (c));
+
+INSERT INTO to_padded VALUES (1, 'a', 'a', 'a'), (2, 'a      ', 'a ', 'é'), (3, 'a  b', 'a  b ', ''), (4, ' ', 'é  ', NULL), (5, 'é ', '', NULL);
+
+INSERT INTO to_padded (i, t) VALUES (6, 'a  bc');
+
+INSERT INTO to_padded (i, c) VALUES (6, 'b');
+
+UPDATE padded SET k = upper(k) WHERE k LIKE 'a%';
+
+DELETE FROM padded WHERE k = 'é';
+
+UPDATE to_padded SET c = NULL WHERE i = 2;
+
+DELETE FROM padded WHERE k = 'é';
+
+SELECT i, row(t, v, c) FROM to_padded ORDER BY i;
+
+CREATE TABLE to_padded_later (t TEXT);
+
+INSERT INTO to_padded_later VALUES ('A'), ('A  B  ');
+
+ALTER TABLE to_padded_later ADD FOREIGN KEY (t) REFERENCES padded;
+
+DELETE FROM padded WHERE k = 'A  B';
+
+CREATE TABLE unpadded (k TEXT PRIMARY KEY);
+
+INSERT INTO unpadded VALUES ('a'), ('a   '), ('b   ');
+
+CREATE TABLE to_unpadded (c CHAR(4) PRIMARY KEY REFERENCES unpadded ON UPDATE CASCADE ON DELETE CASCADE);
+
+INSERT INTO to_unpadded VALUES ('a');
+
+INSERT INTO to_unpadded VALUES ('b');
+
+DELETE FROM unpadded WHERE k = 'a   ';
+
+UPDATE unpadded SET k = 'a ' WHERE k = 'a';
+
+UPDATE unpadded SET k = 'c' WHERE k = 'a';
+
+SELECT row(c) FROM to_unpadded;
+
+DELETE FROM unpadded;
+
+SELECT count(*) FROM to_unpadded;
+
+CREATE TABLE any_padding (k BPCHAR, n INT, PRIMARY KEY (k, n));
+
+INSERT INTO any_padding VALUES ('a ', 1), ('a', 2);
+
+CREATE TABLE to_any_padding (n INT, k TEXT, PRIMARY KEY (n, k), FOREIGN KEY (k, n) REFERENCES any_padding);
+
+INSERT INTO to_any_padding VALUES (1, 'a  ');
+
+INSERT INTO to_any_padding VALUES (3, 'a');
+
+DELETE FROM any_padding WHERE n = 2;
+
+DELETE FROM any_padding;
+
+CREATE TABLE letters (c CHAR(1) PRIMARY KEY, t TEXT UNIQUE);
+
+CREATE TABLE to_letters (c TEXT REFERENCES letters, t TEXT REFERENCES letters (t));
+
+ALTER TABLE letters ALTER c TYPE TEXT;
+
+ALTER TABLE to_letters ALTER t TYPE CHAR(2);
+
+ALTER TABLE to_letters ALTER c TYPE CHAR(1);
+
+ALTER TABLE letters ALTER c TYPE TEXT;

@@ -15,7 +15,8 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::column::default_mismatch_error;
 use super::enums::with_qualified_types;
-use super::index::{is_mutable, parse_stored};
+use super::index::parse_stored;
+use super::mutability::is_mutable;
 use super::raw::{Typed, Unplanned, lower};
 use super::scope::{Clause, stored_scope};
 use crate::catalog::alteration::{Alteration, Conversion, ConversionSettings};
@@ -129,7 +130,7 @@ impl Analyzer<'_> {
         let found = typed.ty();
         let value = self.coerce(typed, column.spec, CastContext::Assignment);
         let value = value.map_err(|error| default_mismatch_error(error, column, found))?;
-        if is_new && found != SqlType::Unknown && value.any(&mut |part| is_mutable(part)) {
+        if is_new && found != SqlType::Unknown && is_mutable(table, &value) {
             return Err(invalid("generation expression is not immutable"));
         }
         let (value, mut read) = (lower(value)?, Vec::new());

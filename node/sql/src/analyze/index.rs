@@ -8,11 +8,12 @@ use std::sync::Arc;
 use crdb_keys::Span;
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
-use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
+use crdb_value::{Result, SqlError, SqlState, SqlType};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::Analyzer;
 use super::enums::with_qualified_types;
+use super::mutability::is_mutable;
 use super::names::{column_id, generated_name};
 use super::raw::{Raw, Typed, lower};
 use super::scope::{Clause, stored_scope};
@@ -23,7 +24,6 @@ use crate::catalog::{
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
 use crate::expr::{Env, EvalCtx, Expr};
-use crate::func::Arg;
 use crate::plan::{IndexHint, IndexPlan, Plan, Scan};
 
 /// The accepted operator classes. None changes the index, because strings always compare by bytes.
@@ -68,35 +68,6 @@ fn literal_time(e: &Raw, env: &Env) -> Option<Raw> {
     (matches!(**expr, Raw::Const(_)) && to.ty == SqlType::TimestampTz).then_some(())?;
     let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
     lower(e.clone()).and_then(|e| e.eval(&ctx, &[])).ok().map(Raw::Const)
-}
-
-/// Whether the result of one operation depends on more than its operands.
-pub(super) fn is_mutable(e: &Raw) -> bool {
-    let has_zone = |ty: SqlType| ty == SqlType::TimestampTz;
-    let element = |ty: SqlType| if let SqlType::Array(element) = ty { *element } else { ty };
-    let has_styles = |ty: SqlType| {
-        matches!(ty.category(), Category::DateTime | Category::Enum)
-            || matches!(ty, SqlType::Interval | SqlType::Float4 | SqlType::Float8)
-            || ty.is_oid()
-    };
-    match e {
-        Raw::Call(function, _) => {
-            let reads_settings = |arg: &Arg| matches!(arg, Arg::Any | Arg::T(SqlType::TimestampTz));
-            function.0.volatile
-                || function.0.stable
-                || function.0.name != "timezone" && function.0.args.iter().any(reads_settings)
-        }
-        Raw::Binary(op, ..) => has_zone(op.left) != has_zone(op.right),
-        Raw::Cast { from, to, .. } => {
-            let (from, to) = (element(*from), element(to.ty));
-            let is_text = |ty: SqlType| ty.is_string() || ty == SqlType::Unknown;
-            has_zone(from) != has_zone(to)
-                || is_text(from) && has_styles(to)
-                || has_styles(from) && is_text(to)
-        }
-        Raw::Unplanned(..) => true,
-        _ => false,
-    }
 }
 
 impl Analyzer<'_> {
@@ -158,12 +129,14 @@ impl Analyzer<'_> {
         is_new: bool,
     ) -> Result<Typed> {
         let typed = self.stored_expression(table, e, place, is_new)?;
-        if is_new && typed.expr.any(&mut |part| is_mutable(part)) {
+        if is_new && is_mutable(table, &typed.expr) {
             return Err(SqlError::new(
                 SqlState::INVALID_OBJECT_DEFINITION,
                 format!("functions in {place} must be marked IMMUTABLE"),
             )
-            .with_hint("The value must not depend on the time, the time zone or other tables.")
+            .with_hint(
+                "The value must not depend on the time, settings, enum labels or other tables.",
+            )
             .with_position(e.pos().0));
         }
         Ok(typed)
@@ -222,6 +195,11 @@ impl Analyzer<'_> {
     pub(super) fn table_scan(&mut self, table: &Arc<TableDesc>) -> Result<Scan> {
         let mut scan = Scan::new(table, self.info.node.limits.points);
         scan.indexes = self.index_plans(table, |index| index.state() == IndexState::Public)?;
+        // Earlier releases accepted some mutable expressions. Writes maintain such an index in the
+        // neutral environment, so its entries need not match what a query computes.
+        scan.indexes.retain(|index| {
+            !index.expressions.iter().chain(&index.predicate).any(|e| is_mutable(table, e))
+        });
         if !table.primary.partitioning.partitions.is_empty()
             && (table.has_listed_prefixes() || !scan.indexes.is_empty())
         {
@@ -320,11 +298,14 @@ pub(super) fn apply_hint(plan: &mut Plan, hint: Option<&ast::Ident>) -> Result<(
     let Some(name) = hint else { return Ok(()) };
     let missing = || undefined_index(&name.value).with_position(name.pos.0);
     let Plan::Scan(scan) = plan else { return Err(missing()) };
+    let is_named = |it: &SecondaryIndex| it.state() == IndexState::Public && it.name == name.value;
     scan.hint =
         Some(match scan.indexes.iter().find(|index| index.layout.desc.name == name.value) {
             _ if name.value == scan.table.primary.name => IndexHint::Primary,
             Some(index) => IndexHint::Secondary(Arc::clone(index)),
             None if name.value == "primary" => IndexHint::Primary,
+            // The index has a mutable expression, so no query reads it.
+            None if scan.table.elements.indexes.iter().any(is_named) => IndexHint::Primary,
             None => return Err(missing()),
         });
     Ok(())

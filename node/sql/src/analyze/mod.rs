@@ -22,6 +22,7 @@ mod group;
 mod grouping_sets;
 mod index;
 mod locking;
+mod mutability;
 mod names;
 mod needs;
 mod partition;

@@ -4,10 +4,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crdb_value::Result;
+use crdb_value::{Result, TypeSpec};
 
 use super::Analyzer;
-use super::index::{is_mutable, parse_stored};
+use super::index::parse_stored;
+use super::mutability::is_mutable;
 use crate::catalog::alteration::{Alteration, Stage};
 use crate::catalog::columns::reads_column;
 use crate::catalog::elements::{Check, ForeignKey, IndexState, KeyAction};
@@ -15,7 +16,7 @@ use crate::catalog::{CatalogData, TableDesc, TableUse};
 use crate::context::SessionInfo;
 use crate::expr::{CmpOp, Expr};
 use crate::plan::{
-    AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Reference, RowLock,
+    AlterationRules, ForeignKeyPlan, IndexWriter, KeyLookup, KeyProbe, Padding, Reference, RowLock,
     TableRules, WriteRules,
 };
 
@@ -92,7 +93,11 @@ pub(crate) fn is_immutable_check(
     let analyzer = Analyzer::new(info, catalog, Vec::new());
     parse_stored(&check.expression)
         .and_then(|e| analyzer.stored_expression(table, &e, "check constraints", false))
-        .is_ok_and(|typed| !typed.expr.any(&mut |part| is_mutable(part)))
+        .is_ok_and(|typed| !is_mutable(table, &typed.expr))
+}
+
+fn column_types(table: &TableDesc, columns: &[u32]) -> Vec<TypeSpec> {
+    columns.iter().filter_map(|id| table.column_with_id(*id)).map(|it| it.spec).collect()
 }
 
 impl Analyzer<'_> {
@@ -260,9 +265,10 @@ impl Analyzer<'_> {
         parent: &Arc<TableDesc>,
         key: &ForeignKey,
     ) -> Result<Arc<ForeignKeyPlan>> {
+        let referenced = column_types(parent, &key.parent_columns);
         let (parent, child) = (
-            self.key_probe(parent, &key.parent_columns, None)?,
-            self.key_probe(child, &key.columns, None)?,
+            self.key_probe(parent, &key.parent_columns, &referenced, None)?,
+            self.key_probe(child, &key.columns, &referenced, None)?,
         );
         Ok(Arc::new(ForeignKeyPlan { desc: key.clone(), parent, child }))
     }
@@ -276,8 +282,9 @@ impl Analyzer<'_> {
     ) -> Result<Reference> {
         let (on_delete, on_update) = (changes.on_delete(key), key.on_update());
         let writes = changes.caused_by(key) != Changes::default();
+        let referenced = column_types(parent, &key.parent_columns);
         let rows = writes
-            .then(|| self.key_probe(child, &key.columns, Some(RowLock::WRITE)))
+            .then(|| self.key_probe(child, &key.columns, &referenced, Some(RowLock::WRITE)))
             .transpose()?;
         let mut defaults = Vec::new();
         if [on_delete, on_update].contains(&KeyAction::SetDefault) {
@@ -296,23 +303,25 @@ impl Analyzer<'_> {
         })
     }
 
-    /// Plans the search for rows by their values in `columns`. With a lock, it returns whole rows.
+    /// Plans the search for rows by their values in `columns`, compared in the `referenced` types.
+    /// With a lock, it returns whole rows.
     fn key_probe(
         &mut self,
         table: &Arc<TableDesc>,
         columns: &[u32],
+        referenced: &[TypeSpec],
         lock: Option<RowLock>,
     ) -> Result<KeyProbe> {
         self.uses.insert(TableUse { table: table.id, writes: false });
+        let types = column_types(table, columns).into_iter().zip(referenced);
+        let padding: Vec<Padding> = types.map(|(own, other)| Padding::of(own, other.ty)).collect();
         let columns = table.positions(columns);
         let values: Vec<Expr> = columns.iter().copied().map(Expr::Column).collect();
         let mut scan = self.table_scan(table)?;
         scan.lock = lock;
         scan.needed.fill(lock.is_some());
-        scan.filter_by_values(
-            &values,
-            Expr::InSlot { left: values.clone(), slot: 0, op: CmpOp::Eq, all: false },
-        );
-        Ok(KeyProbe { lookup: KeyLookup::new(&scan, values.iter()), columns, scan })
+        let left = padding.iter().zip(&values).map(|(it, e)| it.stripped(e.clone())).collect();
+        scan.filter_by_values(&values, Expr::InSlot { left, slot: 0, op: CmpOp::Eq, all: false });
+        Ok(KeyProbe { lookup: KeyLookup::new(&scan, values.iter()), columns, padding, scan })
     }
 }

@@ -2,9 +2,10 @@
 
 use std::convert::Infallible;
 
-use crdb_value::{Result, SqlType};
+use crdb_value::{Datum, Result, SqlType};
 
 use super::Expr;
+use crate::func::Ret;
 
 /// Returns the element type of an array, or any other type unchanged.
 fn element(ty: SqlType) -> SqlType {
@@ -139,7 +140,12 @@ impl<U> Expr<U> {
             | Self::Param(_)
             | Self::Slot(_)
             | Self::InSlot { .. } => true,
-            Self::Call(f, _) => f.0.volatile || f.0.stable,
+            // A function may show an enum's label, which is not known for a stored expression.
+            Self::Call(f, args) => {
+                let shows_label = matches!(f.0.ret, Ret::T(SqlType::Text | SqlType::Jsonb))
+                    && args.iter().any(Self::has_enum_constant);
+                f.0.volatile || f.0.stable || shows_label
+            }
             // The text forms of times depend on the session, and texts such as `'now'` on the
             // clock.
             Self::Cast { from, to, .. } => {
@@ -147,6 +153,13 @@ impl<U> Expr<U> {
                 from.category() != to.category() && !from.is_number() || to.is_oid()
             }
             _ => false,
+        })
+    }
+
+    fn has_enum_constant(&self) -> bool {
+        self.any(&mut |e| match e {
+            Self::Const(Datum::Array(array)) => array.elem.enum_type().is_some(),
+            e => matches!(e, Self::Const(Datum::Enum(..))),
         })
     }
 

@@ -25,7 +25,7 @@ mod to_char;
 mod transcendental;
 mod version;
 
-pub(crate) use builtin::{Arg, BinaryFn, Builtin, array_at, int_at, str_at};
+pub(crate) use builtin::{Arg, BinaryFn, Builtin, Ret, array_at, int_at, str_at};
 pub(crate) use resolve::resolve;
 pub(crate) use string::{regexp_matches, regexp_split};
 pub(crate) use time::FOLLOWER_READ_LAG;

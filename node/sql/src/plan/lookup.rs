@@ -3,9 +3,9 @@
 use crdb_keys::{Span, encoding as prim, layout};
 use crdb_value::{Datum, Row};
 
-use super::Scan;
 use super::constraint::sort_and_dedup;
 use super::key_space::KeySpace;
+use super::{Padding, Scan};
 use crate::encoding::encode_key_datum;
 use crate::expr::Expr;
 
@@ -45,6 +45,16 @@ impl KeyLookup {
         scan: &Scan,
         values: impl ExactSizeIterator<Item = &'v Row>,
     ) -> Vec<Span> {
+        self.padded_spans(scan, values, &[])
+    }
+
+    /// Like [`Self::spans`], for values that are stored with `padding`.
+    pub(crate) fn padded_spans<'v>(
+        &self,
+        scan: &Scan,
+        values: impl ExactSizeIterator<Item = &'v Row>,
+        padding: &[Padding],
+    ) -> Vec<Span> {
         let (space, _) = self.key_space(scan);
         let (prefixes, columns) = (space.prefixes(), space.columns());
         if prefixes.len() > 1 && prefixes.len().saturating_mul(values.len()) > scan.points {
@@ -54,7 +64,13 @@ impl KeyLookup {
         let spans = pairs.map(|(mut key, row)| {
             for (place, column) in self.value_indexes.iter().zip(columns) {
                 let value = row.get(*place).unwrap_or(&Datum::Null);
-                encode_key_datum(&mut key, value, column.descending);
+                match padding.get(*place) {
+                    None | Some(Padding::Exact) => {
+                        encode_key_datum(&mut key, value, column.descending)
+                    }
+                    Some(Padding::Variable) => return padded_range(&key, value, column.descending),
+                    Some(fixed) => encode_key_datum(&mut key, &fixed.pad(value), column.descending),
+                }
             }
             if self.value_indexes.len() < columns.len() {
                 return layout::prefix_span(&key);
@@ -62,6 +78,33 @@ impl KeyLookup {
             prim::encode_uvarint(&mut key, 0);
             Span::point(key)
         });
+        if self.value_indexes.iter().any(|at| padding.get(*at) == Some(&Padding::Variable)) {
+            return sort_and_dedup(merge_ranges(spans), scan.reverse);
+        }
         sort_and_dedup(spans, scan.reverse)
     }
+}
+
+/// Returns a span with the keys in which `prefix` is followed by `value` and any number of spaces.
+fn padded_range(prefix: &[u8], value: &Datum, descending: bool) -> Span {
+    // `!` is the character after the space.
+    let limit = Datum::text(format!("{} !", value.as_str().unwrap_or_default()));
+    let [low, high] = [value, &limit].map(|bound| {
+        let mut key = prefix.to_vec();
+        encode_key_datum(&mut key, bound, descending);
+        layout::prefix_span(&key)
+    });
+    if descending { Span::new(high.end, low.end) } else { Span::new(low.start, high.start) }
+}
+
+/// Merges the ranges that overlap, so that no row is read twice.
+fn merge_ranges(spans: impl Iterator<Item = Span>) -> Vec<Span> {
+    let mut merged: Vec<Span> = Vec::new();
+    for span in sort_and_dedup(spans, false) {
+        match merged.last_mut().filter(|last| span.start <= last.end) {
+            Some(last) => last.end = span.end.max(last.end.clone()),
+            None => merged.push(span),
+        }
+    }
+    merged
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::conversion::{AlterationRules, RowConversion, with_readers};
-use super::{ApplyItem, IndexPlan, KeyLookup, QueryPlan, Scan};
+use super::{ApplyItem, IndexPlan, KeyLookup, Padding, QueryPlan, Scan};
 use crate::catalog::TableDesc;
 use crate::catalog::elements::{ForeignKey, IndexState, KeyAction};
 use crate::expr::Expr;
@@ -174,6 +174,8 @@ pub(crate) struct ForeignKeyPlan {
 #[derive(Debug)]
 pub(crate) struct KeyProbe {
     pub(crate) columns: Vec<usize>,
+    /// The padding of each column, which the given values lack.
+    pub(crate) padding: Vec<Padding>,
     /// A scan whose filter keeps the rows with values in slot 0.
     pub(crate) scan: Scan,
     /// The spans for the values, or `None` if no index starts with the columns.

@@ -21,6 +21,7 @@ mod index_equivalence;
 mod jobs;
 mod limits;
 mod lookups;
+mod mutable_expressions;
 mod online_changes;
 mod order;
 mod partitions;

@@ -241,7 +241,7 @@ impl Drafter<'_> {
         let mut elements = target.elements.clone();
         for column in changed {
             if let Some(sql) = &column.generated {
-                analyzer.generation_expression(&target, column, &parse_stored(sql)?, false)?;
+                analyzer.generation_expression(&target, column, &parse_stored(sql)?, true)?;
             }
         }
         for index in elements.indexes.iter_mut().filter(|it| changed.iter().any(|c| it.uses(c))) {
@@ -277,18 +277,43 @@ impl Drafter<'_> {
                 )
                 .with_hint("Add it in a statement of its own."));
             }
+            self.check_padding(target, other.map_or(target, |it| it), key)?;
             columns.extend(&key.columns);
             columns.extend(key.parent_columns.iter().filter(|_| other.is_none()));
         }
         for (child, key) in self.catalog.foreign_keys_to(target.id) {
             if child.id != target.id && !work.drops_key(child.id, key.oid) {
                 check_key_types(child, target, key)?;
+                self.check_padding(child, target, key)?;
                 columns.extend(&key.parent_columns);
             }
         }
         let conversions = &mut self.draft.work.conversions;
         conversions.iter_mut().for_each(|it| it.keeps_values = columns.contains(&it.column));
         Ok(())
+    }
+
+    /// Fails if the new types treat the trailing spaces of referencing values differently, so that
+    /// rows could lose their match although no value changes.
+    fn check_padding(&self, child: &TableDesc, parent: &TableDesc, key: &ForeignKey) -> Result<()> {
+        let is_char = |table: &TableDesc, id: u32| {
+            table.column_with_id(id).is_some_and(|it| it.spec.ty == SqlType::Bpchar)
+        };
+        let was_char = |table: &TableDesc, id: u32| {
+            let old = self.table.column_with_id(id).filter(|_| table.id == self.table.id);
+            old.map_or_else(|| is_char(table, id), |it| it.spec.ty == SqlType::Bpchar)
+        };
+        let may_lose_match = |(&own, &referenced): (&u32, &u32)| {
+            !was_char(child, own)
+                && !is_char(parent, referenced)
+                && (is_char(child, own) || was_char(parent, referenced))
+        };
+        if !key.columns.iter().zip(&key.parent_columns).any(may_lose_match) {
+            return Ok(());
+        }
+        let feature = format!("changing how foreign key \"{}\" compares trailing spaces", key.name);
+        Err(SqlError::unsupported(feature)
+            .with_hint("Drop the foreign key first, and add it again afterwards."))
     }
 
     /// Whether a new foreign key can be enforced on the rows before their conversion. `parent` is

@@ -142,8 +142,9 @@ async fn update_referencing(
                     };
                     new.get_mut(*at).into_iter().for_each(|slot| *slot = value.clone());
                 }
-                if action == KeyAction::SetDefault {
-                    // The default may be the very key that is gone.
+                if action == KeyAction::SetDefault || probe.value(&new) == value {
+                    // The default may be the very key that is gone, and so may the new key once it
+                    // is converted to the referencing type.
                     ctx.foreign_keys.add_check(&reference.key, KeyEvent::Removed, value);
                 }
                 complete_row(ctx, child, &mut new)?;

@@ -26,17 +26,18 @@ use crate::plan::{ForeignKeyPlan, KeyProbe, LockWait, RowLock, Scan, TableRules}
 use crate::planted::PlantedSqlBug;
 
 impl KeyProbe {
-    /// Returns the key value of a row.
+    /// Returns the key value of a row, without padding.
     pub(super) fn value(&self, row: &[Datum]) -> Row {
-        self.columns.iter().map(|at| row.get(*at).cloned().unwrap_or_default()).collect()
+        let columns = self.columns.iter().zip(&self.padding);
+        columns.map(|(at, padding)| padding.strip(row.get(*at).unwrap_or(&Datum::Null))).collect()
     }
 
     fn format(&self, ctx: &ExecCtx<'_>, value: &[Datum]) -> String {
         let columns = self.columns.iter().map(|at| self.scan.table.columns.get(*at));
-        let parts = columns.zip(value).map(|(column, value)| {
+        let parts = columns.zip(value).zip(&self.padding).map(|((column, value), padding)| {
             (
                 column.map_or("", |it| &it.name),
-                value.clone(),
+                padding.pad(value),
                 column.map_or(SqlType::Text, |it| it.spec.ty),
             )
         });
@@ -61,7 +62,7 @@ impl<'p> ProbeScan<'p> {
     ) -> Result<Self> {
         let mut op = ScanOp::new(scan);
         if let Some(lookup) = &probe.lookup {
-            op.narrow(lookup.spans(scan, values.iter()));
+            op.narrow(lookup.padded_spans(scan, values.iter(), &probe.padding));
         }
         Ok(Self { op, slots: vec![SlotValue::Rows(Arc::new(ctx.slot_rows(values).await?))] })
     }
