@@ -127,6 +127,24 @@ pub struct Timeline {
 }
 
 impl Timeline {
+    /// The last interval of each chain that has no unreadable backup.
+    #[must_use]
+    pub fn intact_ends(&self) -> Vec<TimeInterval> {
+        let mut ends = BTreeMap::from_iter(self.restorable.iter().map(|it| (&it.chain, it)));
+        for gap in self.gaps.iter().filter(|it| it.cause.is_some()) {
+            ends.remove(&gap.interval.chain);
+        }
+        ends.into_values().cloned().collect()
+    }
+
+    /// Records that the backups after `last` and up to `end` have vanished without a trace.
+    pub fn add_lost_end(&mut self, last: TimeInterval, end: Timestamp) {
+        let message = format!("the chain {} has lost backups at its end", last.chain);
+        let interval = TimeInterval { from: last.to, to: end, ..last };
+        self.gaps.push(Gap { interval, cause: Some(Error::new(ErrorKind::Missing, message)) });
+        self.gaps.sort_by_key(|it| it.interval.to);
+    }
+
     /// Takes chains in the order of their full backups.
     pub(crate) fn of(chains: &[ChainSummary]) -> Self {
         let mut timeline = Self::default();

@@ -151,11 +151,10 @@ impl SqlNode {
             let status = self.backup_status().await?;
             let claim = self.collection_claim(&status, false);
             refusal = repository.claim_refusal(claim).await.map_err(backup_error)?;
-            repository.timeline().await
+            self.backup_timeline(&repository, None).await?
         } else {
-            repository.timeline_of(&[call.chain]).await
+            self.backup_timeline(&repository, Some(&[call.chain])).await?
         };
-        let timeline = timeline.map_err(backup_error)?;
         let gap = |it: &Gap| BackupInterval {
             problem: it.problem(),
             damaged: it.is_damage(),

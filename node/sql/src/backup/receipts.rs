@@ -6,7 +6,7 @@
 //! - Stores are put back from a copy. The receipts go back with them, and the chain is then ahead.
 //! - A recovery from a loss of quorum. It may spare the receipts, so it raises the recovery epoch.
 
-use crdb_backup::{Chain, Manifest, Repository};
+use crdb_backup::{Chain, Manifest, Repository, Timeline};
 use crdb_keys::{Key, Timestamp, layout};
 use crdb_proto::kv;
 use crdb_settings::Version;
@@ -152,6 +152,30 @@ impl SqlNode {
         let is_short = |chain: &Chain| chain.last().end.wall_nanos < committed;
         // Another backup may have been committed since the chain was read.
         Ok(is_short(chain) && is_short(&of.chain(chain.name()).await.map_err(backup_error)?))
+    }
+
+    /// Reads the timeline of some chains or all, with the losses that only the receipts show.
+    pub(crate) async fn backup_timeline(
+        &self,
+        of: &Repository,
+        chains: Option<&[String]>,
+    ) -> Result<Timeline> {
+        let timeline = match chains {
+            Some(chains) => Box::pin(of.timeline_of(chains)).await,
+            None => Box::pin(of.timeline()).await,
+        };
+        let mut timeline = timeline.map_err(backup_error)?;
+        for last in timeline.intact_ends() {
+            let committed = self.receipt(&last.chain).await?.committed;
+            if last.to.wall_nanos < committed {
+                // That backup may have been committed since the chain was read.
+                let chain = Box::pin(of.chain(&last.chain)).await.map_err(backup_error)?;
+                if chain.last().end.wall_nanos < committed {
+                    timeline.add_lost_end(last, Timestamp::new(committed, 0));
+                }
+            }
+        }
+        Ok(timeline)
     }
 
     /// Lists the end and the key of every receipt.

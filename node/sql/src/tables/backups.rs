@@ -116,7 +116,7 @@ pub(super) async fn rows(
             Ok(names.map_err(backup_error)?.into_iter().map(|name| vec![text(name)]).collect())
         }
         ShowBackup::Times(uris, options) => {
-            let timeline = open(uris, options).await?.timeline().await.map_err(backup_error)?;
+            let timeline = node.backup_timeline(&open(uris, options).await?, None).await?;
             Ok(time_rows(&timeline, node.limits.backup_objects_listed))
         }
         ShowBackup::Contents { files, chain, collection, options } => {

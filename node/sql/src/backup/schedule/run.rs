@@ -224,7 +224,7 @@ impl SqlNode {
         // An audit only reads what the schedule has written, also after its owner has lost a right.
         let (passphrase, rights) = (it.passphrase.clone(), Rights::of_node());
         let collection = self.resolve_collection(&it.uris, passphrase, &rights).await?;
-        self.open_own_chains(it, &collection).await?.timeline_of(chains).await.map_err(backup_error)
+        self.backup_timeline(&self.open_own_chains(it, &collection).await?, Some(chains)).await
     }
 
     async fn open_own_chains(&self, of: &Schedule, collection: &Collection) -> Result<Repository> {

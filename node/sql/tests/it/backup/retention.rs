@@ -135,3 +135,17 @@ fn drop_backup_keeps_a_damaged_chain_that_has_no_successor() {
     let drop = format!("DROP BACKUP '{}' IN 'memory://last'", chains(&cluster, "last")[1]);
     assert_eq!(block_on(run(&mut cluster.session(0), &drop)).unwrap_err().code.0, "55000");
 }
+
+#[test]
+fn the_loss_of_a_backup_by_hand_in_a_schedules_chain_is_damage() {
+    let cluster = Cluster::new(1).upgraded();
+    sql(&cluster, "CREATE SCHEDULE FOR BACKUP INTO 'memory://end' RECURRING '@hourly'");
+    settle(&cluster, HOUR);
+    sql(&cluster, "BACKUP INTO LATEST IN 'memory://end'");
+    let files = destination("end");
+    files.files().iter().filter(|it| it.contains("/000001")).for_each(|it| files.remove(it));
+    settle(&cluster, HOUR / 6);
+    assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules, 1);
+    let gaps = "SELECT problem FROM [SHOW BACKUP TIMES IN 'memory://end'] WHERE NOT restorable";
+    assert!(sql(&cluster, gaps).concat().contains("has lost backups"));
+}
