@@ -88,10 +88,17 @@ impl SqlNode {
         event: &AuditEvent,
     ) -> Result<Schedule> {
         let has_moved = old.uris != new.uris && !self.has_newest_chain(new).await?;
+        let has_left_files = old.uris != new.uris
+            && old.uris.len() > 1
+            && !has_moved
+            && self.has_unreadable_chain(new).await?;
         let (now, before) = (self.clock.wall_nanos(), old.definition());
         let edit = |it: &mut Schedule| {
             if it.definition() == before {
                 it.adopt((old, new), has_moved, now, &self.limits);
+                if has_left_files {
+                    (it.state.next_full_nanos, it.state.next_audit_nanos) = (now, 0);
+                }
             }
         };
         self.edit_schedule(old.id, Some(event), edit).await?;
@@ -120,6 +127,12 @@ impl SqlNode {
             self.open_collection(&collection).await?.chain_names().await.map_err(backup_error)?;
         let newest = it.state.own_chains.last().map(|it| &it.name).or(it.state.chain.as_ref());
         Ok(newest.is_some_and(|name| names.contains(name)))
+    }
+
+    /// Whether a schedule's URIs lack a file of its newest chain, as after a regional one changed.
+    async fn has_unreadable_chain(&self, it: &Schedule) -> Result<bool> {
+        let newest = Vec::from_iter(it.state.own_chains.last().map(|it| it.name.clone()));
+        Ok(Box::pin(self.read_timeline(it, &newest)).await?.intact_ends().is_empty())
     }
 
     /// Returns the place of a schedule's manifests, which has no credentials.

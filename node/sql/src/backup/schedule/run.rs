@@ -220,7 +220,7 @@ impl SqlNode {
         self.check_backup((&it.targets.scope(&catalog)?, &collection), take_over).await
     }
 
-    async fn read_timeline(&self, it: &Schedule, chains: &[String]) -> Result<Timeline> {
+    pub(super) async fn read_timeline(&self, it: &Schedule, chains: &[String]) -> Result<Timeline> {
         // An audit only reads what the schedule has written, also after its owner has lost a right.
         let (passphrase, rights) = (it.passphrase.clone(), Rights::of_node());
         let collection = self.resolve_collection(&it.uris, passphrase, &rights).await?;

@@ -179,3 +179,18 @@ fn a_cluster_of_the_previous_release_gets_no_new_task() {
     let error = block_on(run(&mut cluster.session(0), CHECK)).unwrap_err();
     assert!(error.message.contains("need version 0.2"), "{error:?}");
 }
+
+#[test]
+fn another_regional_destination_begins_a_chain_at_once() {
+    let cluster = cluster();
+    let uris = |eu: &str| format!("('memory://b', 'memory://{eu}?COCKROACH_LOCALITY=region%3Deu')");
+    let settle = || crate::backup_schedules::settle(&cluster, std::time::Duration::from_secs(1));
+    let rest = "RECURRING '@daily' WITH SCHEDULE OPTIONS first_run = 'now'";
+    sql(&cluster, &format!("CREATE SCHEDULE FOR BACKUP INTO {} {rest}", uris("former")));
+    settle();
+    let id = sql(&cluster, "SELECT id FROM [SHOW SCHEDULES]").concat();
+    sql(&cluster, &format!("ALTER BACKUP SCHEDULE {id} SET INTO {}", uris("eu")));
+    settle();
+    assert_eq!(sql(&cluster, "SHOW BACKUPS IN 'memory://b'").len(), 2);
+    sql(&cluster, CHECK);
+}
