@@ -95,6 +95,7 @@ pub(crate) async fn backup(global: &GlobalFlags, args: &BackupArgs) -> Result<Ex
     let handle = cluster::find(global, None).await?;
     let name = handle.cluster.name_any();
     let (storage, schedule) = args.storage.resolve(&handle).await?;
+    let schedule = schedule.map(|it| it.spec);
     if let Some(other) = schedule.as_ref().filter(|it| it.cluster != name) {
         let text = format!("that schedule backs up cluster {}, not {name}", other.cluster);
         return Err(Failure::refused(text).hint("select the cluster with -c, or pass --url"));
@@ -125,11 +126,17 @@ pub(crate) async fn restore(global: &GlobalFlags, args: &RestoreArgs) -> Result<
             let found = api.get(backup).await;
             source_of(&found.map_err(|error| request_failed("read the backup", &error))?)?
         }
-        None => RestoreSource {
-            chain: args.chain.clone(),
-            as_of: args.as_of.map(|time| time.to_string()),
-            ..RestoreSource::newest(args.storage.resolve(&handle).await?.0)
-        },
+        None => {
+            let (storage, schedule) = args.storage.resolve(&handle).await?;
+            if let Some(schedule) = schedule.filter(|_| args.chain.is_none()) {
+                storage::check_sole_writer(&schedule)?;
+            }
+            RestoreSource {
+                chain: args.chain.clone(),
+                as_of: args.as_of.map(|time| time.to_string()),
+                ..RestoreSource::newest(storage)
+            }
+        }
     };
     let source = RestoreSource {
         skip_zone_configs: args.skip_zone_configs,

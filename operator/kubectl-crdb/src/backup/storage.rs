@@ -2,7 +2,8 @@
 
 use clap::Args;
 use crdb_api::CrdbBackupSchedule;
-use crdb_api::v1alpha1::{BackupStorage, CrdbBackupScheduleSpec};
+use crdb_api::conditions::{self, RESTORABLE};
+use crdb_api::v1alpha1::BackupStorage;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 
@@ -35,7 +36,7 @@ impl StorageFlags {
     pub(super) async fn resolve(
         &self,
         handle: &ClusterHandle,
-    ) -> Result<(BackupStorage, Option<CrdbBackupScheduleSpec>), Failure> {
+    ) -> Result<(BackupStorage, Option<CrdbBackupSchedule>), Failure> {
         if let Some(url) = self.url.clone() {
             let (directory, secret_name) = (self.directory.clone(), self.secret.clone());
             let (encrypted, regions) = (self.encrypted, Vec::new());
@@ -44,9 +45,20 @@ impl StorageFlags {
         let api = Api::<CrdbBackupSchedule>::namespaced(handle.client.clone(), &handle.namespace);
         let all = api.list(&ListParams::default()).await;
         let all = all.map_err(|error| request_failed("read the schedules", &error))?.items;
-        let spec = choose(all, self.schedule.as_deref(), &handle.cluster.name_any())?.spec;
-        Ok((spec.storage.pinned_to(&handle.namespace, &spec.cluster), Some(spec)))
+        let schedule = choose(all, self.schedule.as_deref(), &handle.cluster.name_any())?;
+        let spec = &schedule.spec;
+        Ok((spec.storage.pinned_to(&handle.namespace, &spec.cluster), Some(schedule)))
     }
+}
+
+/// Fails if the newest chain in a schedule's storage may be that of another cluster.
+pub(super) fn check_sole_writer(schedule: &CrdbBackupSchedule) -> Result<(), Failure> {
+    let found =
+        schedule.status.as_ref().and_then(|it| conditions::find(&it.conditions, RESTORABLE));
+    found.filter(|it| it.reason == "ForeignBackups").map_or(Ok(()), |it| {
+        Err(Failure::refused(format!("schedule {}: {}", schedule.name_any(), it.message))
+            .hint("name the backup with --chain; 'kubectl crdb backups' lists the chains"))
+    })
 }
 
 fn choose(
@@ -63,4 +75,27 @@ fn choose(
         (None, None) => format!("cluster {cluster} has no schedule whose storage could be used"),
     };
     Err(Failure::usage(text).hint("name the storage with --schedule, or with --url and --secret"))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn a_schedule_whose_directory_has_another_writer_is_refused() {
+        let accepts = |reason: &str| {
+            let time = "2026-03-01T00:00:00Z";
+            let condition = json!({
+                "type": RESTORABLE, "status": "False", "reason": reason, "message": "",
+                "lastTransitionTime": time,
+            });
+            let spec = json!({"cluster": "c", "schedule": "@daily", "storage": {"url": "s3://b"}});
+            let mut schedule = CrdbBackupSchedule::new("s", from_value(spec).unwrap());
+            schedule.status.get_or_insert_default().conditions.push(from_value(condition).unwrap());
+            check_sole_writer(&schedule).is_ok()
+        };
+        assert_eq!(["HistoryLost", "ForeignBackups"].map(accepts), [true, false]);
+    }
 }
