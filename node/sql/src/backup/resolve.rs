@@ -23,6 +23,7 @@ fn is_meant_to_hold(
     scope: &Scope,
     system: &BTreeMap<Key, Bytes>,
     targets: &RestoreTargets,
+    live: &CatalogData,
 ) -> bool {
     // The restore reports a catalog that cannot be decoded.
     let Ok(catalog) = CatalogData::from_system_keys(system) else { return true };
@@ -42,8 +43,12 @@ fn is_meant_to_hold(
             RestoreTargets::Tables { names, wildcards, current_database, search_path },
         ) => (held, names, wildcards, current_database, search_path),
     };
+    // A backup of the database `app` does not have the session's schema `app`.
     let is_schema = |name: &String| {
-        catalog.database(current).and_then(|it| catalog.schema(it.id, name)).is_some()
+        let has = |it: &CatalogData| {
+            it.database(current).is_some_and(|db| it.schema(db.id, name).is_some())
+        };
+        has(&catalog) || has(live)
     };
     let held_ids: BTreeSet<u64> = held.iter().map(|it| it.id).collect();
     let is_held = |id: &u64| {
@@ -109,7 +114,9 @@ impl SqlNode {
         repository: &Repository,
         spec: &RestoreSpec,
     ) -> Result<(Chain, Timestamp, Vec<String>)> {
-        let wanted = |scope: &Scope, system: &_| is_meant_to_hold(scope, system, &spec.targets);
+        let live = self.current_catalog().await?;
+        let wanted =
+            |scope: &Scope, system: &_| is_meant_to_hold(scope, system, &spec.targets, &live);
         let resolved = match &spec.chain {
             Some(name) => Box::pin(repository.resolve(Some(name), spec.as_of))
                 .await
