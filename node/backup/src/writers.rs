@@ -20,7 +20,8 @@ use crate::repository::Repository;
 pub struct Claim<'a> {
     /// The id of the cluster.
     pub cluster_id: &'a str,
-    /// The cluster from which it was restored, and the time of that restore in nanoseconds.
+    /// The cluster from which it was restored, and the time in nanoseconds up to which that restore
+    /// could see its backups.
     pub restored_from: Option<(&'a str, u64)>,
     /// Whether the user has accepted the chains of other clusters.
     pub take_over: bool,
@@ -79,7 +80,7 @@ impl Heads {
     fn admit(&self, claim: Claim<'_>) -> std::result::Result<Admission, &Head> {
         let writer = WriterId::of(claim.cluster_id);
         let Some(other) = self.unrelated_to(writer) else { return Ok(Admission::Free) };
-        // A source that has gone on backing up is alive, and this cluster is only its copy.
+        // A source that has gone on backing up is alive, or has newer data than was restored.
         let is_source = claim.restored_from.is_some_and(|(source, restored_nanos)| {
             other.writer == Some(WriterId::of(source)) && other.end_nanos <= restored_nanos
         });

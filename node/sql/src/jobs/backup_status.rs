@@ -40,6 +40,10 @@ pub struct BackupStatus {
     /// Written from `Version::V0_2` on.
     #[prost(uint64, tag = "8")]
     pub(crate) older_copy_nanos: u64,
+    /// The end of the newest backup of `restored_from` that the restore could see. Old nodes may
+    /// ignore it: the time of the restore then stands for it.
+    #[prost(uint64, optional, tag = "9")]
+    source_end_nanos: Option<u64>,
 }
 
 impl BackupStatus {
@@ -48,9 +52,11 @@ impl BackupStatus {
         self.recovery_epoch.max(self.restored_nanos).max(self.older_copy_nanos)
     }
 
-    /// Returns the cluster from which this one was restored, and the time of the restore.
+    /// Returns the cluster from which this one was restored, and the time up to which the restore
+    /// could see its backups.
     pub(crate) fn restored_from(&self) -> Option<(&str, u64)> {
-        (!self.restored_from.is_empty()).then_some((&self.restored_from, self.restored_nanos))
+        (!self.restored_from.is_empty())
+            .then_some((&self.restored_from, self.source_end_nanos.unwrap_or(self.restored_nanos)))
     }
 }
 
@@ -89,8 +95,13 @@ impl SqlNode {
     }
 
     /// Records that this cluster is a restore of another, whose collections it may continue.
-    pub(crate) async fn record_restore_source(&self, cluster_id: &str) -> Result<()> {
+    pub(crate) async fn record_restore_source(
+        &self,
+        cluster_id: &str,
+        end_nanos: Option<u64>,
+    ) -> Result<()> {
         self.edit_backup_status(|it| {
+            it.source_end_nanos = end_nanos;
             (it.restored_from, it.restored_nanos) =
                 (cluster_id.to_owned(), self.clock.wall_nanos());
         })

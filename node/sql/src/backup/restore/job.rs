@@ -295,9 +295,10 @@ impl SqlNode {
         // A runner that has lost its claim must not take a withdrawal for its publication.
         job.save().await?;
         if job.record.status() == JobStatus::Running
-            && let Some(source) = self.read_first_detail(job.record.id).await?.source_cluster
+            && let RestorePlan { source_cluster: Some(source), source_end_nanos, .. } =
+                self.read_first_detail(job.record.id).await?
         {
-            self.record_restore_source(&source).await?;
+            self.record_restore_source(&source, source_end_nanos).await?;
         }
         let version = job.record.catalog_version;
         job.while_renewing(self.announce_zones(version)).await?;

@@ -54,13 +54,17 @@ pub(super) struct RestorePlan {
     #[prost(uint64, tag = "12")]
     pub(super) lease_nanos: u64,
     /// The number of following details that together hold the encoded plan, if it is too large for
-    /// one. Only the next field is then set. Written from `Version::V0_2` on.
+    /// one. Only the later fields are then set. Written from `Version::V0_2` on.
     #[prost(uint64, tag = "13")]
     pub(super) parts: u64,
     /// The cluster that is restored as a whole. Old nodes may ignore it: a backup into that
     /// cluster's collection then needs the option `take_over`.
     #[prost(string, optional, tag = "14")]
     pub(super) source_cluster: Option<String>,
+    /// The end of that cluster's newest backup in the collection. Old nodes may ignore it: the time
+    /// of the restore then stands for it.
+    #[prost(uint64, optional, tag = "15")]
+    pub(super) source_end_nanos: Option<u64>,
 }
 
 impl RestorePlan {
@@ -70,8 +74,12 @@ impl RestorePlan {
         let mut details: Vec<_> =
             encoded.chunks(part_bytes).map(|it| encoded.slice_ref(it)).collect();
         if let parts @ 2.. = details.len() as u64 {
-            let source_cluster = self.source_cluster.clone();
-            details.insert(0, encode_stored(&Self { parts, source_cluster, ..Self::default() }));
+            let (source_cluster, source_end_nanos) =
+                (self.source_cluster.clone(), self.source_end_nanos);
+            details.insert(
+                0,
+                encode_stored(&Self { parts, source_cluster, source_end_nanos, ..Self::default() }),
+            );
         }
         (0..).zip(details).map(|(at, it)| (layout::job_detail_key(job, at), Some(it))).collect()
     }

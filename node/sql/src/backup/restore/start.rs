@@ -76,6 +76,8 @@ struct Source<'a> {
     /// The backup that covers `at`.
     backup: &'a Manifest,
     at: Timestamp,
+    /// The end of the newest backup that its cluster has in the collection.
+    newest: Option<Timestamp>,
     system: BTreeMap<Key, Bytes>,
     catalog: Arc<CatalogData>,
     selection: Selection,
@@ -115,7 +117,11 @@ impl SqlNode {
         let catalog = CatalogData::from_system_keys(&system)?;
         let mut selection = select(&catalog, backup, &spec.targets, &spec.options)?;
         selection.notices.splice(..0, notices);
-        let source = Source { spec: &spec, chain: &chain, backup, at, system, catalog, selection };
+        let newest =
+            Box::pin(repository.newest_of(&backup.cluster_id)).await.map_err(backup_error)?;
+        let newest = newest.map(|(_, end)| end);
+        let source =
+            Source { spec: &spec, chain: &chain, backup, at, newest, system, catalog, selection };
         let localities = self.node_localities().await?;
         let created = Box::pin(self.change_catalog_in_parts(None, |snapshot, now| {
             let job = JobRecord::new(job_id, JobKind::Restore, spec.description.clone(), user, now);
@@ -174,6 +180,7 @@ impl SqlNode {
             parts: 0,
             source_cluster: matches!(spec.targets, RestoreTargets::Cluster)
                 .then(|| backup.cluster_id.clone()),
+            source_end_nanos: source.newest.map(|it| it.wall_nanos),
         };
         check_covered(&plan.moves, &backup.spans)?;
         check_destinations(source, &plan.moves)?;

@@ -10,7 +10,7 @@ use super::fixture::{
     back_up, backed_up, cluster, cluster_with, database, destination, dump, error_of, finish,
     job_id, restore, spec, sql, start, tables,
 };
-use crate::harness::{Cluster, block_on, put, rows};
+use crate::harness::{Cluster, block_on, put, rows, run};
 
 pub(super) const EVERYTHING: &str = "CREATE USER alice WITH PASSWORD 'secret'; CREATE ROLE readers; GRANT readers TO alice;\
     GRANT SYSTEM VIEWJOB TO readers; SET CLUSTER SETTING sql.stats.automatic_collection.enabled = false;\
@@ -300,4 +300,29 @@ fn latest_knows_the_sequences_and_schemas_of_a_backup_of_tables() {
         "RESTORE TABLE d.t, d.t_id_seq FROM LATEST IN 'memory://held' WITH into_db = 'f'",
     );
     assert_eq!(sql(&cluster, "TABLE f.t"), ["1"]);
+}
+
+#[test]
+fn a_cluster_from_a_stale_collection_does_not_hide_newer_backups() {
+    let script = "BACKUP INTO 'memory://stale'; CREATE TABLE t (); BACKUP INTO 'memory://newer'";
+    let target = cluster_with(crdb_testkit::seed(), script).successor();
+    let session = &mut target.session(0);
+    block_on(rows(
+        session,
+        "RESTORE FROM LATEST IN 'memory://stale'; BACKUP INTO 'memory://stale'",
+    ));
+    let refused = block_on(run(session, "BACKUP INTO 'memory://newer'"));
+    assert!(refused.unwrap_err().message.contains("take_over"));
+}
+
+#[test]
+fn latest_tells_a_schema_from_a_database_of_its_name() {
+    let script = "CREATE DATABASE app; CREATE TABLE app.public.t AS SELECT 'database' AS v; CREATE SCHEMA app; \
+        CREATE TABLE app.t AS SELECT 'schema' AS v; BACKUP INTO 'memory://both'; BACKUP DATABASE app INTO 'memory://both'";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    sql(
+        &cluster,
+        "RESTORE TABLE app.t FROM LATEST IN 'memory://both' WITH new_table_name = 'copy'",
+    );
+    assert_eq!(sql(&cluster, "TABLE defaultdb.app.copy"), ["schema"]);
 }
