@@ -7,6 +7,7 @@ use crdb_api::names;
 use crdb_api::v1alpha1::{CrdbBackupScheduleStatus, DrillStatus, JobPhase};
 
 use super::drill::VOLUMES_RETAINED;
+use super::inventory::timestamp;
 use super::job::has_waited;
 use super::problem::{Problem, Reason};
 use super::schedule::{SchedulePlanner, event, second};
@@ -96,6 +97,9 @@ impl SchedulePlanner<'_> {
         if let Some(text) = self.rival() {
             return (State::False, Reason::ForeignBackups.with(text));
         }
+        if let Some(problem) = self.unreadable_newest() {
+            return (State::False, problem);
+        }
         if self.is_limited() {
             let text =
                 "nodes before v0.2 report no gaps, and do not tell clusters or schedules apart";
@@ -109,6 +113,16 @@ impl SchedulePlanner<'_> {
             Some(_) => (State::True, Reason::Succeeded.with(remark)),
             None => (State::Unknown, Reason::NoBackup.with("")),
         }
+    }
+
+    /// Returns the problem of another writer's chain that a restore would pick by default.
+    fn unreadable_newest(&self) -> Option<Problem> {
+        let readable = self.status.chains.iter().map(|chain| timestamp(&chain.end_time)).max()?;
+        let mut gaps = self.status.gaps.iter();
+        let gap = gaps.rfind(|gap| !gap.managed && timestamp(&gap.end_time) > readable)?;
+        let (chain, cause) = (&gap.chain, &gap.message);
+        let text = format!("a restore would fail at the newest chain, {chain}: {cause}");
+        Some(Reason::BackupDamaged.with(text))
     }
 
     /// Returns the problem of the backups of `spec.intervalSeconds`.
