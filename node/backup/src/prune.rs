@@ -284,6 +284,9 @@ impl Repository {
             deletion.incomplete = self.check_destinations(&chain).err();
         } else if listing.last().is_some() {
             Box::pin(self.add_successor(&mut deletion, name, &listing)).await?;
+        } else if !listing.pruning && self.has_files_of(name).await? {
+            // They may be the regional files of a chain whose manifests are elsewhere.
+            return Err(self.unknown_chain(name));
         }
         deletion.chains.push((name.to_owned(), (!force).then_some(listing)));
         Ok(deletion)
@@ -294,10 +297,10 @@ impl Repository {
         let chain = self.inspect_listed(name, listing).await?;
         self.check_destinations(&chain)?;
         if chain.readable.is_none() {
-            // Nothing can be restored without the first manifest, unless only we cannot read it.
             let is_damage =
                 |it: &Error| matches!(it.kind(), ErrorKind::Missing | ErrorKind::Damaged);
-            return chain.unreadable.filter(|it| !is_damage(it)).map_or(Ok(()), Err);
+            let other = chain.unreadable.filter(|it| !is_damage(it));
+            return Err(other.unwrap_or_else(|| self.unknown_chain(name)));
         }
         // Only a newer chain counts, so that concurrent deletions cannot rely on each other.
         let own_end = restorable_end(&chain).or(Some(chain.summary.begin));
@@ -317,6 +320,16 @@ impl Repository {
              option force to delete it"
         );
         Err(Error::new(ErrorKind::Conflict, message))
+    }
+
+    /// Returns the error for files whose objects are unknown, so that no successor can be found.
+    fn unknown_chain(&self, name: &str) -> Error {
+        let message = format!(
+            "{} has no intact manifest of the full backup {name}; check the URIs, or give the \
+             option force to delete its files",
+            self.default.name("")
+        );
+        Error::new(ErrorKind::Conflict, message)
     }
 
     async fn has_files_of(&self, name: &str) -> Result<bool> {

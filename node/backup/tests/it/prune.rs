@@ -222,6 +222,9 @@ async fn a_forced_deletion_reports_regional_files_that_a_second_one_deletes() ->
     let mut writer = all.writer(&pending, Some("region=eu")).await?;
     writer.add(b"k", at(1), Some(b"v")).await?;
     all.commit(&pending, &Manifest { files: writer.finish().await?, ..manifest }, &[]).await?;
+    let regional = open(&destinations, &[uris[1].split('?').next().unwrap()], None).await?;
+    let refused = drop_chain(&regional, pending.chain(), false).await;
+    assert_eq!(refused.unwrap_err().kind(), ErrorKind::Conflict);
     let partial = open(&destinations, &uris[..1], None).await?;
     let deletion = partial.plan_drop(pending.chain(), true).await?;
     assert!(deletion.incomplete.is_some());
