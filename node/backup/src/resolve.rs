@@ -166,7 +166,10 @@ impl Repository {
                 self.read_prefix(&head.name, &head.listing, Timestamp::MAX).await?;
             let chain = chain.ok_or_else(|| failure.clone().unwrap_or_else(|| self.no_backup()))?;
             let end = chain.last().end;
-            let is_wanted = self.is_wanted(&chain, end, wanted).await?;
+            // If an object was dropped or renamed during the chain, an older one has a stale copy.
+            let begin = chain.backups().first().map_or(end, |full| full.end);
+            let is_wanted = self.is_wanted(&chain, end, wanted).await?
+                || begin < end && self.is_wanted(&chain, begin, wanted).await?;
             let chain = failure.map_or(Ok(chain), Err);
             if is_wanted {
                 notices.extend(unwanted.map(|(newer, _)| {
@@ -226,7 +229,7 @@ impl Repository {
         at: Timestamp,
         wanted: ScopeFilter<'_>,
     ) -> Result<bool> {
-        let scope = &chain.last().scope;
+        let scope = &chain.backup_at(at)?.1.scope;
         Ok(*scope == Scope::Cluster || wanted(scope, &self.catalog_at(chain, at).await?))
     }
 

@@ -326,3 +326,16 @@ fn latest_tells_a_schema_from_a_database_of_its_name() {
     );
     assert_eq!(sql(&cluster, "TABLE defaultdb.app.copy"), ["schema"]);
 }
+
+#[test]
+fn latest_takes_no_older_copy_of_an_object_that_the_newest_chain_has_lost() {
+    let into = |chain| format!("BACKUP TABLE d.* INTO {chain} 'memory://dropped'");
+    let (full, incremental) = (into(""), into("LATEST IN"));
+    let script = format!(
+        "CREATE DATABASE d; CREATE TABLE d.kept (); CREATE TABLE d.t (k INT); {full}; \
+         INSERT INTO d.t VALUES (1); {full}; DROP TABLE d.t; {incremental}"
+    );
+    let cluster = cluster_with(crdb_testkit::seed(), &script);
+    let error = error_of(&cluster, "RESTORE TABLE d.t FROM LATEST IN 'memory://dropped'");
+    assert_eq!(error.code, SqlState::UNDEFINED_TABLE);
+}
