@@ -146,10 +146,9 @@ impl SqlNode {
             Some(schedule) => (OwnerKind::Schedule, schedule),
             None => (OwnerKind::Collection, collection_id(plan)),
         };
-        // The history of a database includes that of the tables which it has yet to get.
+        // A backup AS OF a time before a mistake also needs the tables created meanwhile.
         let later = Span::new(layout::table_prefix(contents.next_id), layout::KEY_MAX);
-        let grows = plan.revision_history
-            && matches!(plan.scope, BackupScope::Databases(_) | BackupScope::Wildcards(..));
+        let grows = matches!(plan.scope, BackupScope::Databases(_) | BackupScope::Wildcards(..));
         let spans: SpanSet = contents.spans.iter().cloned().chain(grows.then_some(later)).collect();
         let expires_nanos = Some(self.clock.wall_nanos().saturating_add(nanos(keep.duration)));
         Some(Protection {

@@ -60,3 +60,16 @@ fn a_job_fails_if_its_versions_are_collected_nevertheless() {
     assert_eq!(sql(&cluster, OWNERS), [""; 0]);
     assert_eq!(destination("b").files(), [""; 0]);
 }
+
+#[test]
+fn a_schedule_of_a_database_protects_its_later_tables() {
+    let cluster = Cluster::new(2).upgraded();
+    sql(
+        &cluster,
+        "CREATE SCHEDULE FOR BACKUP DATABASE defaultdb INTO 'memory://b' RECURRING '@hourly'",
+    );
+    crate::backup_schedules::settle(&cluster, Duration::from_secs(3600));
+    sql(&cluster, "CREATE TABLE later ()");
+    let later = layout::table_span(id_of(&cluster, "later"));
+    assert_eq!(limit(&cluster, &later), limit(&cluster, &layout::descriptor_span()));
+}
