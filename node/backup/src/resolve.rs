@@ -6,7 +6,7 @@
 //! 3. No chain is chosen among those of unrelated clusters.
 //! 4. The revision history of a cluster hides no backup from before its takeover.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crdb_keys::{Key, Timestamp};
@@ -32,6 +32,15 @@ pub struct Resolved {
 /// The test whether a backup of some databases or tables, with this catalog, is meant to have
 /// the objects that a restore wants.
 pub type ScopeFilter<'a> = &'a (dyn Fn(&Scope, &BTreeMap<Key, Bytes>) -> bool + Sync);
+
+fn targets(scope: &Scope) -> BTreeSet<(u64, &str)> {
+    match scope {
+        Scope::Cluster => BTreeSet::new(),
+        Scope::Databases(all) | Scope::Tables(all) => {
+            all.iter().map(|it| (it.id, &*it.name)).collect()
+        }
+    }
+}
 
 impl Repository {
     /// The name of the chain that ends last.
@@ -167,9 +176,8 @@ impl Repository {
             let chain = chain.ok_or_else(|| failure.clone().unwrap_or_else(|| self.no_backup()))?;
             let end = chain.last().end;
             // If an object was dropped or renamed during the chain, an older one has a stale copy.
-            let begin = chain.backups().first().map_or(end, |full| full.end);
             let is_wanted = self.is_wanted(&chain, end, wanted).await?
-                || begin < end && self.is_wanted(&chain, begin, wanted).await?;
+                || self.was_wanted(&chain, wanted).await?;
             let chain = failure.map_or(Ok(chain), Err);
             if is_wanted {
                 notices.extend(unwanted.map(|(newer, _)| {
@@ -231,6 +239,19 @@ impl Repository {
     ) -> Result<bool> {
         let scope = &chain.backup_at(at)?.1.scope;
         Ok(*scope == Scope::Cluster || wanted(scope, &self.catalog_at(chain, at).await?))
+    }
+
+    /// Whether a chain was `wanted` just before one of its objects was dropped or renamed.
+    async fn was_wanted(&self, chain: &Chain, wanted: ScopeFilter<'_>) -> Result<bool> {
+        for pair in chain.backups().windows(2) {
+            if let [before, after] = pair
+                && !targets(&before.scope).is_subset(&targets(&after.scope))
+                && self.is_wanted(chain, before.end, wanted).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     fn no_backup(&self) -> Error {

@@ -332,10 +332,21 @@ fn latest_takes_no_older_copy_of_an_object_that_the_newest_chain_has_lost() {
     let into = |chain| format!("BACKUP TABLE d.* INTO {chain} 'memory://dropped'");
     let (full, incremental) = (into(""), into("LATEST IN"));
     let script = format!(
-        "CREATE DATABASE d; CREATE TABLE d.kept (); CREATE TABLE d.t (k INT); {full}; \
-         INSERT INTO d.t VALUES (1); {full}; DROP TABLE d.t; {incremental}"
+        "CREATE DATABASE d; CREATE TABLE d.kept (); {full}; CREATE TABLE d.t (k INT); CREATE TABLE d.u (); \
+         BACKUP DATABASE d INTO 'memory://dropped'; INSERT INTO d.t VALUES (1); {incremental}; \
+         DROP TABLE d.t; {incremental}; ALTER TABLE d.u RENAME TO v; {incremental}"
     );
     let cluster = cluster_with(crdb_testkit::seed(), &script);
-    let error = error_of(&cluster, "RESTORE TABLE d.t FROM LATEST IN 'memory://dropped'");
-    assert_eq!(error.code, SqlState::UNDEFINED_TABLE);
+    for table in ["t", "u"] {
+        let restore = format!("RESTORE TABLE d.{table} FROM LATEST IN 'memory://dropped'");
+        assert_eq!(error_of(&cluster, &restore).code, SqlState::UNDEFINED_TABLE);
+    }
+}
+
+#[test]
+fn latest_passes_over_a_table_that_once_was_the_only_one() {
+    let script = "CREATE DATABASE d; CREATE TABLE d.a (); BACKUP TABLE d.a INTO 'memory://only'; CREATE TABLE d.b AS SELECT 1; \
+        BACKUP DATABASE d INTO 'memory://only'; BACKUP TABLE d.a INTO LATEST IN 'memory://only'; \
+        RESTORE TABLE d.* FROM LATEST IN 'memory://only' WITH into_db = 'defaultdb'";
+    assert_eq!(sql(&cluster_with(crdb_testkit::seed(), script), "TABLE b"), ["1"]);
 }
