@@ -146,9 +146,14 @@ impl SqlNode {
         .await
     }
 
+    /// Returns the end of the newest backup that this cluster has committed to a chain, or 0.
+    pub(super) async fn committed_nanos(&self, chain: &str) -> Result<u64> {
+        Ok(self.receipt(chain).await?.committed)
+    }
+
     /// Whether the newest backups of a chain have vanished. Continuing it would hide that.
     pub(super) async fn has_lost_its_end(&self, of: &Repository, chain: &Chain) -> Result<bool> {
-        let committed = self.receipt(chain.name()).await?.committed;
+        let committed = self.committed_nanos(chain.name()).await?;
         let is_short = |chain: &Chain| chain.last().end.wall_nanos < committed;
         // Another backup may have been committed since the chain was read.
         Ok(is_short(chain) && is_short(&of.chain(chain.name()).await.map_err(backup_error)?))
@@ -166,7 +171,7 @@ impl SqlNode {
         };
         let mut timeline = timeline.map_err(backup_error)?;
         for last in timeline.intact_ends() {
-            let committed = self.receipt(&last.chain).await?.committed;
+            let committed = self.committed_nanos(&last.chain).await?;
             if last.to.wall_nanos < committed {
                 // That backup may have been committed since the chain was read.
                 let chain = Box::pin(of.chain(&last.chain)).await.map_err(backup_error)?;

@@ -127,10 +127,11 @@ impl SqlNode {
             Ok(resolved) => resolved,
             Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
         };
-        if spec.as_of.is_none() && Box::pin(self.has_lost_its_end(repository, &chain)).await? {
-            let message = format!("{} has lost its newest backup", chain.name());
-            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
-                .with_hint(format!("Restore AS OF SYSTEM TIME '{}'.", at.utc())));
+        if spec.as_of.is_none() {
+            Box::pin(self.check_end_not_lost(repository, &chain, at)).await?;
+            if spec.chain.is_none() {
+                Box::pin(self.check_no_later_end_lost(repository, at, &wanted)).await?;
+            }
         }
         if spec.chain.is_none() {
             notices.extend(Box::pin(self.check_not_of_clone(repository, &chain)).await?);
@@ -142,6 +143,45 @@ impl SqlNode {
             }
         }
         Ok((chain, at, notices))
+    }
+
+    async fn check_end_not_lost(
+        &self,
+        of: &Repository,
+        chain: &Chain,
+        at: Timestamp,
+    ) -> Result<()> {
+        if !self.has_lost_its_end(of, chain).await? {
+            return Ok(());
+        }
+        let message = format!("{} has lost its newest backup", chain.name());
+        Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
+            .with_hint(format!("Restore AS OF SYSTEM TIME '{}'.", at.utc())))
+    }
+
+    /// Fails if a `wanted` chain would end after `at` had it not lost its end.
+    async fn check_no_later_end_lost(
+        &self,
+        of: &Repository,
+        at: Timestamp,
+        wanted: &(impl Fn(&Scope, &BTreeMap<Key, Bytes>) -> bool + Sync),
+    ) -> Result<()> {
+        for name in of.chain_names().await.map_err(backup_error)? {
+            if self.committed_nanos(&name).await? <= at.wall_nanos {
+                continue;
+            }
+            let chain = match Box::pin(of.chain(&name)).await {
+                Ok(chain) => chain,
+                Err(error) if error.is_transient() => return Err(backup_error(error)),
+                // The choice of the chain has judged the damage that a listing shows.
+                Err(_) => continue,
+            };
+            let system = Box::pin(of.catalog_at(&chain, chain.last().end)).await;
+            if wanted(&chain.last().scope, &system.map_err(backup_error)?) {
+                self.check_end_not_lost(of, &chain, at).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Fails if `latest` is of a cluster that has taken the collection over from this one. This one

@@ -350,3 +350,14 @@ fn latest_passes_over_a_table_that_once_was_the_only_one() {
         RESTORE TABLE d.* FROM LATEST IN 'memory://only' WITH into_db = 'defaultdb'";
     assert_eq!(sql(&cluster_with(crdb_testkit::seed(), script), "TABLE b"), ["1"]);
 }
+
+#[test]
+fn a_lost_end_does_not_make_another_chain_the_latest() {
+    let script = "CREATE DATABASE d; BACKUP DATABASE d INTO 'memory://two'; BACKUP INTO 'memory://two'; \
+        BACKUP DATABASE d INTO LATEST IN 'memory://two'";
+    let cluster = cluster_with(crdb_testkit::seed(), script);
+    let files = crate::harness::DESTINATIONS.with(|it| it.memory("two")).unwrap();
+    files.files().iter().filter(|it| it.contains("/000001")).for_each(|it| files.remove(it));
+    let restore = "RESTORE DATABASE d FROM LATEST IN 'memory://two' WITH new_db_name = 'e'";
+    assert!(error_of(&cluster, restore).message.contains("has lost its newest backup"));
+}
