@@ -145,19 +145,23 @@ struct Lookup<'a> {
 }
 
 impl Lookup<'_> {
-    /// Lists the databases and schemas that a qualifier may stand for, the preferred one first.
-    fn places<'n>(&'n self, qualifier: &'n [String]) -> Vec<(&'n str, Option<&'n str>)> {
+    /// Returns the database and the schema that a qualifier stands for.
+    fn place<'n>(&'n self, qualifier: &'n [String]) -> Option<(&'n str, Option<&'n str>)> {
+        let current = self.source.database(self.current_database);
         match qualifier {
-            [] => vec![(self.current_database, None)],
-            [name] => vec![(self.current_database, Some(name)), (name, None)],
-            [database, schema] => vec![(database, Some(schema))],
-            _ => Vec::new(),
+            [] => Some((self.current_database, None)),
+            [name] if current.is_some_and(|it| self.source.schema(it.id, name).is_some()) => {
+                Some((self.current_database, Some(name)))
+            }
+            [name] => Some((name, None)),
+            [database, schema] => Some((database, Some(schema))),
+            _ => None,
         }
     }
 
     fn relation(&self, parts: &[String]) -> Result<u64> {
         let found = parts.split_last().and_then(|(name, qualifier)| {
-            self.places(qualifier).into_iter().find_map(|(database, schema)| {
+            self.place(qualifier).and_then(|(database, schema)| {
                 let database = self.source.database(database)?.id;
                 let schema = self.source.schema(database, schema.unwrap_or(PUBLIC))?.id;
                 let table = self.source.table(schema, name).map(|it| it.id);
@@ -169,7 +173,7 @@ impl Lookup<'_> {
     }
 
     fn relations(&self, prefix: &[String]) -> Result<Vec<u64>> {
-        let found = self.places(prefix).into_iter().find_map(|(database, schema)| {
+        let found = self.place(prefix).and_then(|(database, schema)| {
             let database = self.source.database(database)?.id;
             let schema = match schema {
                 Some(name) => Some(self.source.schema(database, name)?.id),

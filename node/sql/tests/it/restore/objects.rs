@@ -325,6 +325,9 @@ fn latest_tells_a_schema_from_a_database_of_its_name() {
         "RESTORE TABLE app.t FROM LATEST IN 'memory://both' WITH new_table_name = 'copy'",
     );
     assert_eq!(sql(&cluster, "TABLE defaultdb.app.copy"), ["schema"]);
+    sql(&cluster, "DROP TABLE app.t; BACKUP INTO 'memory://both'");
+    let error = error_of(&cluster, "RESTORE TABLE app.t FROM LATEST IN 'memory://both'");
+    assert_eq!(error.code, SqlState::UNDEFINED_TABLE);
 }
 
 #[test]
