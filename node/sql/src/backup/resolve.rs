@@ -145,7 +145,8 @@ impl SqlNode {
         Ok((chain, at, notices))
     }
 
-    async fn check_end_not_lost(
+    /// Fails if the newest backups of `chain` have vanished. The hint offers the time `at`.
+    pub(crate) async fn check_end_not_lost(
         &self,
         of: &Repository,
         chain: &Chain,

@@ -135,13 +135,20 @@ pub(super) async fn rows(
                 // The check has removed the marks of repaired files.
                 state = repository.inspect(chain.name()).await.map_err(backup_error)?;
             }
+            let mut problem = state.unreadable.as_ref().map(ToString::to_string);
+            if problem.is_none() {
+                match Box::pin(node.check_end_not_lost(&repository, &chain, state.end())).await {
+                    Err(error) if !checks => problem = Some(error.message.clone()),
+                    outcome => outcome?,
+                }
+            }
             let mut rows = match files {
                 true => file_rows(info, &chain, &state),
                 false => object_rows(&repository, &chain, &state).await?,
             };
             // The row has no time, so that no query takes it for a backup.
             let empty = std::iter::repeat_n(Datum::Null, columns(show).len() - 1);
-            rows.extend(state.unreadable.map(|it| empty.chain([text(it.to_string())]).collect()));
+            rows.extend(problem.map(|it| empty.chain([text(it)]).collect()));
             Ok(rows)
         }
         ShowBackup::Connections(name) => {

@@ -50,7 +50,7 @@ impl Schedule {
                 let ends = intervals().filter(|it| it.chain == own.name).map(|it| it.to.wall_nanos);
                 let is_lost = match ends.max() {
                     Some(end) => end < own.end_nanos.min(expected.unwrap_or_default()),
-                    // Without a retention, a bucket's lifecycle rule may be meant to delete old chains.
+                    // Without a retention, a lifecycle rule may be meant to delete old chains.
                     None => {
                         self.retention_nanos.is_some()
                             || next.is_some_and(|it| now.saturating_sub(it.full_nanos) < alerting)

@@ -148,4 +148,8 @@ fn the_loss_of_a_backup_by_hand_in_a_schedules_chain_is_damage() {
     assert_eq!(block_on(cluster.nodes[0].backup_health()).unwrap().failing_schedules, 1);
     let gaps = "SELECT problem FROM [SHOW BACKUP TIMES IN 'memory://end'] WHERE NOT restorable";
     assert!(sql(&cluster, gaps).concat().contains("has lost backups"));
+    let show = "SHOW BACKUP FROM LATEST IN 'memory://end'";
+    assert!(sql(&cluster, show).concat().contains("has lost its newest backup"));
+    let check = format!("{show} WITH check_files");
+    assert_eq!(block_on(run(&mut cluster.session(0), &check)).unwrap_err().code.0, "55000");
 }
