@@ -155,12 +155,32 @@ impl Repository {
         Ok(())
     }
 
-    /// Reads the manifest of the backup that an incremental one continues.
+    /// Reads the manifest of the backup that an incremental one continues, or the merged manifest
+    /// that has replaced both.
     ///
     /// # Errors
     /// The manifest cannot be read.
     pub async fn base(&self, pending: &PendingBackup) -> Result<Option<Manifest>> {
-        Ok(self.parent(pending).await?.map(|it| it.manifest))
+        match self.parent(pending).await {
+            Err(error) if error.kind() == ErrorKind::Missing => {
+                Box::pin(self.merged_manifest(pending)).await?.map(Some).ok_or(error)
+            }
+            parent => Ok(parent?.map(|it| it.manifest)),
+        }
+    }
+
+    /// Returns the manifest into which this backup was merged while its job was interrupted.
+    async fn merged_manifest(&self, pending: &PendingBackup) -> Result<Option<Manifest>> {
+        if !self.listing(&pending.chain).await?.is_merged(pending.position)
+            || self.is_deleted(&pending.chain, pending.position).await?
+        {
+            return Ok(None);
+        }
+        let chain = self.chain(&pending.chain).await?;
+        let has_it = |it: &&Manifest| {
+            it.merged.iter().any(|part| (part.id, part.end) == (pending.id, pending.end))
+        };
+        Ok(chain.backups().iter().find(has_it).cloned())
     }
 
     async fn parent(&self, pending: &PendingBackup) -> Result<Option<StoredManifest>> {
@@ -236,17 +256,29 @@ impl Repository {
         catalog: &[KeyVersion],
     ) -> Result<Manifest> {
         let stored = match self.own_manifest(pending).await? {
-            Some(stored) => stored,
-            None => Box::pin(self.create_manifest(pending, manifest, catalog)).await?,
+            Some(stored) => Ok(stored),
+            None => Box::pin(self.create_manifest(pending, manifest, catalog)).await,
         };
-        if let Err(error) = self.check_chain(pending).await {
-            if error.kind() == ErrorKind::Conflict {
-                self.default
-                    .delete(&[layout::manifest(&pending.chain, pending.positions())])
-                    .await?;
+        let has_manifest = stored.is_ok();
+        let checked = match stored {
+            Ok(stored) => self.check_chain(pending).await.map(|()| stored),
+            failed => failed,
+        };
+        let stored = match checked {
+            Err(error) if error.kind() == ErrorKind::Conflict => {
+                if Box::pin(self.merged_manifest(pending)).await?.is_some() {
+                    // Markers that stay do not harm the backup, as in `finish`.
+                    drop(self.clean(pending, &|_| true).await);
+                    return Ok(manifest.clone());
+                }
+                if has_manifest {
+                    let path = layout::manifest(&pending.chain, pending.positions());
+                    self.default.delete(&[path]).await?;
+                }
+                return Err(error);
             }
-            return Err(error);
-        }
+            checked => checked?,
+        };
         Box::pin(self.finish(pending, &stored)).await?;
         Ok(stored.manifest)
     }

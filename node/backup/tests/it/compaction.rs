@@ -184,3 +184,22 @@ async fn originals_stay_if_their_merged_file_is_damaged_during_the_grace_period(
     assert_eq!(restore(&repository).await?, "k=40");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_commit_that_is_repeated_after_a_compaction_succeeds_and_deletes_nothing() -> Result<()> {
+    let (repository, memory) = in_memory(pairs(), None).await?;
+    back_up(&repository, 10, true).await?;
+    back_up(&repository, 20, false).await?;
+    let paused = plan(&repository, 30, false).await?;
+    let manifest = write(&repository, &paused, &[version("k", 30, Some("30"))]).await?;
+    repository.commit(&paused, &manifest, &[]).await?;
+    // The originals are first kept, and then deleted.
+    for end in [40, 50, 60] {
+        repository.compact(&back_up(&repository, end, false).await?).await?;
+        let files = memory.files();
+        assert!(repository.base(&paused).await?.is_some());
+        assert_eq!(repository.commit(&paused, &manifest, &[]).await?.end, at(30));
+        assert_eq!(memory.files(), files);
+    }
+    Ok(())
+}
