@@ -245,3 +245,24 @@ fn no_list_shows_a_secret() {
     let shown = shown.join("\n");
     assert!(shown.contains("s3://b/p?redacted") && !shown.contains("hunter2"), "{shown}");
 }
+
+#[test]
+fn a_default_on_a_temporary_sequence_is_left_out() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    block_on(async {
+        for sql in [
+            SHOP,
+            "USE shop",
+            "CREATE TEMP SEQUENCE s",
+            "CREATE TABLE u (k INT, n INT DEFAULT nextval('s'))",
+            "INSERT INTO u VALUES (1)",
+            "BACKUP DATABASE shop INTO 'memory://temp'",
+            "RESTORE DATABASE shop FROM LATEST IN 'memory://temp' WITH new_db_name = 'old'",
+            "INSERT INTO old.u VALUES (2)",
+        ] {
+            rows(session, sql).await;
+        }
+        assert_eq!(rows(session, "SELECT * FROM old.u ORDER BY k").await, ["1 1", "2 NULL"]);
+    });
+}

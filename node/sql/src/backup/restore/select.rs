@@ -270,7 +270,12 @@ impl Selection {
                 };
                 let option = ("skip_missing_sequences", options.skip_missing_sequences);
                 let part = format!("the default of column {} of {of}", column.name);
-                self.notices.push(leave_out(source, &part, *needed, option)?);
+                // A backup has the descriptors of all permanent sequences in the database.
+                let sequence = source.descriptor(*needed);
+                self.notices.push(match sequence.is_some_and(|it| is_permanent(source, &it)) {
+                    true => leave_out(source, &part, *needed, option)?,
+                    false => format!("{part} is left out: its sequence was temporary"),
+                });
                 (column.default, column.identity, column.sequences) = (None, None, Vec::new());
             }
         }
