@@ -125,7 +125,17 @@ impl SqlNode {
         let mut writes = Batch::new();
         writes.delete(layout::protection_key(id));
         self.kept_protection(plan, &contents).into_iter().for_each(|it| it.put(&mut writes));
-        job.save_with(writes).await
+        job.save_with(writes).await?;
+        // DROP SCHEDULE deletes the protection only if it comes after that write.
+        if let Some(schedule) = plan.keep_protected.and_then(|it| it.schedule)
+            && self.schedules().await.is_ok_and(|all| all.iter().all(|it| it.id != schedule))
+        {
+            let mut batch = Batch::new();
+            batch.delete(layout::protection_key(schedule));
+            // It expires if this fails.
+            drop(self.kv.send(batch, None, None).await);
+        }
+        Ok(())
     }
 
     /// Returns the earliest time that the revision history may cover. Fails if the files that the

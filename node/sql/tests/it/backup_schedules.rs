@@ -465,3 +465,16 @@ fn the_next_run_does_not_hide_a_loss_in_the_current_chain() {
         assert!(query(session, STATE)[0].contains("has lost backups"), "{name}");
     }
 }
+
+#[test]
+fn a_run_that_outlives_its_schedule_leaves_no_protection() {
+    let cluster = Cluster::new(1).upgraded();
+    let (session, node) = (&mut cluster.session(0), &cluster.nodes[0]);
+    create(session, "memory://gone", "RECURRING '@hourly' WITH SCHEDULE OPTIONS first_run = 'now'");
+    let task = block_on(node.poll_schedules()).unwrap().remove(0);
+    query(session, "DROP SCHEDULES SELECT id FROM [SHOW SCHEDULES]");
+    drop(block_on(node.run_schedule_task(task)));
+    run_jobs(&cluster);
+    assert_eq!(query(session, "SHOW BACKUPS IN 'memory://gone'").len(), 1);
+    assert_eq!(query(session, "SELECT count(*) FROM crdb_internal.protected_timestamps"), ["0"]);
+}

@@ -147,7 +147,7 @@ impl SqlNode {
     /// Drops a schedule with its protection, and cancels its run. Its backups stay.
     async fn drop_schedule(&self, schedule: &Schedule, event: &AuditEvent) -> Result<()> {
         if let Some(run) = schedule.state.run {
-            // A job that can no longer be canceled leaves a protection, which expires.
+            // A job that can no longer be canceled removes its protection itself.
             drop(self.control_job(run.job, JobCommand::Cancel).await);
         }
         let mut batch = Batch::new();
