@@ -287,9 +287,7 @@ impl Start<'_> {
         };
         let pending = PendingBackup::incremental(self.id, end, &chain).map_err(backup_error)?;
         // A backup by hand must not leave a gap in the history of a schedule.
-        let inherits_history = self.spec.series.is_empty()
-            && chain.last().history_start.is_some()
-            && self.is_of_schedule(&chain).await?;
+        let inherits_history = self.spec.series.is_empty() && self.needs_history(&chain).await?;
         let placed =
             self.read_contents(pending, self.spec.revision_history || inherits_history).await?;
         let continued = continued_spans(&placed.contents.spans, Some(chain.last()));
@@ -297,13 +295,16 @@ impl Start<'_> {
         Ok(Some(placed))
     }
 
-    /// Whether a schedule writes to a chain. Its backups from before 0.2 name no series.
-    async fn is_of_schedule(&self, chain: &Chain) -> Result<bool> {
-        if chain.backups().iter().any(|it| !it.lineage.series.is_empty()) {
+    /// Whether a schedule keeps revision history in a chain. Its backups from before 0.2 name no
+    /// series, and the option may be newer than its last backup.
+    async fn needs_history(&self, chain: &Chain) -> Result<bool> {
+        let has_history = chain.last().history_start.is_some();
+        if has_history && chain.backups().iter().any(|it| !it.lineage.series.is_empty()) {
             return Ok(true);
         }
-        let schedules = self.node.schedules().await?;
-        Ok(schedules.iter().any(|it| it.state.chain.as_deref() == Some(chain.name())))
+        Ok(self.node.schedules().await?.iter().any(|it| {
+            it.state.chain.as_deref() == Some(chain.name()) && (has_history || it.revision_history)
+        }))
     }
 
     async fn read_contents(

@@ -478,3 +478,19 @@ fn a_run_that_outlives_its_schedule_leaves_no_protection() {
     assert_eq!(query(session, "SHOW BACKUPS IN 'memory://gone'").len(), 1);
     assert_eq!(query(session, "SELECT count(*) FROM crdb_internal.protected_timestamps"), ["0"]);
 }
+
+#[test]
+fn a_backup_by_hand_has_the_history_that_its_schedule_was_just_given() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    create(session, "memory://set", "RECURRING '@hourly'");
+    settle(&cluster, HOUR);
+    let id = query(session, "SELECT id FROM [SHOW SCHEDULES]").concat();
+    query(session, &format!("ALTER BACKUP SCHEDULE {id} SET WITH revision_history"));
+    cluster.advance(Duration::from_secs(1));
+    let at = query(session, "SELECT now()").concat();
+    query(session, "BACKUP DATABASE shop INTO LATEST IN 'memory://set'");
+    let restore = "RESTORE DATABASE shop FROM LATEST IN 'memory://set' AS OF SYSTEM TIME";
+    query(session, &format!("{restore} '{at}' WITH new_db_name = 'old'"));
+    assert_eq!(query(session, "TABLE old.t"), ["1"]);
+}
