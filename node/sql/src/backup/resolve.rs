@@ -107,6 +107,22 @@ fn times_hint(timeline: &Timeline, most: usize) -> Option<String> {
     ))
 }
 
+/// Reads the restorable times of the `wanted` chains.
+async fn timeline_of(
+    repository: &Repository,
+    wanted: &(impl Fn(&Scope, &BTreeMap<Key, Bytes>) -> bool + Sync),
+) -> crdb_backup::Result<Timeline> {
+    let mut timeline = repository.timeline().await?;
+    let ends = BTreeMap::from_iter(timeline.restorable.iter().map(|it| (it.chain.clone(), it.to)));
+    for (name, end) in ends {
+        let (chain, at) = Box::pin(repository.resolve(Some(&name), Some(end))).await?;
+        if !wanted(&chain.last().scope, &Box::pin(repository.catalog_at(&chain, at)).await?) {
+            timeline.restorable.retain(|it| it.chain != name);
+        }
+    }
+    Ok(timeline)
+}
+
 impl SqlNode {
     /// Finds the chain and the time to restore, with notices for the job.
     pub(super) async fn resolve_restore(
@@ -125,7 +141,11 @@ impl SqlNode {
         };
         let Resolved { chain, at, mut notices } = match resolved {
             Ok(resolved) => resolved,
-            Err(error) => return Err(Box::pin(self.with_times_hint(repository, error)).await),
+            Err(error) if error.is_transient() => return Err(backup_error(error)),
+            Err(error) => {
+                let timeline = Box::pin(timeline_of(repository, &wanted)).await.ok();
+                return Err(self.with_hint_of(timeline, backup_error(error)));
+            }
         };
         if spec.as_of.is_none() {
             Box::pin(self.check_end_not_lost(repository, &chain, at)).await?;
@@ -218,9 +238,12 @@ impl SqlNode {
         if error.is_transient() {
             return backup_error(error);
         }
-        let timeline = repository.timeline().await.ok();
+        self.with_hint_of(repository.timeline().await.ok(), backup_error(error))
+    }
+
+    fn with_hint_of(&self, timeline: Option<Timeline>, error: SqlError) -> SqlError {
         let hint = timeline.and_then(|it| times_hint(&it, self.limits.backup_objects_listed));
-        hint.into_iter().fold(backup_error(error), SqlError::with_hint)
+        hint.into_iter().fold(error, SqlError::with_hint)
     }
 
     /// Adds the restorable times to the error of a restore job that has met a damaged file.
@@ -233,9 +256,16 @@ impl SqlNode {
             return error;
         }
         let Ok(repository) = self.destinations.open(collection).await else { return error };
-        let timeline = repository.timeline().await.ok();
-        let damaged = timeline.filter(|it| it.gaps.iter().any(Gap::is_damage));
-        let hint = damaged.and_then(|it| times_hint(&it, self.limits.backup_objects_listed));
-        hint.into_iter().fold(error, SqlError::with_hint)
+        let Ok(mut timeline) = repository.timeline().await else { return error };
+        let damaged = Vec::from_iter(timeline.gaps.iter().filter(|it| it.is_damage()));
+        let scope = |it: &TimeInterval| it.origin.as_ref().map(|it| it.scope.clone());
+        timeline.restorable.retain(|it| {
+            let stands_in = |gap: &&Gap| match scope(&gap.interval) {
+                Some(lost) => scope(it).is_some_and(|it| it == lost || it == Scope::Cluster),
+                None => true,
+            };
+            damaged.iter().any(stands_in)
+        });
+        self.with_hint_of(Some(timeline), error)
     }
 }

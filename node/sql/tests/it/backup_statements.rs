@@ -67,6 +67,7 @@ fn damage_is_marked_and_its_error_names_a_restorable_time() {
             assert_eq!(rows(session, &marked).await.len(), 2);
             let times = format!("SELECT restorable FROM [SHOW BACKUP TIMES IN {uri}]");
             assert_eq!(rows(session, &times).await, ["t", "f"]);
+            rows(session, &format!("BACKUP DATABASE defaultdb INTO {uri}")).await;
             let restore = |as_of: &str| {
                 format!(
                     "RESTORE DATABASE shop FROM LATEST IN {uri} {as_of} WITH new_db_name = 'old'"
