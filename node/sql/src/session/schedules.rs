@@ -19,7 +19,11 @@ fn invalid(option: &str, expected: &str) -> SqlError {
 /// Returns an option that is an interval, in nanoseconds.
 fn duration(arguments: Arguments<'_>, options: &BackupOptions, name: &str) -> Result<Option<u64>> {
     let parse = |text: String| {
-        let micros = u64::try_from(Interval::parse(&text).ok()?.total_micros()).ok()?;
+        let Interval { months, days, micros } = Interval::parse(&text).ok()?;
+        // The longest years and months, so that a retention never ends early.
+        let days =
+            (months / 12).checked_mul(366)?.checked_add(months % 12 * 31)?.checked_add(days)?;
+        let micros = u64::try_from(Interval { months: 0, days, micros }.total_micros()).ok()?;
         micros.checked_mul(1000).filter(|nanos| *nanos > 0)
     };
     let refused = || invalid(name, "a positive interval, such as '7 days'");

@@ -494,3 +494,12 @@ fn a_backup_by_hand_has_the_history_that_its_schedule_was_just_given() {
     query(session, &format!("{restore} '{at}' WITH new_db_name = 'old'"));
     assert_eq!(query(session, "TABLE old.t"), ["1"]);
 }
+
+#[test]
+fn a_retention_covers_the_longest_year_and_month() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    let rest = "RECURRING '@daily' WITH SCHEDULE OPTIONS retention = '1 year 1 month 1 day'";
+    create(session, "memory://year", rest);
+    assert_eq!(query(session, "SELECT retention = '398 days' FROM [SHOW SCHEDULES]"), ["t"]);
+}
