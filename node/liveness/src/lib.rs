@@ -15,6 +15,8 @@
 //! Replica placement, catalog changes and the status commands depend on these records. Leases do
 //! not: the raft store renews them with raft's own heartbeats.
 //!
+//! A live node may still be slow, or lack a link. The [`HealthMonitor`] detects that.
+//!
 //! Invariants:
 //! 1. Each process of a node takes a higher epoch, and never overwrites a record of a later epoch.
 //! 2. Each write increments the revision, which therefore orders the records of a node.
@@ -24,11 +26,17 @@
 //! 5. Health depends only on the record and the time. A node that never wrote a record is unknown,
 //!    not dead.
 
+mod limits;
 mod membership;
+mod monitor;
 mod record;
 mod rules;
 
+pub use limits::Limits;
 pub use membership::{ChangeContext, MembershipError, Removed, change_membership};
+pub use monitor::{
+    HealthMonitor, Measurements, PING_INTERVAL, PeerRegion, Reroute, Round, Surroundings,
+};
 pub use record::{DecodeError, LivenessRecord, Membership};
 pub use rules::{
     DEAD_AFTER, HEARTBEAT_INTERVAL, Health, HeartbeatError, ProcessState, RECORD_VALIDITY,

@@ -148,6 +148,20 @@ settings! {
         "3s",
         "the target lag of closed timestamps; followers can serve reads that are older than this",
     );
+    /// Whether a slow node sheds its leases and its clients.
+    SLOW_NODE_SHEDDING: bool = public(
+        "server.slow_node.shedding.enabled",
+        Kind::Bool,
+        "true",
+        "let a node that is much slower than its peers shed its leases and report not ready",
+    );
+    /// Whether traffic within a region may take a relay outside it.
+    RELAY_OUTSIDE_REGION: bool = public(
+        "server.relay.outside_region.enabled",
+        Kind::Bool,
+        "true",
+        "route around a broken link through a third region if no other node can relay",
+    );
     /// Whether small ranges without load are merged.
     RANGE_MERGE_ENABLED: bool = public(
         "kv.range_merge.queue.enabled",

@@ -1,0 +1,132 @@
+//! The state of the direct link to one peer.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crdb_keys::NodeId;
+use crdb_proto::admin::LinkFault;
+use crdb_proto::peer::HealthReport;
+
+use super::window::{Hysteresis, Window};
+use crate::Limits;
+
+/// The interval between the rounds of a monitor. Peers rely on it, so it is not a limit.
+pub const PING_INTERVAL: Duration = Duration::from_millis(200);
+
+/// The region of a peer, relative to this node's.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum PeerRegion {
+    /// One of the two nodes has no region.
+    #[default]
+    Unknown,
+    /// This node's region.
+    Same,
+    /// Another region, by its name.
+    Other(String),
+}
+
+/// A third node's latest contact with the peer.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Offer {
+    /// The peer has answered a ping that was sent at this time or later.
+    pub(super) heard: Duration,
+    pub(super) round_trip: Duration,
+    pub(super) received: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Link {
+    pub(super) region: PeerRegion,
+    /// The send time of the newest answered ping.
+    pub(super) answered: Option<Duration>,
+    /// The rounds since the last pong. Unlike a time, they exclude a pause of this node.
+    pub(super) silent_rounds: u32,
+    /// The arrival of the peer's newest ping.
+    pub(super) pinged: Option<Duration>,
+    pub(super) report: HealthReport,
+    pub(super) offers: BTreeMap<NodeId, Offer>,
+    /// The time since which the peer is known to run without answering.
+    unreachable_since: Option<Duration>,
+    /// Whether the peer was silent to all, so that it may be starting.
+    was_down: bool,
+    pub(super) fault: Option<LinkFault>,
+    pub(super) hysteresis: Hysteresis,
+    /// The shortest round trip, and the time at which one near it was last measured.
+    shortest: Option<(Duration, Duration)>,
+    /// The longest round trip of the current second.
+    longest: Option<Duration>,
+    pub(super) round_trips: Window,
+}
+
+impl Link {
+    pub(super) fn record_pong(&mut self, now: Duration, sent: Duration, limits: &Limits) {
+        let round_trip = now.saturating_sub(sent);
+        (self.answered, self.silent_rounds) = (self.answered.max(Some(sent)), 0);
+        (self.unreachable_since, self.was_down) = (None, false);
+        self.longest = self.longest.max(Some(round_trip));
+        let (shortest, seen) = self.shortest.unwrap_or((round_trip, now));
+        if round_trip < shortest + limits.slow_delay_min / 2 {
+            self.shortest = Some((shortest.min(round_trip), now));
+        } else if matches!(self.region, PeerRegion::Other(_))
+            && now >= seen + limits.round_trip_memory
+        {
+            self.shortest = Some((round_trip, now));
+        }
+    }
+
+    /// Ends a second, and returns the excess of its longest round trip, if it had any.
+    pub(super) fn end_second(&mut self, limits: &Limits) -> Option<Duration> {
+        let longest = self.longest.take();
+        self.round_trips.push(longest.unwrap_or_default());
+        Some(longest?.saturating_sub(self.usual_round_trip(limits)))
+    }
+
+    pub(super) fn usual_round_trip(&self, limits: &Limits) -> Duration {
+        let shortest = self.shortest.unwrap_or_default().0;
+        match self.region {
+            PeerRegion::Same => shortest.min(limits.regional_round_trip_max),
+            PeerRegion::Unknown | PeerRegion::Other(_) => shortest,
+        }
+    }
+
+    /// The time for which a pong has been overdue.
+    pub(super) fn silence(&self) -> Duration {
+        PING_INTERVAL.saturating_mul(self.silent_rounds.saturating_sub(1))
+    }
+
+    pub(super) fn is_silent(&self, limits: &Limits) -> bool {
+        self.answered.is_none() || self.silence() >= limits.ping_timeout
+    }
+
+    /// The peer's report, unless it is outdated.
+    pub(super) fn fresh_report(&self, limits: &Limits) -> Option<&HealthReport> {
+        (self.answered.is_some() && self.silence() < limits.report_validity).then_some(&self.report)
+    }
+
+    /// Whether `heard` is recent, and so long after the last pong that the peer did not stop then.
+    pub(super) fn shows_life(&self, now: Duration, heard: Duration, limits: &Limits) -> bool {
+        let stopped_by = self.answered.map(|it| it + PING_INTERVAL + self.usual_round_trip(limits));
+        stopped_by.is_none_or(|it| heard > it + PING_INTERVAL / 2)
+            && now < heard + limits.report_validity
+    }
+
+    /// Returns whether the link is silent although the peer runs. Called in each round.
+    pub(super) fn check_broken(&mut self, now: Duration, limits: &Limits) -> bool {
+        let mut signs = self.offers.values().map(|it| it.heard).chain(self.pinged);
+        if !signs.any(|heard| self.shows_life(now, heard, limits)) {
+            self.unreachable_since = None;
+            self.was_down |= self.silence() >= limits.report_validity;
+            return false;
+        }
+        // After a pause of the peer, the next round has its pong.
+        let grace = match self.was_down || self.answered.is_none() {
+            true => limits.link_start_timeout,
+            false => PING_INTERVAL / 2,
+        };
+        now >= *self.unreachable_since.get_or_insert(now) + grace && self.is_silent(limits)
+    }
+
+    pub(super) fn relay(&self) -> Option<NodeId> {
+        self.fault.map(|it| NodeId(it.relay)).filter(|it| it.get() != 0)
+    }
+}

@@ -1,0 +1,217 @@
+//! The health monitor, which detects gray failures: faulty links, and a node that is slow.
+//!
+//! In each round a node pings every peer over the direct link. The pong carries the peer's own
+//! delays, and its contact with the nodes for which the sender wants a relay. No range is involved,
+//! so the monitor also works while a slow node leads the system ranges.
+//!
+//! Invariants:
+//! 1. A link is broken only on evidence that the peer ran after it fell silent. A crash or a pause
+//!    closes no connection.
+//! 2. A route has at most one relay.
+//! 3. A node judges only itself, and only against peers. Delays that all share make none slow.
+//! 4. A slow node sheds its work only while at least as many nodes serve as are slow.
+
+mod link;
+mod routes;
+mod slowness;
+#[cfg(test)]
+mod tests;
+mod window;
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crdb_keys::NodeId;
+use crdb_proto::admin::{LinkFault, SlowCause, Slowness};
+use crdb_proto::peer::{HealthReport, Ping, Pong, RelayOffer};
+
+use self::link::{Link, Offer};
+pub use self::link::{PING_INTERVAL, PeerRegion};
+pub use self::routes::Reroute;
+use self::routes::Router;
+use self::slowness::Delays;
+pub use self::slowness::Measurements;
+use self::window::{from_millis, median, to_millis};
+use crate::Limits;
+
+/// The state of a node and its cluster at the start of a round.
+#[derive(Clone, Debug, Default)]
+pub struct Surroundings {
+    /// All other nodes.
+    pub peers: BTreeMap<NodeId, PeerRegion>,
+    /// Whether the node is ready for clients, apart from its slowness.
+    pub serves: bool,
+    /// Whether a slow node may shed its work.
+    pub may_shed: bool,
+    /// Whether a relay may be in another region than both ends.
+    pub may_leave_region: bool,
+}
+
+/// The work that a round leaves to its driver.
+#[derive(Clone, Debug)]
+pub struct Round {
+    /// The ping for every peer.
+    pub ping: Ping,
+    /// The routes that have changed.
+    pub reroutes: Vec<Reroute>,
+    /// Whether no peer's pings arrive any more.
+    pub is_isolated: bool,
+}
+
+/// The health monitor of one node. Times are readings of one monotonic clock.
+#[derive(Debug)]
+pub struct HealthMonitor {
+    own: NodeId,
+    limits: Limits,
+    links: BTreeMap<NodeId, Link>,
+    delays: Delays,
+    second_ends: Duration,
+    /// The rounds since any peer's last ping; `None` before the first.
+    unpinged_rounds: Option<u32>,
+    report: HealthReport,
+}
+
+impl HealthMonitor {
+    /// Creates the monitor of the node `own`.
+    #[must_use]
+    pub fn new(own: NodeId, limits: Limits) -> Self {
+        Self {
+            own,
+            limits,
+            links: BTreeMap::new(),
+            delays: Delays::default(),
+            second_ends: Duration::ZERO,
+            unpinged_rounds: None,
+            report: HealthReport::default(),
+        }
+    }
+
+    /// This node's health as of the last round.
+    #[must_use]
+    pub fn report(&self) -> &HealthReport {
+        &self.report
+    }
+
+    /// Returns whether `node` is slow and sheds its work, or `None` if it does not report here.
+    #[must_use]
+    pub fn sheds(&self, node: NodeId) -> Option<bool> {
+        let report = match node == self.own {
+            true => &self.report,
+            false => self.links.get(&node)?.fresh_report(&self.limits)?,
+        };
+        Some(report.slowness.is_some_and(|it| it.sheds))
+    }
+
+    /// Whether `peer` has stopped answering, and no relay reaches it.
+    #[must_use]
+    pub fn is_silent(&self, peer: NodeId) -> bool {
+        let is_silent = |it: &Link| it.silence() >= self.limits.ping_timeout;
+        self.links.get(&peer).is_some_and(|it| is_silent(it) && it.relay().is_none())
+    }
+
+    /// Answers a peer's ping.
+    pub fn on_ping(&mut self, now: Duration, from: NodeId, ping: &Ping) -> Pong {
+        self.unpinged_rounds = Some(0);
+        self.links.entry(from).and_modify(|it| it.pinged = Some(now));
+        let offers = ping.wanted.iter().filter_map(|node| {
+            let link = self.links.get(&NodeId(*node))?;
+            Some(RelayOffer {
+                node: *node,
+                age_millis: to_millis(now.saturating_sub(link.answered?)),
+                round_trip_millis: to_millis(link.round_trips.recurring()),
+            })
+        });
+        let report = Some(self.report.clone());
+        Pong { sent_millis: ping.sent_millis, offers: offers.collect(), report }
+    }
+
+    /// Records a peer's answer to a ping.
+    pub fn on_pong(&mut self, now: Duration, from: NodeId, pong: Pong) {
+        let Some(link) = self.links.get_mut(&from) else { return };
+        let sent = Duration::from_millis(pong.sent_millis).min(now);
+        link.record_pong(now, sent, &self.limits);
+        if let Some(report) = pong.report {
+            link.report = report;
+        }
+        for RelayOffer { node, age_millis, round_trip_millis } in pong.offers {
+            let heard = sent.checked_sub(from_millis(age_millis));
+            if let (Some(heard), Some(link)) = (heard, self.links.get_mut(&NodeId(node))) {
+                let round_trip = from_millis(round_trip_millis);
+                link.offers.insert(from, Offer { heard, round_trip, received: now });
+            }
+        }
+    }
+
+    /// Runs a round. It is due every [`PING_INTERVAL`], and missed ones are not made up for.
+    pub fn round(&mut self, now: Duration, measured: Measurements, around: Surroundings) -> Round {
+        let Surroundings { peers, serves, may_shed, may_leave_region } = around;
+        let gone = self
+            .links
+            .iter()
+            .filter(|(peer, it)| it.relay().is_some() && !peers.contains_key(peer));
+        let mut reroutes = Vec::from_iter(gone.map(|(peer, _)| Reroute {
+            peer: *peer,
+            relay: None,
+            closes: true,
+        }));
+        self.links.retain(|peer, _| peers.contains_key(peer));
+        for (peer, region) in &peers {
+            let link = self.links.entry(*peer).or_default();
+            link.region.clone_from(region);
+            link.silent_rounds = link.silent_rounds.saturating_add(1);
+        }
+        self.delays.record(measured);
+        if now >= self.second_ends {
+            self.second_ends = now + Duration::from_secs(1).saturating_sub(PING_INTERVAL / 2);
+            self.end_second();
+        }
+        let mut router =
+            Router { links: &mut self.links, now, may_leave_region, limits: &self.limits };
+        reroutes.extend(peers.into_keys().filter_map(|peer| router.route(peer)));
+        self.report = HealthReport {
+            delays_millis: self.delays.reported(),
+            slowness: self.judge(now, may_shed),
+            link_faults: self.links.values().filter_map(|it| it.fault).collect(),
+            serves,
+        };
+        self.unpinged_rounds = self.unpinged_rounds.map(|it| it.saturating_add(1));
+        let unpinged = PING_INTERVAL.saturating_mul(self.unpinged_rounds.unwrap_or(0));
+        Round { ping: self.ping(now), reroutes, is_isolated: unpinged >= self.limits.ping_timeout }
+    }
+
+    fn ping(&self, now: Duration) -> Ping {
+        let is_doubtful = |it: &Link| {
+            let limit = it.usual_round_trip(&self.limits) + self.limits.slow_delay_min;
+            it.fault.is_some() || it.silent_rounds > 1 || it.round_trips.recurring() >= limit
+        };
+        let wanted = self.links.iter().filter(|(_, it)| is_doubtful(it));
+        Ping {
+            sent_millis: u64::try_from(now.as_millis()).unwrap_or(u64::MAX).max(1),
+            wanted: wanted.map(|(peer, _)| peer.get()).collect(),
+        }
+    }
+
+    fn end_second(&mut self) {
+        let excesses =
+            Vec::from_iter(self.links.values_mut().filter_map(|it| {
+                Some((it.end_second(&self.limits)?, it.region == PeerRegion::Same))
+            }));
+        let most = median(excesses.iter().map(|it| it.0)).unwrap_or_default();
+        // A node with fast links in its region is not at fault if the others become distant.
+        let regional = median(excesses.iter().filter(|it| it.1).map(|it| it.0));
+        self.delays.end_second(regional.map_or(most, |it| it.min(most)));
+    }
+
+    fn judge(&mut self, now: Duration, may_shed: bool) -> Option<Slowness> {
+        let peers =
+            Vec::from_iter(self.links.values().filter_map(|it| it.fresh_report(&self.limits)));
+        let is_cut = |it: &LinkFault| it.peer == self.own.get() && it.broken && it.relay == 0;
+        let cut_off = peers.iter().filter(|it| it.link_faults.iter().any(is_cut)).count();
+        let unreachable = (cut_off * 2 > peers.len())
+            .then(|| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
+        let slowness = unreachable.or(self.delays.judge(now, &peers, &self.limits))?;
+        let slow = 1 + peers.iter().filter(|it| it.slowness.is_some()).count();
+        let serving = peers.iter().filter(|it| it.serves && it.slowness.is_none()).count();
+        Some(Slowness { sheds: may_shed && serving >= slow, ..slowness })
+    }
+}

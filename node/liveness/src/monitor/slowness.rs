@@ -1,0 +1,97 @@
+//! The comparison of a node's delays with those of its peers.
+
+use std::time::Duration;
+
+use crdb_proto::admin::{SlowCause, Slowness};
+use crdb_proto::peer::HealthReport;
+
+use super::window::{Hysteresis, Window, from_millis, median, to_millis};
+use crate::Limits;
+
+/// The measures, in the order of a report. Scheduling is first, because it delays the others too.
+const CAUSES: [SlowCause; 4] =
+    [SlowCause::Scheduling, SlowCause::DiskSync, SlowCause::DiskRead, SlowCause::RoundTrip];
+
+/// A node's delays at one moment.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Measurements {
+    /// The time by which this round is late.
+    pub scheduling: Duration,
+    /// The duration of the last log sync, or of the running one if that is longer.
+    pub sync: Duration,
+    /// The same for a test read from the disk.
+    pub read: Duration,
+}
+
+/// A node's recent delays, and its verdict on itself.
+#[derive(Debug, Default)]
+pub(super) struct Delays {
+    /// The measurements of the current second.
+    second: Vec<Measurements>,
+    windows: [Window; 4],
+    verdict: Option<Slowness>,
+    hysteresis: Hysteresis,
+}
+
+fn threshold(cause: SlowCause, limits: &Limits) -> Duration {
+    match cause {
+        SlowCause::DiskSync | SlowCause::DiskRead => limits.slow_disk_min,
+        _ => limits.slow_delay_min,
+    }
+}
+
+impl Delays {
+    pub(super) fn record(&mut self, measured: Measurements) {
+        self.second.push(measured);
+    }
+
+    /// Ends a second, in which the round trips had the given excess.
+    pub(super) fn end_second(&mut self, round_trip: Duration) {
+        let measured = || self.second.iter();
+        let values = [
+            measured().map(|it| it.scheduling).max(),
+            median(measured().map(|it| it.sync)),
+            median(measured().map(|it| it.read)),
+            Some(round_trip),
+        ];
+        for (window, value) in self.windows.iter_mut().zip(values) {
+            window.push(value.unwrap_or_default());
+        }
+        self.second.clear();
+    }
+
+    /// Returns the delays for a report.
+    pub(super) fn reported(&self) -> Vec<u32> {
+        self.windows.iter().map(|it| to_millis(it.recurring())).collect()
+    }
+
+    /// Compares the delays with those of the `peers` that are not slow themselves.
+    pub(super) fn judge(
+        &mut self,
+        now: Duration,
+        peers: &[&HealthReport],
+        limits: &Limits,
+    ) -> Option<Slowness> {
+        let mut measures = CAUSES.into_iter().zip(self.windows).enumerate();
+        let found = measures.find_map(|(at, (cause, window))| {
+            let others = peers.iter().filter(|it| it.slowness.is_none());
+            let others =
+                median(others.filter_map(|it| Some(from_millis(*it.delays_millis.get(at)?))))?;
+            let limit = threshold(cause, limits).max(others.saturating_mul(limits.slow_factor));
+            // A node near the limit must not cross it back and forth.
+            let is_known = self.verdict.is_some_and(|it| it.cause() == cause);
+            (window.sustained() >= if is_known { limit / 2 } else { limit }).then(|| Slowness {
+                cause: cause.into(),
+                own_millis: to_millis(window.sustained()),
+                peers_millis: to_millis(others),
+                ..Slowness::default()
+            })
+        });
+        if found.is_some() {
+            self.hysteresis.record(now, limits.node_recovery, limits);
+        }
+        let recovering = self.verdict.filter(|_| self.hysteresis.holds(now));
+        self.verdict = found.or(recovering.map(|it| Slowness { recovering: true, ..it }));
+        self.verdict
+    }
+}
