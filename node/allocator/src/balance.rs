@@ -72,7 +72,7 @@ impl<'a> Rebalancer<'a> {
         }
         if from == self.state.leaseholder {
             let successor = others().filter(|voter| self.may_lead(voter));
-            let successor = successor.min_by_key(|voter| (voter.leases, voter.store_id));
+            let successor = successor.min_by_key(|it| (it.slow, it.leases, it.store_id));
             let successor = successor.map(|successor| Action::TransferLease(successor.store_id));
             return Some(successor.unwrap_or(Action::Wait(WaitReason::NoLeaseTarget)));
         }
@@ -138,12 +138,8 @@ impl<'a> Rebalancer<'a> {
     pub(crate) fn prefer_lease(&self) -> Option<Action> {
         let rank = |voter| self.config.lease_rank(voter);
         let own = self.leaseholder()?;
-        let stays = |it: &StoreInfo| {
-            !it.draining && !it.needs_replacement() && self.config.allows_voter(it)
-        };
-        let better = self.voters.iter().copied().filter(|voter| {
-            rank(voter) < rank(own) && voter.status == StoreStatus::Live && stays(voter)
-        });
+        let better =
+            self.voters.iter().copied().filter(|it| rank(it) < rank(own) && self.keeps_leases(it));
         let best =
             better.min_by_key(|it| (!self.may_lead(it), rank(it), it.leases, it.store_id))?;
         Some(if self.may_lead(best) {
@@ -151,6 +147,23 @@ impl<'a> Rebalancer<'a> {
         } else {
             Action::Wait(WaitReason::NotCaughtUp)
         })
+    }
+
+    /// Transfers the lease off a slow store, to the best voter that would keep it.
+    pub(crate) fn shed_lease(&self, range: &RangeDescriptor) -> Option<Action> {
+        let able = self.voters.iter().filter(|it| self.keeps_leases(it) && self.may_lead(it));
+        let rank = |it: &StoreInfo| self.config.lease_rank(it);
+        let best = able.clone().map(|it| rank(it)).min()?;
+        let equals = Vec::from_iter(able.filter(|it| rank(it) == best));
+        // All ranges decide on the same statistics, so the lowest count would get every lease.
+        let nth = usize::try_from(range.range_id % equals.len() as u64).ok()?;
+        Some(Action::TransferLease(equals.get(nth)?.store_id))
+    }
+
+    fn keeps_leases(&self, voter: &StoreInfo) -> bool {
+        let leaves =
+            voter.draining || voter.needs_replacement() || !self.config.allows_voter(voter);
+        voter.status == StoreStatus::Live && !voter.slow && !leaves
     }
 
     /// Starts a move for diversity or balance, if one is worthwhile.
@@ -170,7 +183,8 @@ impl<'a> Rebalancer<'a> {
             // The thresholds are higher than in `finish`, by the bytes that the learner will add.
             let lightens = distribution.should_move_load(old, new, bytes, bytes.saturating_mul(3));
             let fewer = !is_hot && old.replicas.saturating_sub(new.replicas) > slack;
-            let balances = (lightens || fewer) && !distribution.would_overload(new, bytes, 2);
+            let balances =
+                (lightens || fewer) && !new.slow && !distribution.would_overload(new, bytes, 2);
             score > now || (score == now && balances)
         };
         let makes_room = |score, old: &StoreInfo, new: &StoreInfo| {
@@ -220,7 +234,7 @@ impl<'a> Rebalancer<'a> {
         let slack = balance_tolerance(self.stores.iter().map(|store| store.leases));
         let own = self.leaseholder().filter(|_| !self.serves_own_node())?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
-        let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
+        let others = self.voters.iter().filter(|it| !it.slow && self.may_lead(it) && as_good(it));
         let (distribution, load) =
             (WeightDistribution::of_load(self.stores), self.state.weight.load);
         let coolest = others.clone().min_by_key(|voter| (voter.weight.load, voter.store_id));
@@ -238,7 +252,8 @@ impl<'a> Rebalancer<'a> {
         let (distribution, load) =
             (WeightDistribution::of_load(self.stores), self.state.weight.load);
         self.leaseholder().is_some_and(|own| {
-            self.config.lease_rank(to) <= self.config.lease_rank(own)
+            !to.slow
+                && self.config.lease_rank(to) <= self.config.lease_rank(own)
                 && distribution.should_move_load(own, to, load, load.saturating_mul(gap_halves) / 2)
         })
     }

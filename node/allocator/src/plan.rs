@@ -22,7 +22,15 @@ pub fn next_action(
     config: &SpanConfig,
 ) -> Action {
     let non_voters = || NonVoters::of(range, stores, config);
-    match voter_action(range, state, stores, config) {
+    let action = voter_action(range, state, stores, config);
+    // A change of voters goes first: the lease may have come here only to allow it.
+    if matches!(action, Action::None | Action::Wait(_) | Action::AddLearner(_))
+        && stores.iter().any(|it| it.slow && it.store_id == state.leaseholder)
+        && let Some(shed) = Rebalancer::of(range, state, stores, config).shed_lease(range)
+    {
+        return shed;
+    }
+    match action {
         Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.should_keep(store)) => {
             // A learner counts against the limit of concurrent moves, so it stays a learner until
             // it has its snapshot, unless that would delay a repair.
@@ -183,7 +191,7 @@ fn remove_excess_voters<'a>(
 }
 
 /// Transfers the lease to a caught-up voter among `good`, since a transfer to any other would fail.
-/// Prefers a live store that is not draining, then the lowest store id.
+/// Prefers a live store that is not draining or slow, then the lowest store id.
 fn transfer<'a>(
     state: &RangeState,
     good: &[StoreId],
@@ -193,7 +201,8 @@ fn transfer<'a>(
     let best = able.max_by_key(|store| {
         let known = find(**store);
         let lives = known.is_some_and(|info| info.status == StoreStatus::Live);
-        (lives && known.is_some_and(|info| !info.draining), lives, Reverse(**store))
+        let is_fast = known.is_some_and(|info| !info.slow);
+        (lives && known.is_some_and(|info| !info.draining), lives, is_fast, Reverse(**store))
     });
     best.copied().map(Action::TransferLease)
 }
@@ -219,7 +228,7 @@ fn best_candidate(
         .max_by_key(|store| {
             let violations = config.violations(&[held, &[*store]].concat());
             let score = diversity::score(store, held.iter().copied());
-            (Reverse(violations), score, Reverse(store.replicas), Reverse(store.store_id))
+            (Reverse(violations), score, Reverse((store.slow, store.replicas, store.store_id)))
         })
         .map(|store| store.store_id)
 }

@@ -45,6 +45,9 @@ pub struct StoreInfo {
     pub decommissioning: bool,
     /// Whether a replica recently stalled on the store. It keeps its replicas but gets no new ones.
     pub in_backoff: bool,
+    /// Whether the node is much slower than its peers. It gets only the leases and replicas that
+    /// no other store can take.
+    pub slow: bool,
     /// The number of replicas on the store.
     pub replicas: u64,
     /// The number of leases on the store.
@@ -71,6 +74,7 @@ impl StoreInfo {
             draining: false,
             decommissioning: false,
             in_backoff: false,
+            slow: false,
             replicas: 0,
             leases: 0,
             used_bytes: 0,
@@ -94,6 +98,7 @@ impl StoreInfo {
             (store.store_id, store.node_id, store.status, store.draining, store.decommissioning)
         };
         place(self) == place(other)
+            && self.slow == other.slow
             && self.is_nearly_full() == other.is_nearly_full()
             && self.locality == other.locality
     }

@@ -239,6 +239,7 @@ impl goldenscript::Runner for World {
                     "live" => store.status = StoreStatus::Live,
                     "suspect" => store.status = StoreStatus::Suspect,
                     "dead" => store.status = StoreStatus::Dead,
+                    "slow" => store.slow = true,
                     "draining" => store.draining = true,
                     "decommissioning" => store.decommissioning = true,
                     _ => return Err("unknown status".into()),
