@@ -145,6 +145,8 @@ pub enum PlantedBug {
     SkipLeaseCheck,
     /// The log is written without a sync.
     SkipSync,
+    /// A leader counts itself towards a quorum before its sync has ended.
+    CountsUnsyncedLeader,
     /// A restarted replica votes at once, although it may still be supporting a leader.
     VoteAfterRestart,
     /// A lease acknowledgement is credited to the newest heartbeat, not to the one it names.
@@ -205,10 +207,11 @@ pub enum PlantedBug {
 
 impl PlantedBug {
     /// Every bug that can be planted.
-    pub const ALL: [Self; 31] = [
+    pub const ALL: [Self; 32] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
+        Self::CountsUnsyncedLeader,
         Self::VoteAfterRestart,
         Self::AckCreditsNewest,
         Self::PromiseClearedByTerm,
@@ -246,6 +249,7 @@ impl fmt::Display for PlantedBug {
             Self::AckBeforeSync => "ack-before-sync",
             Self::SkipLeaseCheck => "skip-lease-check",
             Self::SkipSync => "skip-sync",
+            Self::CountsUnsyncedLeader => "counts-unsynced-leader",
             Self::VoteAfterRestart => "vote-after-restart",
             Self::AckCreditsNewest => "ack-credits-newest",
             Self::PromiseClearedByTerm => "promise-cleared-by-term",

@@ -95,6 +95,9 @@ pub enum Input {
     /// Whether the store is unhealthy, for example after disk stalls. If so, it sheds its leases as
     /// if it were draining.
     Unhealthy(bool),
+    /// Whether the node receives nothing from its peers. They may still hear it, so a leader whose
+    /// lease has expired names a successor instead of holding off their election.
+    Isolated(bool),
 }
 
 /// One change of the replicas of a range.

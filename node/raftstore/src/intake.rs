@@ -21,6 +21,7 @@ use crate::input::Input;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Bound;
 use crate::lease_ack::BatchMeta;
+use crate::log_sync::SyncNeed;
 use crate::output::DescriptorChange;
 use crate::proposal::Proposal;
 use crate::record::{self, ReplicaRecord, Tombstone};
@@ -89,6 +90,7 @@ impl<E: Engine> Store<E> {
             }
             Input::Drain(draining) => self.draining = draining,
             Input::Unhealthy(unhealthy) => self.unhealthy = unhealthy,
+            Input::Isolated(isolated) => self.isolated = isolated,
         }
         Ok(())
     }
@@ -442,7 +444,7 @@ impl<E: Engine> Store<E> {
         self.on_range(now, range, |replica, ctx| replica.on_ingested(ctx, files, &mut batch));
         self.log_batch = batch;
         // The removal of the record must be durable before the files are deleted.
-        self.sync_needed = true;
+        self.sync_need = SyncNeed::Blocking;
         self.ingested.push(files);
         Ok(())
     }
@@ -572,7 +574,7 @@ impl<E: Engine> Store<E> {
         }
         let next_replica_id = replica.replica_id.get() + 1;
         record::replace_by_tombstone(&mut self.log_batch, range, next_replica_id);
-        self.sync_needed = true;
+        self.sync_need = SyncNeed::Blocking;
         self.tombstoned.insert(range, next_replica_id);
     }
 }

@@ -61,6 +61,7 @@ mod lease_ack;
 mod limits;
 mod load_sample;
 mod log;
+mod log_sync;
 mod logger;
 mod merge;
 mod merged;

@@ -173,6 +173,10 @@ crdb_settings::limits! {
         pub pending_ranges_max: usize = 1_024, min 1;
         /// Maximum senders per unknown range whose messages are buffered.
         pub pending_senders_max: usize = 16, min 1;
+        /// Duration of a log sync after which the store stops stepping until it has ended.
+        pub background_sync_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
+        /// Bytes of log writes during one sync after which the store waits for it.
+        pub unsynced_bytes_max: usize = 32 << 20, min 1;
         /// Time after sending a batch within which its acknowledgement counts for a lease.
         pub lease_ack_window: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Timeout for a request that waits for the leader to acquire its lease.

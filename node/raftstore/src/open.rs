@@ -115,7 +115,7 @@ impl<E: Engine> Store<E> {
         tracing::info!(store = %store_id, replicas = replicas.len(), "opened the store");
         // The stored stamp covers only the previous process. This one writes its own before it
         // acknowledges anything.
-        Ok(Self::assemble(handle, replicas, None, restart_bound, now))
+        Ok(Self::assemble(handle, replicas, restart_bound, now))
     }
 }
 

@@ -144,6 +144,7 @@ pub(crate) struct Outbox {
     ring_nanos: u64,
     batching_interval: Duration,
     peers: BTreeMap<StoreId, PeerOutbox>,
+    acknowledged: Mono,
 }
 
 impl Outbox {
@@ -151,7 +152,15 @@ impl Outbox {
         let ring_nanos = nanos(limits.lease_ack_window);
         let (bytes_max, signals_max) = (limits.batch_bytes_max, limits.batch_signals_max);
         let (batching_interval, peers) = (limits.append_batching_interval, BTreeMap::new());
-        Self { incarnation, bytes_max, signals_max, ring_nanos, batching_interval, peers }
+        Self {
+            incarnation,
+            bytes_max,
+            signals_max,
+            ring_nanos,
+            batching_interval,
+            peers,
+            acknowledged: Mono::default(),
+        }
     }
 
     /// Returns a prompt batch for `to` with room for one more signal.
@@ -260,9 +269,15 @@ impl Outbox {
     /// arrived at `now`.
     pub(crate) fn sample_round_trip(&mut self, from: StoreId, sent: Option<SentAt>, now: Mono) {
         if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
+            self.acknowledged = self.acknowledged.max(sent.mono);
             let sample = now.since(sent.mono);
             peer.round_trip = Some(peer.round_trip.map_or(sample, |old| (old * 3 + sample) / 4));
         }
+    }
+
+    /// Returns the send time of the newest batch that any store has acknowledged.
+    pub(crate) fn acknowledged(&self) -> Mono {
+        self.acknowledged
     }
 
     /// Returns the estimated round-trip time to a store; zero before its first acknowledgement.

@@ -49,7 +49,7 @@ pub struct Outputs<E: Engine> {
     pub counts: Vec<RangeCount<E>>,
     /// Descriptors that changed.
     pub descriptors: Vec<DescriptorChange>,
-    /// Whether the log was synced.
+    /// Whether the store has synced the log by itself.
     pub synced: bool,
     /// The latest time for the next step.
     pub next_deadline: Mono,

@@ -77,7 +77,7 @@ impl<E: Engine> Store<E> {
     /// Wakes the next leaders that have to: first those without a lease, then those whose follower
     /// has returned, then all others if the store sheds its leases.
     fn wake_some_leaders(&mut self, now: Mono) {
-        let max = self.config().limits.wakes_per_tick_max;
+        let (max, sheds) = (self.config().limits.wakes_per_tick_max, self.sheds_leases());
         let (state, mut waking) = (&mut self.quiescence, Vec::new());
         while waking.len() < max
             && let Some(range) = state.lapsed.pop_first()
@@ -85,7 +85,7 @@ impl<E: Engine> Store<E> {
             waking.extend((!self.handle.holds_lease(range, now)).then_some(range));
         }
         let returned = state.retired.iter().flat_map(HeartbeatSender::members);
-        let shed = (self.draining || self.unhealthy).then_some(&state.leaders);
+        let shed = sheds.then_some(&state.leaders);
         let left = max - waking.len();
         waking.extend(returned.chain(shed.into_iter().flatten().copied()).take(left));
         waking.into_iter().for_each(|range| self.unquiesce(range));

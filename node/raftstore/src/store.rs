@@ -3,12 +3,14 @@
 //! ```text
 //! begin(now, inputs):  messages ─▶ deferred votes ─▶ ticks ─▶ Readys of all ranges that have one
 //!                      └▶ messages that leaders may send before their own sync
-//! finish(now):         ONE log batch, ONE sync ─▶ votes, acknowledgements ─▶ ONE apply batch
+//! write_log(now):      ONE log batch ─▶ the driver syncs, and reports `log_synced`
+//! finish(now):         durable votes and acknowledgements ─▶ ONE apply batch
 //!                      └▶ answers, lease renewals, the rest of the messages
 //! ```
 //!
 //! Between the two halves the driver sends the messages that `begin` returned, so that followers
-//! write their logs concurrently with the leader. [`Store::step`] runs both halves at once.
+//! write their logs concurrently with the leader. It normally waits for the sync before `finish`;
+//! if that takes long, it goes on without. [`Store::step`] runs both halves and syncs by itself.
 //!
 //! The store has no clock of its own: the monotonic time is an argument, and the hybrid clock is
 //! injected. `now` must have been read after the inputs were received, because leader support that
@@ -21,6 +23,7 @@
 //!     wait for inputs, but not beyond `next_deadline`;      // a bounded channel
 //!     let early = store.begin(mono(), &mut inputs)?;        // an error stops the process
 //!     send(early.messages);
+//!     if store.write_log(mono())? { sync()?; store.log_synced(); }
 //!     let late = store.finish(mono())?;
 //!     send(late.messages); start(late.snapshots); publish(late.descriptors);
 //! }
@@ -30,16 +33,16 @@
 //! 1. No vote, append acknowledgement or lease acknowledgement is sent before the state that it
 //!    depends on is durable.
 //! 2. No lease acknowledgement is sent while the persisted wall stamp is older than half a second.
-//!    A leader's support for itself needs such a stamp too.
+//!    A leader's support for itself ends there too.
 //! 3. After the first error, the store accepts, writes and serves nothing.
 
+mod log_write;
 mod tick;
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use crdb_allocator::{Priority, SpanConfigs, StoreInfo};
 use crdb_keys::hlc::Clock;
@@ -48,16 +51,15 @@ use crdb_proto::peer::{RaftBatch, RangeHeartbeat};
 use crdb_storage::{Durability, Engine, WriteBatch};
 
 use crate::campaign_queue::CampaignQueue;
-use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::config::{Mono, StoreConfig};
 use crate::error::StoreError;
 use crate::handle::StoreHandle;
 use crate::input::Input;
-use crate::leader_support::{STAMP_INTERVAL, STAMP_VALIDITY};
 use crate::lease::SentAt;
+use crate::log_sync::{LogSync, SyncNeed};
 use crate::outbox::Outbox;
 use crate::output::Outputs;
 use crate::pending_messages::PendingMessages;
-use crate::record;
 use crate::replica::{Ctx, IdleReplicas, Replica};
 use crate::snapshot_work::SnapshotWork;
 use crate::store_heartbeat::Quiescence;
@@ -101,6 +103,8 @@ pub struct Store<E: Engine> {
     pub(crate) draining: bool,
     /// Whether the store sheds its leases because its disk stalls.
     pub(crate) unhealthy: bool,
+    /// Whether the node receives nothing from its peers.
+    pub(crate) isolated: bool,
     pub(crate) log_batch: WriteBatch,
     /// The tombstones in the unwritten log batch: for each range, the lowest replica id that may be
     /// created.
@@ -109,14 +113,15 @@ pub struct Store<E: Engine> {
     pub(crate) ingested: Vec<u64>,
     /// Buffered messages for ranges that this store does not have yet.
     pub(crate) pending_messages: PendingMessages,
-    pub(crate) sync_needed: bool,
+    pub(crate) sync_need: SyncNeed,
+    log: LogSync,
+    /// Whether `write_log` has written this step's log batch.
+    is_log_written: bool,
+    /// The replicas that wait for a sync.
+    unsynced: BTreeSet<RangeId>,
     /// Whether a sync was postponed to the next write, which only a planted bug does.
     sync_owed: bool,
     pub(crate) outputs: Outputs<E>,
-    /// The persisted wall stamp, a clock reading that limits what this process acknowledges, so
-    /// that its successor can wait that out. `stamp_pending` is the one in the unwritten log batch.
-    pub(crate) stamp: Option<Timestamp>,
-    stamp_pending: Option<Timestamp>,
     pub(crate) sent: SentAt,
     next_tick: Mono,
     ticks: u64,
@@ -143,7 +148,6 @@ impl<E: Engine> Store<E> {
     pub(crate) fn assemble(
         handle: StoreHandle<E>,
         replicas: BTreeMap<RangeId, Box<Replica<E>>>,
-        stamp: Option<Timestamp>,
         restart_bound: Timestamp,
         now: Mono,
     ) -> Self {
@@ -173,14 +177,16 @@ impl<E: Engine> Store<E> {
             stalled_at: BTreeMap::new(),
             draining: false,
             unhealthy: false,
+            isolated: false,
             log_batch: WriteBatch::new(),
             tombstoned: BTreeMap::new(),
             ingested: Vec::new(),
-            sync_needed: false,
+            sync_need: SyncNeed::None,
+            log: LogSync::default(),
+            is_log_written: false,
+            unsynced: BTreeSet::new(),
             sync_owed: false,
             outputs: Outputs::default(),
-            stamp,
-            stamp_pending: None,
             sent: SentAt::default(),
             next_tick,
             ticks: 0,
@@ -219,7 +225,7 @@ impl<E: Engine> Store<E> {
         self.run_unless_failed(|store| store.begin_inner(now, inputs))
     }
 
-    /// Runs the second half of a step: syncs the log, applies committed entries and renews leases.
+    /// Runs the second half of a step, which applies committed entries and renews leases.
     pub fn finish(&mut self, now: Mono) -> Result<Outputs<E>, StoreError> {
         self.run_unless_failed(|store| store.finish_inner(now))
     }
@@ -289,54 +295,33 @@ impl<E: Engine> Store<E> {
         });
         self.collect(now)?;
         let mut early = self.take_outputs();
-        // Otherwise the messages wait for the new stamp, which the second half makes durable.
+        // Otherwise the messages wait for the second half, which normally has a new stamp.
         if self.is_wall_stamp_fresh() {
             early.messages = self.outbox.flush(self.sent);
         }
         Ok(early)
     }
 
-    /// Adds a new wall stamp to the log batch when the one on disk gets old.
-    fn refresh_wall_stamp(&mut self) {
-        let old = self.stamp.is_none_or(|stamp| {
-            self.sent.timestamp.wall_nanos.saturating_sub(stamp.wall_nanos) > nanos(STAMP_INTERVAL)
-        });
-        if old && self.stamp_pending.is_none() {
-            record::write_stamp(&mut self.log_batch, self.sent.timestamp);
-            self.stamp_pending = Some(self.sent.timestamp);
-            self.sync_needed = true;
-        }
-    }
-
-    /// Whether the persisted stamp is recent enough for the messages of this step.
-    fn is_wall_stamp_fresh(&self) -> bool {
-        self.stamp.is_some_and(|stamp| {
-            self.sent.timestamp.wall_nanos.saturating_sub(stamp.wall_nanos) <= nanos(STAMP_VALIDITY)
-        })
-    }
-
     fn collect(&mut self, now: Mono) -> Result<(), StoreError> {
         self.destroy_removed();
         let dirty = std::mem::take(&mut self.dirty);
         let mut batch = std::mem::take(&mut self.log_batch);
-        let mut sync = false;
         let mut result = Ok(());
         for range in &dirty {
             let collected = self.with(now, *range, |replica, ctx| replica.collect(ctx, &mut batch));
             match collected {
-                Some(Ok(needs_sync)) => sync |= needs_sync,
+                Some(Ok(need)) => self.sync_need = self.sync_need.max(need),
                 Some(Err(error)) => result = Err(error),
                 None => {}
             }
         }
         self.log_batch = batch;
-        self.sync_needed |= sync;
         self.dirty = dirty;
         result
     }
 
     fn finish_inner(&mut self, now: Mono) -> Result<Outputs<E>, StoreError> {
-        self.write_log()?;
+        self.write_log_blocking()?;
         // Read the clock again, since the messages of this half need their own send time.
         self.sent = SentAt { mono: now, timestamp: self.clock().now() };
         self.renew_idle(now);
@@ -353,11 +338,11 @@ impl<E: Engine> Store<E> {
                 replica.advance_transfer(ctx);
                 replica.renew(ctx);
                 replica.advance_merge(ctx);
-                replica.has_ready() || replica.is_removed()
+                (replica.has_ready() || replica.is_removed(), replica.awaits_sync())
             });
-            if more == Some(true) {
-                self.dirty.insert(range);
-            }
+            let (has_more, awaits_sync) = more.unwrap_or_default();
+            self.dirty.extend(has_more.then_some(range));
+            self.unsynced.extend(awaits_sync.then_some(range));
         }
         self.send_lease_acks();
         let mut outputs = self.take_outputs();
@@ -366,33 +351,9 @@ impl<E: Engine> Store<E> {
         Ok(outputs)
     }
 
-    /// Writes the step's log batch, and syncs it if needed.
-    fn write_log(&mut self) -> Result<(), StoreError> {
-        if self.log_batch.is_empty() {
-            self.sync_needed = false;
-            return Ok(());
-        }
-        let mut wanted = self.sync_needed;
-        if self.config().has(PlantedBug::AckBeforeSync) {
-            std::mem::swap(&mut wanted, &mut self.sync_owed);
-        }
-        let skip = self.config().has(PlantedBug::SkipSync);
-        let sync = if wanted && !skip { Durability::Synced } else { Durability::Buffered };
-        let batch = std::mem::take(&mut self.log_batch);
-        self.write(&batch, sync)?;
-        if matches!(sync, Durability::Synced) {
-            self.handle.shared.counters.log_syncs.fetch_add(1, Ordering::Relaxed);
-            self.outputs.synced = true;
-        }
-        self.sync_needed = false;
-        self.tombstoned.clear();
-        for files in std::mem::take(&mut self.ingested) {
-            self.remove_files(files);
-        }
-        if let Some(stamp) = self.stamp_pending.take() {
-            self.stamp = Some(stamp);
-        }
-        Ok(())
+    /// Whether the store transfers each lease as soon as there is a target.
+    pub(crate) fn sheds_leases(&self) -> bool {
+        self.draining || self.unhealthy || self.is_sync_stalled()
     }
 
     /// Requests the deletion of snapshot files that no record names.
@@ -416,7 +377,13 @@ impl<E: Engine> Store<E> {
         for range in std::mem::take(&mut self.pending_acks) {
             let ack = match self.idle.get_mut(range) {
                 Some(idle) => idle.take_ack(),
-                None => self.replicas.get_mut(&range).and_then(|replica| replica.take_ack()),
+                None => match self.replicas.get_mut(&range) {
+                    Some(replica) if replica.has_unsynced_term() => {
+                        self.pending_acks.push(range);
+                        None
+                    }
+                    replica => replica.and_then(|replica| replica.take_ack()),
+                },
             };
             if let Some((store, ack)) = ack {
                 self.outbox.lease_ack(store, ack);
@@ -425,7 +392,7 @@ impl<E: Engine> Store<E> {
     }
 
     fn next_deadline(&self, now: Mono) -> Mono {
-        if !self.dirty.is_empty() {
+        if !self.dirty.is_empty() || self.log.is_due() {
             return now;
         }
         let limits = &self.config().limits;
@@ -455,12 +422,13 @@ impl<E: Engine> Store<E> {
 
     /// Splits the store into the context for replicas, the replicas, and their idle states.
     pub(crate) fn parts(&mut self, now: Mono) -> StoreParts<'_, E> {
-        let is_wall_stamp_fresh = self.is_wall_stamp_fresh();
+        let draining = self.sheds_leases();
         let shared = &self.handle.shared;
         let ctx = Ctx {
             now,
             sent: self.sent,
-            stamp: self.stamp.filter(|_| is_wall_stamp_fresh),
+            stamp: self.log.stamp,
+            log: self.log.position,
             clock: &shared.clock,
             config: &shared.config,
             handle: &self.handle,
@@ -473,7 +441,8 @@ impl<E: Engine> Store<E> {
             stalled_at: &mut self.stalled_at,
             outbox: &mut self.outbox,
             outputs: &mut self.outputs,
-            draining: self.draining || self.unhealthy,
+            draining,
+            isolated: self.isolated,
         };
         (ctx, &mut self.replicas, &mut self.idle)
     }

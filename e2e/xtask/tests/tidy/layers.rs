@@ -49,6 +49,7 @@ const RAFTSTORE: Layers = &[
         "leader_support",
         "lease",
         "load_sample",
+        "log_sync",
         "merge",
         "pending_messages",
         "pinned",

@@ -8,7 +8,9 @@ use crdb_storage::Engine;
 
 use crate::config::{Mono, StoreConfig};
 use crate::handle::StoreHandle;
+use crate::leader_support::STAMP_VALIDITY;
 use crate::lease::SentAt;
+use crate::log_sync::LogPosition;
 use crate::outbox::Outbox;
 use crate::output::Outputs;
 
@@ -17,8 +19,9 @@ pub(crate) struct Ctx<'a, E: Engine> {
     pub(crate) now: Mono,
     /// Both clocks at the start of this half of the step; the send time of its messages.
     pub(crate) sent: SentAt,
-    /// The persisted wall stamp, if it is recent enough to cover `sent`.
+    /// The persisted wall stamp, once this process has written one.
     pub(crate) stamp: Option<Timestamp>,
+    pub(crate) log: LogPosition,
     pub(crate) clock: &'a Clock,
     pub(crate) config: &'a StoreConfig,
     pub(crate) handle: &'a StoreHandle<E>,
@@ -38,6 +41,18 @@ pub(crate) struct Ctx<'a, E: Engine> {
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) outputs: &'a mut Outputs<E>,
     pub(crate) draining: bool,
+    pub(crate) isolated: bool,
+}
+
+impl<E: Engine> Ctx<'_, E> {
+    /// Limits the send time that a `quorum` has acknowledged to what the wall stamp covers, since
+    /// the leader is part of the quorum. Returns `None` if that leaves no lease.
+    pub(super) fn within_stamp(&self, quorum: SentAt) -> Option<SentAt> {
+        let covered = self.stamp?.add_nanos(crdb_keys::nanos(STAMP_VALIDITY));
+        let lease = crdb_keys::nanos(self.config.timing.lease_duration());
+        (self.sent.timestamp < covered.add_nanos(lease))
+            .then(|| SentAt { timestamp: quorum.timestamp.min(covered), ..quorum })
+    }
 }
 
 /// Whether `at` is less than two election timeouts ago, the window in which a replica counts as

@@ -171,6 +171,7 @@ impl<E: Engine> Replica<E> {
             && !self.is_ingesting()
             && !self.has_ready()
             && !self.has_pending_ack()
+            && !self.awaits_sync()
             && self.waiting.is_all_empty()
             && self.transfer_waiters.is_empty()
     }
@@ -375,15 +376,10 @@ impl IdleReplica {
         let (common, IdleRole::Leader(leader)) = (&mut self.common, &mut self.role) else {
             return false;
         };
-        let serving = ctx
-            .stamp
-            .and_then(|_| {
-                leader.tracker.quorum_ack_time(
-                    common.replica_id.get(),
-                    ctx.sent,
-                    [&leader.voters[..]],
-                )
-            })
+        let serving = leader
+            .tracker
+            .quorum_ack_time(common.replica_id.get(), ctx.sent, [&leader.voters[..]])
+            .and_then(|quorum| ctx.within_stamp(quorum))
             .map(|quorum| ActiveLease::new(&leader.lease, quorum, &ctx.config.timing));
         let Some(serving) = serving.filter(|serving| ctx.now < serving.expires) else {
             return false;

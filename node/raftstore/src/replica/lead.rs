@@ -74,14 +74,10 @@ impl<E: Engine> Replica<E> {
             && lease.term == led.term
             && lease.replica_id == own
             && (lease.end().is_none() || ctx.config.has(PlantedBug::LeaseServesAfterEnd));
-        let quorum = ctx.stamp.filter(|_| holds).and_then(|_| {
-            self.tracker.quorum_ack_time(
-                own,
-                ctx.sent,
-                [&conf.voters[..], &conf.voters_outgoing[..]],
-            )
-        });
+        let voters = [&conf.voters[..], &conf.voters_outgoing[..]];
+        let quorum = self.tracker.quorum_ack_time(own, ctx.sent, voters).filter(|_| holds);
         let mut serving = quorum
+            .and_then(|quorum| ctx.within_stamp(quorum))
             .map(|quorum| ActiveLease::new(&self.applied.lease, quorum, &ctx.config.timing))
             .filter(|serving| ctx.now < serving.expires);
         if let (Some(serving), Some(stamp), true) = (&mut serving, ctx.stamp, self.is_sole_voter())
@@ -114,6 +110,9 @@ impl<E: Engine> Replica<E> {
     /// Does a leader's work for one tick: tracks lagging replicas, sends heartbeats while it has no
     /// lease, and steps down after an election timeout without one.
     pub(super) fn tick_leader(&mut self, ctx: &mut Ctx<'_, E>) {
+        if ctx.isolated {
+            self.resign(ctx);
+        }
         self.track_catch_up(ctx);
         self.wait_for_quorum_to_catch_up(ctx);
         let Some(led) = &self.leadership else { return };
@@ -148,9 +147,9 @@ impl<E: Engine> Replica<E> {
             led.catching_up_at = ctx.now;
         }
         let voters = [&conf.voters[..], &conf.voters_outgoing[..]];
-        let quorum =
-            ctx.stamp.and(self.tracker.quorum_ack_time(self.replica_id.get(), ctx.sent, voters));
+        let quorum = self.tracker.quorum_ack_time(self.replica_id.get(), ctx.sent, voters);
         let supported = quorum
+            .and_then(|quorum| ctx.within_stamp(quorum))
             .is_some_and(|sent| ctx.now.since(sent.mono) < ctx.config.timing.lease_duration());
         let in_time = ctx.now.since(led.catching_up_at) < ctx.config.limits.lease_commit_timeout;
         if supported && in_time && !ctx.config.has(PlantedBug::StepsDownDuringSnapshot) {

@@ -8,6 +8,7 @@
 //! | `receive` | incoming raft messages, deferred votes |
 //! | `propose`, `pending`, `waiting` | proposals: appending, tracking, queueing for log space |
 //! | `ready` | raft's `Ready`: log writes and outgoing messages |
+//! | `unsynced` | the messages and the commits that wait for a sync |
 //! | `apply` | application of committed entries |
 //! | `ingest` | application of a received snapshot |
 //! | `lead`, `leadership` | acquiring and renewing the lease, stepping down; the leader's state |
@@ -58,6 +59,7 @@ mod receive;
 mod split;
 mod tick;
 mod transfer;
+mod unsynced;
 mod waiting;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -80,6 +82,7 @@ use self::pending::{LogReserve, PendingProposal};
 use self::queue_state::ReplicateQueueState;
 pub(crate) use self::receive::{MessageError, is_vote_request};
 pub(crate) use self::tick::Tick;
+use self::unsynced::UnsyncedWrites;
 use self::waiting::ProposalQueues;
 use crate::closed::SideTransportUpdate;
 use crate::completion::Completion;
@@ -124,6 +127,7 @@ pub(crate) struct Replica<E: Engine> {
     /// A snapshot that raft accepted.
     incoming: Option<IncomingSnapshot>,
     ready: Option<Ready>,
+    unsynced: UnsyncedWrites,
     /// A snapshot whose state is being written by the current step.
     adopting: Option<IncomingSnapshot>,
     ingestion: Ingestion,
@@ -171,9 +175,8 @@ impl<E: Engine> Replica<E> {
         leader_support: impl FnOnce(u64, bool) -> LeaderSupport,
     ) -> Result<Self, StoreError> {
         let shared = &handle.shared;
-        let store_id = shared.config.store_id;
+        let (store_id, engine) = (shared.config.store_id, shared.engine.clone());
         let fail = |error| fatal(store_id, error);
-        let engine = shared.engine.clone();
         let applied: AppliedState = record::read(&engine, range_id, RangeLocal::AppliedState)
             .map_err(fail)?
             .unwrap_or_default();
@@ -227,6 +230,7 @@ impl<E: Engine> Replica<E> {
             addresses: BTreeMap::new(),
             incoming: None,
             ready: None,
+            unsynced: UnsyncedWrites::new(seen_term),
             adopting: None,
             ingestion: Ingestion::of(files.map(|files| files.id)),
             rng: StdRng::seed_from_u64(seed),

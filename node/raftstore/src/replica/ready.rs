@@ -2,8 +2,8 @@
 //!
 //! `collect` runs in the first half of a step. It adds entries and hard state to the store's log
 //! batch, and sends the messages that a leader may send before its own log is durable. `advance`
-//! runs in the second half, once the batch is durable. It sends votes and acknowledgements, and
-//! returns the committed entries.
+//! runs in the second half, once the batch is written. It sends the votes and acknowledgements
+//! that are durable, and returns the committed entries.
 
 use std::cmp::Reverse;
 
@@ -17,18 +17,19 @@ use super::leadership::Leadership;
 use super::{Ctx, Replica, is_vote_request};
 use crate::config::PlantedBug;
 use crate::error::{StoreError, fatal};
+use crate::log_sync::SyncNeed;
 use crate::outbox::Lane;
 use crate::record::{HardState, RecordError};
 
 impl<E: Engine> Replica<E> {
-    /// Adds raft's `Ready` to `batch`, and returns whether the batch must be synced.
+    /// Adds raft's `Ready` to `batch`, and returns the sync that it needs.
     pub(crate) fn collect(
         &mut self,
         ctx: &mut Ctx<'_, E>,
         batch: &mut WriteBatch,
-    ) -> Result<bool, StoreError> {
+    ) -> Result<SyncNeed, StoreError> {
         if self.ready.is_some() || !self.raw.has_ready() {
-            return Ok(false);
+            return Ok(SyncNeed::None);
         }
         let mut ready = self.raw.ready();
         if !ready.snapshot().is_empty() {
@@ -38,27 +39,73 @@ impl<E: Engine> Replica<E> {
         let state = HardState::from_raft(&self.raw.raft.hard_state());
         let log = self.raw.mut_store();
         log.append(ready.entries(), batch).map_err(|error| fatal(store_id, error))?;
-        log.set_hard_state(state, has_conf_change(ready.entries()), batch);
-        for message in ready.take_messages() {
-            self.send(ctx, message)?;
+        let changes_members = has_conf_change(ready.entries());
+        log.set_hard_state(state, changes_members, batch);
+        // A sole voter leads without a vote request. After a crash it would reuse an unsynced term.
+        let leads_new_term = self.is_leader() && self.raw.raft.term > self.unsynced.durable_term;
+        if !leads_new_term {
+            ready.take_messages().into_iter().try_for_each(|it| self.send(ctx, it))?;
         }
         if ctx.config.has(PlantedBug::AckBeforeSync) {
             for message in ready.take_persisted_messages() {
                 self.send(ctx, message)?;
             }
         }
-        let sync = ready.must_sync();
+        let sync = match ready.must_sync() {
+            false => SyncNeed::None,
+            true if ready.snapshot().is_empty() && !changes_members && !leads_new_term => {
+                SyncNeed::Background
+            }
+            true => SyncNeed::Blocking,
+        };
         self.ready = Some(ready);
         Ok(sync)
     }
 
-    /// Advances raft after the log batch is durable, and returns the committed entries.
+    /// Whether some log write is not known to be durable.
+    pub(crate) fn awaits_sync(&self) -> bool {
+        !self.unsynced.is_empty()
+    }
+
+    pub(crate) fn has_unsynced_term(&self) -> bool {
+        self.unsynced.has_term()
+    }
+
+    /// Sends the messages that waited for a sync, and counts a leader's own durable entries.
+    fn handle_synced(&mut self, ctx: &mut Ctx<'_, E>) -> Result<(), StoreError> {
+        let synced = self.unsynced.take_synced(ctx.log);
+        if let Some((index, term)) = synced.last_entry
+            && self.is_leader()
+            && term == self.raw.raft.term
+            && let Some(own) = self.raw.raft.mut_prs().get_mut(self.replica_id.get())
+            && own.maybe_update(index)
+        {
+            self.raw.raft.maybe_commit();
+        }
+        synced.messages.into_iter().try_for_each(|message| self.send(ctx, message))
+    }
+
+    /// Advances raft after the log batch is written, and returns the committed entries.
     pub(crate) fn advance(&mut self, ctx: &mut Ctx<'_, E>) -> Result<Vec<Entry>, StoreError> {
+        if self.awaits_sync() {
+            self.handle_synced(ctx)?;
+        }
         let Some(mut ready) = self.ready.take() else { return self.release(ctx, Vec::new()) };
-        let persisted = ready.take_persisted_messages();
+        let last_entry = ready.entries().last().map(|it| (it.index, it.term));
+        if ready.must_sync()
+            && !self.unsynced.record(ctx.log, self.raw.raft.term, last_entry)
+            && let Some((index, _)) = last_entry
+            && !ctx.config.has(PlantedBug::CountsUnsyncedLeader)
+        {
+            // Raft then finds nothing newly persisted, and leaves the leader's own progress alone.
+            self.raw.raft.raft_log.persisted = index;
+        }
         let mut committed = ready.take_committed_entries();
-        for message in persisted {
-            self.send(ctx, message)?;
+        ready.take_messages().into_iter().try_for_each(|it| self.send(ctx, it))?;
+        for message in ready.take_persisted_messages() {
+            if let Some(message) = self.unsynced.hold(message) {
+                self.send(ctx, message)?;
+            }
         }
         let mut light = self.raw.advance_append(ready);
         for message in light.take_messages() {
@@ -139,7 +186,8 @@ impl<E: Engine> Replica<E> {
         let followers = conf.voters.iter().filter(|voter| **voter != self.replica_id.get());
         let ahead = followers.filter(|voter| rank(**voter) > Some(own)).count();
         let is_transferring = self.leadership.as_ref().is_some_and(Leadership::is_transferring);
-        ahead >= conf.voters.len() / 2 && !conf.is_joint() && !is_transferring
+        let needed = conf.voters.len() / 2 + usize::from(self.awaits_sync());
+        ahead >= needed && !conf.is_joint() && !is_transferring
     }
 
     /// Whether `message` repeats a large probe that may still be in flight. If that probe was lost,

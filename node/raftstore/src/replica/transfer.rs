@@ -158,6 +158,31 @@ impl<E: Engine> Replica<E> {
         }
     }
 
+    /// Ends an expired lease and tells a successor to campaign, without waiting for any response.
+    /// If the end does not arrive, the next lease starts above the support bounds as usual.
+    pub(super) fn resign(&mut self, ctx: &mut Ctx<'_, E>) {
+        let (Some(led), lease) = (&self.leadership, &self.applied.lease) else { return };
+        let (term, sequence) = (led.term, lease.sequence);
+        let is_busy = led.is_transferring() || led.merge.is_some() || self.is_freezing();
+        let serves = self.handle.lease.get().is_some_and(|it| ctx.now < it.expires);
+        if serves || is_busy || lease.term != term || lease.end().is_some() {
+            return;
+        }
+        let Some(successor) = self.transfer_target(ctx, None) else { return };
+        tracing::info!(range = %self.range_id, to = %successor, "resigning: no peer is heard");
+        self.handle.set_serving(None);
+        let end = ctx.clock.now();
+        let mut handover = self.handle.build_handover(None, &ctx.config.limits, ctx.now);
+        // Nothing is latched, so a read may not be in the timestamp cache yet.
+        let low_water = handover.reads.low_water.map_or(end, |it| end.max(it.into()));
+        handover.reads.low_water = Some(low_water.into());
+        let end = Kind::EndLease(EndLease { end: end.into(), handover });
+        drop(self.propose_command(ctx, sequence, end, MvccStats::default()));
+        self.raw.raft.send_timeout_now(successor.get());
+        self.raw.raft.become_follower(term, 0);
+        self.after_raft(ctx);
+    }
+
     fn abort_transfer(&mut self, why: &str) {
         tracing::info!(range = %self.range_id, why, "lease transfer aborted");
         if let Some(led) = &mut self.leadership {
@@ -192,7 +217,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Chooses the voter to transfer leadership to: the one on `target`, or else the one with the
-    /// longest log, preferring responsive voters that are not draining or decommissioning.
+    /// longest log, preferring responsive voters that are not draining, decommissioning or slow.
     fn transfer_target(&self, ctx: &Ctx<'_, E>, target: Option<StoreId>) -> Option<ReplicaId> {
         let own = self.replica_id.get();
         self.applied
@@ -205,7 +230,9 @@ impl<E: Engine> Replica<E> {
             .max_by_key(|(voter, progress)| {
                 let there = self.can_lead(ctx, **voter);
                 let keeps = there && self.can_keep_lease(ctx, **voter);
-                (keeps, there, progress.matched, std::cmp::Reverse(**voter))
+                let store = self.addresses.get(voter);
+                let is_slow = ctx.stores.iter().any(|it| it.slow && Some(&it.store_id) == store);
+                (keeps, there, !is_slow, progress.matched, std::cmp::Reverse(**voter))
             })
             .map(|(voter, _)| ReplicaId(*voter))
     }
