@@ -335,12 +335,16 @@ impl DistSender {
                         if moved_to.replace(other).is_none() {
                             let timeout = self.outcome_timeout(node, batch);
                             outcome_deadline = self.transport.elapsed() + timeout;
+                            timer = Some(self.transport.sleep(timeout));
                         }
-                        timer = None;
                     }
                 }
                 WriteEvent::Silence if self.transport.elapsed() < outcome_deadline => timer = None,
-                WriteEvent::Silence if moved_to.is_none() && self.is_alive(&keepalive, round) => {
+                WriteEvent::Silence
+                    if moved_to.is_none()
+                        && self.is_alive(&keepalive, round)
+                        && !self.transport.is_silent(node) =>
+                {
                     timer = None
                 }
                 WriteEvent::Silence
@@ -361,7 +365,9 @@ impl DistSender {
                     if self.has_silent_range_changed(batch, range, lookup) && ticket.take() {
                         return Some(self.classify(node, withdrawn(), range, round, true));
                     }
-                    timer = None;
+                    // The election is near its end by the time that a node counts as silent.
+                    let is_urgent = probes.is_empty() && self.transport.is_silent(node);
+                    timer = is_urgent.then(|| self.transport.sleep(self.config.probe_after / 3));
                     probes = FuturesUnordered::new();
                     for other in range.descriptor.replicas.iter().map(|r| NodeId(r.node_id)) {
                         if other != node {
@@ -383,6 +389,7 @@ impl DistSender {
         let is_one_phase = batch.header.as_ref().is_some_and(|header| header.one_phase);
         match writes_intents(batch) || (is_one_phase && self.transport.is_draining(node)) {
             true => self.config.outcome_wait,
+            false if self.transport.is_silent(node) => Duration::ZERO,
             false => self.config.probe_after,
         }
     }
@@ -421,9 +428,13 @@ impl DistSender {
         let mut pending: Vec<NodeId> = Vec::new();
         // All copies of the read share one keepalive.
         let keepalive = LastKeepalive::default();
+        let is_alive = |pending: &[NodeId], round: &mut RoutingState| {
+            self.is_alive(&keepalive, round)
+                && !pending.iter().all(|it| self.transport.is_silent(*it))
+        };
         loop {
             match self.next_replica(range, round, &pending) {
-                Some(node) if flight.is_empty() || !self.is_alive(&keepalive, round) => {
+                Some(node) if flight.is_empty() || !is_alive(&pending, round) => {
                     pending.push(node);
                     flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
                 }
@@ -443,7 +454,7 @@ impl DistSender {
                         action => return Some(action),
                     }
                 }
-                None if self.is_alive(&keepalive, round) => {}
+                None if is_alive(&pending, round) => {}
                 None if self.has_silent_range_changed(batch, range, lookup) => {
                     let reason = "no replica answered, and the range has changed".to_owned();
                     return Some(NextAction::Next { reason, hint: None, rerouted: true });

@@ -103,7 +103,12 @@ pub trait Transport: Send + Sync + 'static {
         None
     }
 
-    /// Whether `node` is known to be draining.
+    /// Whether `node` has stopped answering pings, which outdates its keepalives.
+    fn is_silent(&self, _node: NodeId) -> bool {
+        false
+    }
+
+    /// Whether `node` is known to shed its leases, because it is draining or slow.
     fn is_draining(&self, _node: NodeId) -> bool {
         false
     }
