@@ -180,6 +180,13 @@ impl ClusterView {
         self.nodes.read().get(&node)?.store().map(str::to_owned)
     }
 
+    /// The value of the node's locality tier `region`.
+    pub(crate) fn region(&self, node: NodeId) -> Option<String> {
+        let nodes = self.nodes.read();
+        let tiers = &nodes.get(&node)?.descriptor.as_ref()?.locality;
+        tiers.iter().find(|it| it.key == "region").map(|it| it.value.clone())
+    }
+
     /// The number of leading locality tiers that two nodes share; 0 if either is unknown.
     pub fn shared_tiers(&self, one: NodeId, other: NodeId) -> usize {
         let nodes = self.nodes.read();
@@ -244,6 +251,7 @@ impl ClusterView {
                 draining: record.is_some_and(|r| r.draining) || stats.ails,
                 decommissioning: record.is_some_and(|r| r.membership != Membership::Active),
                 in_backoff: false,
+                slow: stats.slowness.is_some_and(|it| it.sheds),
                 replicas: stats.replicas,
                 leases: stats.leases,
                 used_bytes: stats.used_bytes,
@@ -358,6 +366,7 @@ impl KnownNode {
         let descriptor = self.descriptor.clone()?;
         let record = self.record.as_ref();
         let stats = self.stats.clone().unwrap_or_default();
+        let is_live = self.is_live(now, mono);
         let validity = u64::try_from(crdb_liveness::RECORD_VALIDITY.as_nanos()).unwrap_or(0);
         let expires = record.map_or(0, |r| r.expiration.wall_nanos);
         Some(NodeStatus {
@@ -387,6 +396,8 @@ impl KnownNode {
             damaged: stats.damaged,
             reserved_bytes: stats.reserved_bytes,
             disk_stalling: stats.ails,
+            slowness: stats.slowness.filter(|_| is_live),
+            link_faults: if is_live { stats.link_faults } else { Vec::new() },
             cluster_version: match stats.cluster_version {
                 0 => String::new(),
                 bits => crdb_settings::Version::from_wire(bits).to_string(),

@@ -266,6 +266,15 @@ crdb_settings::limits! {
         pub schedule_poll: Duration = Duration::from_secs(2), min Duration::from_millis(250);
         /// The maximum number of adopted SQL jobs that a node runs at once.
         pub adopted_jobs: usize = 8, min 2;
+        /// Connections that a node relays between its peers. Further ones are refused.
+        pub tunnels_max: usize = 256, min 64;
+        /// Duration of a log sync after which the store is stepped without waiting for it.
+        pub sync_wait_max: Duration = Duration::from_millis(20), min Duration::ZERO;
+        /// Interval of the check for such a sync. After a slow one, the next is not waited for.
+        pub sync_check_interval: Duration = Duration::from_millis(50), min Duration::from_millis(10);
+        /// Interval between test reads from the disk.
+        pub read_probe_interval: Duration =
+            Duration::from_millis(500), min Duration::from_millis(100);
         /// Interval between gossip rounds.
         pub gossip_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Peers in other regions that are called per gossip round. More of them take turns.
@@ -438,6 +447,8 @@ macro_rules! all_limits {
 all_limits! {
     /// Limits for the evaluation of one batch.
     storage: crdb_storage::Limits,
+    /// Limits of the health monitor.
+    liveness: crdb_liveness::Limits,
     /// Limits for the state that ranges and stores keep about requests and transactions.
     concurrency: crdb_concurrency::Limits,
     /// Limits of the replicated store.

@@ -9,6 +9,7 @@
 //! | table files of the store | 3/16 | RocksDB closes the least recently used |
 //! | its log, compactions, files that readers pin, snapshots | 1/16 | |
 //! | connections to peers, and their streams to this node | 1/8 | |
+//! | tunnels between peers | half of that | refused |
 //! | calls to peers for SQL statements | 1/64 | they wait |
 //! | connections of unknown protocol | 1/16, and what SQL leaves | the oldest is closed |
 //! | gRPC connections | 1/16 | the longest idle is closed |
@@ -58,6 +59,8 @@ pub(crate) struct FileBudget {
     pub(crate) handshakes: usize,
     /// Incoming gRPC connections, of peers and admin clients.
     pub(crate) grpc: usize,
+    /// Tunnels that the node relays, of two sockets each.
+    pub(crate) tunnels: usize,
     pub(crate) http: usize,
     pub(crate) sql: usize,
 }
@@ -75,7 +78,8 @@ impl FileBudget {
         let http = (all / 32).min(limits.http_connections_max);
         let reserved = FIXED + storage + peers + sql_peer_calls + handshakes + grpc + http;
         let (table_files, sql) = (storage / 4 * 3, all - reserved);
-        Ok(Self { table_files, sql_peer_calls, handshakes, grpc, http, sql })
+        let tunnels = (peers / 4).min(limits.tunnels_max);
+        Ok(Self { table_files, sql_peer_calls, handshakes, grpc, tunnels, http, sql })
     }
 }
 

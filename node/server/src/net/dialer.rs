@@ -5,11 +5,11 @@
 
 use std::error::Error;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_tls::{Client, Protocol};
+use futures::future::BoxFuture;
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -48,6 +48,19 @@ pub struct Dialer {
     keepalive: Option<Duration>,
     /// The HTTP/2 flow control window, for each stream and for the connection.
     window_bytes: Option<u32>,
+    tunnel: Option<Tunnel>,
+}
+
+/// A source of sockets that lead to one node through a relay.
+#[derive(Clone)]
+pub(crate) struct Tunnel(
+    pub(crate) Arc<dyn Fn() -> BoxFuture<'static, io::Result<TcpStream>> + Send + Sync>,
+);
+
+impl std::fmt::Debug for Tunnel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Tunnel")
+    }
 }
 
 #[derive(Debug, Clone)]
@@ -69,6 +82,7 @@ impl Dialer {
             call_timeout: None,
             keepalive: Some(limits.grpc_keepalive),
             window_bytes: Some(limits.window_bytes),
+            tunnel: None,
         }
     }
 
@@ -76,13 +90,25 @@ impl Dialer {
     #[must_use]
     pub fn for_client(connect_timeout: Duration, call_timeout: Duration) -> Self {
         let (encryption, call_timeout) = (Encryption::None, Some(call_timeout));
-        Self { encryption, connect_timeout, call_timeout, keepalive: None, window_bytes: None }
+        Self {
+            encryption,
+            connect_timeout,
+            call_timeout,
+            keepalive: None,
+            window_bytes: None,
+            tunnel: None,
+        }
     }
 
     /// Makes the dialer use TLS. `client` must be for [`Protocol::Grpc`].
     #[must_use]
     pub fn with_tls(self, client: Client) -> Self {
         Self { encryption: Encryption::Client(client), ..self }
+    }
+
+    /// Makes the dialer connect through `tunnel`, whose two hops need more time.
+    pub(crate) fn through(self, tunnel: Tunnel) -> Self {
+        Self { tunnel: Some(tunnel), connect_timeout: self.connect_timeout * 2, ..self }
     }
 
     /// A number that rises whenever new connections would present another certificate.
@@ -94,13 +120,8 @@ impl Dialer {
     }
 
     /// Opens a byte stream to `target`, one of the IP addresses of `address`.
-    pub(crate) async fn stream(
-        &self,
-        address: &str,
-        target: SocketAddr,
-    ) -> Result<NetStream, DialError> {
-        let target = target.to_string();
-        let connect = self.connect(address, &target, Protocol::Peer);
+    pub(crate) async fn stream(&self, address: &str, target: &str) -> Result<NetStream, DialError> {
+        let connect = self.connect(address, target, Protocol::Peer);
         Ok(timeout(self.timeout(), connect).await.map_err(|_| DialError::TimedOut)??)
     }
 
@@ -183,7 +204,11 @@ impl Dialer {
         }
     }
 
-    async fn open_socket(&self, target: &str) -> io::Result<TcpStream> {
+    /// Opens a socket to `target`, without TLS.
+    pub(crate) async fn open_socket(&self, target: &str) -> io::Result<TcpStream> {
+        if let Some(Tunnel(open)) = &self.tunnel {
+            return open().await;
+        }
         let connected = timeout(self.connect_timeout, TcpStream::connect(target)).await;
         let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, DialError::TimedOut);
         let socket = connected.map_err(timed_out)??;
@@ -226,7 +251,7 @@ mod tests {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let target = socket.local_addr().unwrap();
-        let stream = dialer().stream("localhost:1", target).await.unwrap_err();
+        let stream = dialer().stream("localhost:1", &target.to_string()).await.unwrap_err();
         let channel = dialer().channel(&target.to_string()).await.unwrap_err();
         for error in [stream, channel] {
             assert!(error.to_string().starts_with("Connection refused"), "{error}");

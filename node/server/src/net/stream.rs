@@ -118,6 +118,17 @@ impl NetStream {
         }
     }
 
+    /// Returns the socket, and abandons its TLS session. Neither side may have bytes in flight.
+    pub(crate) fn into_socket(self) -> TcpStream {
+        match self.0 {
+            Transport::Plain(socket) => socket,
+            Transport::Tls(encrypted) => match encrypted.stream {
+                TlsStream::Client(stream) => stream.into_inner().0,
+                TlsStream::Server(stream) => stream.into_inner().0,
+            },
+        }
+    }
+
     /// Splits the stream. Everything written so far must have been flushed.
     pub(crate) fn into_split(self) -> (ReadHalf, WriteHalf) {
         let (socket, connection, trust) = match self.0 {

@@ -1,12 +1,15 @@
 //! The state of a node that has joined a cluster and opened its store.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use crdb_keys::NodeId;
 use crdb_kv::{DistSender, TxnClient};
+use crdb_liveness::{HealthMonitor, Membership};
 use crdb_sql::SqlNode;
 use parking_lot::Mutex;
 
+use crate::clock::elapsed;
 use crate::clock_guard::ClockGuard;
 use crate::node::cluster::gossip_client::GossipClient;
 use crate::node::cluster::heartbeat::OwnLiveness;
@@ -49,6 +52,7 @@ pub(crate) struct Member {
     pub(crate) authenticator: Option<Authenticator>,
 
     pub(crate) liveness: Arc<OwnLiveness>,
+    pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
     pub(crate) gossip_client: Arc<GossipClient>,
     /// The peers' clock offsets and round trips as of the last gossip exchanges.
     pub(crate) clocks: Arc<Mutex<ClockGuard>>,
@@ -63,6 +67,21 @@ pub(crate) struct Member {
 impl Member {
     pub(crate) fn node_id(&self) -> NodeId {
         self.identity.node_id
+    }
+
+    /// Returns a test of whether the node is ready for clients, apart from its slowness.
+    pub(crate) fn readiness(&self) -> impl Fn() -> bool + Send + Sync + use<> {
+        let (node, process) = (self.node_id(), Arc::clone(&self.process));
+        let (liveness, disk) = (Arc::clone(&self.liveness), Arc::clone(&self.disk));
+        move || {
+            process.lifecycle.is_serving()
+                && process.forming.settled.load(Ordering::Acquire)
+                && liveness.is_live(&process.clock)
+                && process.view.record(node).is_some_and(|own| own.membership == Membership::Active)
+                && !disk.is_unhealthy(elapsed(), process.limits())
+                && !process.drain.is_draining()
+                && !process.credentials.as_ref().is_some_and(|own| own.has_expired())
+        }
     }
 }
 

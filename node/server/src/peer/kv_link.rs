@@ -66,6 +66,7 @@ impl Caller {
 /// The maximum size of a frame without its batch.
 const FRAME_BYTES: usize = 32;
 
+pub(super) const CLOSED: &str = "the link is broken, or this node is stopping";
 const STOPPING: &str = "the peer is stopping";
 
 /// One lane of key-value batches.
@@ -170,7 +171,7 @@ impl KvLink {
             }
         };
         stop.run_until_cancelled(sessions).await;
-        self.end("this node is stopping");
+        self.end(CLOSED);
     }
 
     /// Sends queued batches and delivers responses until the stream ends; returns the reason.

@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crdb_keys::{NodeId, layout};
+use crdb_keys::{NodeId, StoreId, layout};
 use crdb_kv::{SendTicket, TransportError};
+use crdb_liveness::Reroute;
 use crdb_proto::kv::{BatchRequest, BatchResponse, Request, request};
 use crdb_proto::peer::{RaftBatch, SnapshotOffer};
 use parking_lot::Mutex;
@@ -14,10 +15,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
 
-use super::kv_link::{Call, Caller, KvLink};
+use super::kv_link::{CLOSED, Call, Caller, KvLink};
+use super::ping_link::PingLink;
 use super::raft_link::{OnUnreachable, RaftLink};
 use super::streams::is_heartbeat_batch;
-use super::{AddressBook, Identity, PeerDialer, SnapshotLink, snapshot};
+use super::{AddressBook, Identity, PeerDialer, SnapshotLink, snapshot, tunnel};
 use crate::limits::Limits;
 
 /// The largest row limit with which a scan still uses the quick lane.
@@ -49,6 +51,8 @@ struct Link {
     generation: u64,
     /// Ends the lanes once the link is replaced and no batch waits on it any more.
     _lanes: DropGuard,
+    /// Ends them at once.
+    close: CancellationToken,
 }
 
 impl PeerLinks {
@@ -103,7 +107,7 @@ impl PeerLinks {
     ) -> Result<BatchResponse, TransportError> {
         let (response, receiver) = oneshot::channel();
         let caller = Caller { response, on_keepalive: Box::new(on_keepalive) };
-        let call = Call { batch, caller, ticket };
+        let call = Call { batch, caller, ticket: ticket.clone() };
         // Held until the response arrives, which keeps the lanes open.
         let link = self.link(to);
         let lane = match &call.batch {
@@ -116,7 +120,10 @@ impl PeerLinks {
             return Err(TransportError::NotSent(reason));
         }
         // A dropped sender means that the link's task was stopped, perhaps after it sent the batch.
-        let stopped = || TransportError::Lost("this node is stopping".to_owned());
+        let stopped = || match ticket.is_some_and(|it| it.take()) {
+            true => TransportError::withdrawn(),
+            false => TransportError::Lost(CLOSED.to_owned()),
+        };
         receiver.await.unwrap_or_else(|_| Err(stopped()))
     }
 
@@ -127,6 +134,24 @@ impl PeerLinks {
         offer: SnapshotOffer,
     ) -> Result<SnapshotLink, String> {
         snapshot::offer(to, &self.own, self.book.as_ref(), offer, &self.dialer).await
+    }
+
+    /// Returns the sender of pings to `peer`.
+    pub(crate) fn ping_link(&self, peer: NodeId) -> PingLink {
+        let (own, book) = (self.own.clone(), Arc::clone(&self.book));
+        PingLink { peer, own, book, dialer: self.dialer.direct() }
+    }
+
+    /// Changes the route of all new connections to a peer, and replaces its lanes.
+    pub(crate) fn reroute(&self, Reroute { peer, relay, closes }: Reroute) {
+        let tunnel = relay.map(|it| tunnel::through(it, peer, &self.own, &self.book, &self.dialer));
+        let address = self.book.peer_address(peer).map(|it| it.address);
+        self.dialer.set_tunnel(peer, address.zip(tunnel));
+        let old = self.links.lock().remove(&peer);
+        if let Some(old) = old.filter(|_| closes) {
+            old.close.cancel();
+        }
+        (self.on_unreachable)(StoreId(peer.get()));
     }
 
     fn link(&self, to: NodeId) -> Arc<Link> {
@@ -160,7 +185,16 @@ impl PeerLinks {
         };
         let (heartbeat, quick, bulk) = (kv_lane(), kv_lane(), kv_lane());
         let (raft, raft_bulk) = (raft_lane(), raft_lane());
-        Link { raft, raft_bulk, heartbeat, quick, bulk, generation, _lanes: stop.drop_guard() }
+        Link {
+            raft,
+            raft_bulk,
+            heartbeat,
+            quick,
+            bulk,
+            generation,
+            close: stop.clone(),
+            _lanes: stop.drop_guard(),
+        }
     }
 }
 

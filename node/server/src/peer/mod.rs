@@ -10,6 +10,7 @@
 //! | liveness and transaction heartbeats | `framing` |
 //! | other small key-value batches | `framing` |
 //! | all remaining key-value batches | `framing` |
+//! | pings of the health monitor | `framing` |
 //! | one connection for each snapshot or single call | gRPC |
 //!
 //! A stream opens with a [`Hello`](crdb_proto::peer::Hello). Any node but the intended recipient
@@ -31,12 +32,14 @@ mod kv_link;
 pub mod links;
 mod names;
 mod pieces;
+mod ping_link;
 mod raft_link;
 pub mod service;
 mod snapshot;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod tunnel;
 
 use std::sync::Arc;
 
@@ -46,7 +49,7 @@ use crdb_liveness::Removed;
 use crdb_proto::kv::{BatchRequest, BatchResponse, ConsistencyReport};
 use crdb_proto::peer::{
     CatalogUsersQuery, ChecksumQuery, GossipMessage, InspectQuery, Inspection, JoinRequest,
-    JoinResponse, ListReplicasResponse, PromiseRequest, PromiseResponse, RaftBatch,
+    JoinResponse, ListReplicasResponse, Ping, Pong, PromiseRequest, PromiseResponse, RaftBatch,
     ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult, SqlSession,
 };
 use crdb_settings::ActiveVersion;
@@ -60,6 +63,7 @@ pub(crate) use snapshot::SnapshotSlots;
 pub use streams::KvStreams;
 use tokio::sync::mpsc;
 use tonic::Status;
+pub use tunnel::Relay;
 
 /// The identity of this process; known once it belongs to a cluster.
 #[derive(Debug, Clone)]
@@ -110,6 +114,9 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// Delivers a batch of raft messages to the store; never blocks.
     fn raft(&self, from: StoreId, batch: RaftBatch);
+
+    /// Answers a ping; `None` until the store is open.
+    fn ping(&self, from: NodeId, ping: &Ping) -> Option<Pong>;
 
     /// Whether this node holds the lease of `range`. Only batches for such ranges get keepalives.
     fn serves(&self, range: RangeId) -> bool;

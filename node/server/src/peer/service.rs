@@ -24,7 +24,7 @@ use tokio_util::task::TaskTracker;
 use tonic::{Code, Request as Call, Response, Status, Streaming};
 use tracing::{debug, warn};
 
-use super::{KvStreams, PeerHandler, SnapshotSlots, hello, snapshot};
+use super::{KvStreams, PeerHandler, Relay, SnapshotSlots, hello, snapshot};
 use crate::limits::Limits;
 use crate::net::evictable::CallOrigin;
 use crate::status_detail::{REMOVED, status};
@@ -35,6 +35,7 @@ const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// Serves the streams and calls of peers.
 pub struct PeerService {
     pub(super) handler: Arc<dyn PeerHandler>,
+    pub(super) relay: Relay,
     pub(super) limits: Limits,
     /// The limit on snapshots that are received concurrently.
     snapshots: SnapshotSlots,
@@ -51,6 +52,7 @@ impl PeerService {
     /// except for heartbeat batches, which stay on the runtime that serves the stream.
     pub fn new(
         handler: Arc<dyn PeerHandler>,
+        relay: Relay,
         limits: Limits,
         evaluators: Handle,
         kv_streams: KvStreams,
@@ -61,6 +63,7 @@ impl PeerService {
         let refusal_logged = Mutex::new(None);
         Arc::new(Self {
             handler,
+            relay,
             limits,
             snapshots,
             evaluators,

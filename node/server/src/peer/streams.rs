@@ -1,4 +1,4 @@
-//! The incoming side of the streams of raft and key-value batches.
+//! The incoming side of the streams: raft and key-value batches, pings and tunnels.
 
 use std::collections::HashMap;
 use std::io;
@@ -169,18 +169,28 @@ impl PeerService {
         let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;
         // Taken before `closing` is checked, so that `close` misses no stream.
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
-        let from = self.validate_offer(&offer);
+        let (mut from, mut far_end) = (self.validate_offer(&offer), None);
+        if from.is_ok() && offer.kind() == StreamKind::Tunnel {
+            match self.relay.connect(NodeId(offer.tunnel_to)).await {
+                Ok(connected) => far_end = Some(connected),
+                Err(reason) => from = Err(reason),
+            }
+        }
         let refusal = from.as_ref().err().cloned().unwrap_or_default();
         let versions = super::hello::versions_for(offer.hello.as_ref());
         let answer = StreamAnswer { accepted: from.is_ok(), refusal, versions };
         framing::respond_to_offer(&mut stream, &answer).await?;
         drop(handshake);
         let Ok(from) = from else { return Ok(()) };
+        if let Some(far_end) = far_end {
+            return far_end.join(stream).await;
+        }
         let writer = FrameWriter::new(self.limits.kv_link_bytes);
         let reader = writer.connect(stream, &self.limits);
         let take = async {
             match offer.kind() {
                 StreamKind::Raft => self.receive_raft(from, reader).await,
+                StreamKind::Ping => self.answer_pings(from, reader, &writer).await,
                 _ => self.receive_batches(reader, &writer).await,
             }
         };
@@ -198,7 +208,7 @@ impl PeerService {
             StreamKind::Kv if self.kv_streams.closing.is_cancelled() => {
                 return Err("the node is stopping".to_owned());
             }
-            StreamKind::Kv => self.check(hello),
+            StreamKind::Kv | StreamKind::Ping | StreamKind::Tunnel => self.check(hello),
             StreamKind::Unknown => {
                 return Err(format!("this node does not support streams of kind {}", offer.kind));
             }
@@ -214,6 +224,24 @@ impl PeerService {
                 return Ok(());
             }
             self.handler.raft(StoreId(from.get()), batch);
+        }
+    }
+
+    async fn answer_pings(
+        &self,
+        from: NodeId,
+        mut reader: FrameReader,
+        writer: &FrameWriter,
+    ) -> io::Result<()> {
+        let mut last_report = None;
+        loop {
+            let Some(mut pong) = self.handler.ping(from, &reader.next().await?) else { continue };
+            match pong.report == last_report {
+                true => pong.report = None,
+                false => last_report.clone_from(&pong.report),
+            }
+            writer.wait_for_capacity().await;
+            writer.send(&pong, WriteMode::Inline);
         }
     }
 

@@ -83,6 +83,10 @@ impl PeerHandler for RecordingHandler {
         self.raft.lock().push((from, batch.sequence));
     }
 
+    fn ping(&self, _: NodeId, ping: &Ping) -> Option<Pong> {
+        Some(Pong { sent_millis: ping.sent_millis, ..Pong::default() })
+    }
+
     fn serves(&self, range: RangeId) -> bool {
         range == RangeId(7)
     }
@@ -262,8 +266,11 @@ async fn fixture_of(
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let streams = KvStreams::default();
+    let (book, dialer) =
+        (Arc::new(FixedAddress(address)), PeerDialer::new(&limits, credentials.clone()));
     let service = PeerService::new(
         server.clone(),
+        Relay::new(book.clone(), &dialer, 2),
         limits,
         evaluators,
         streams.clone(),
@@ -289,9 +296,7 @@ async fn fixture_of(
     tasks.spawn(async move {
         serving.await.unwrap();
     });
-    let book = Arc::new(FixedAddress(address));
     let lost = Arc::new(|_| ());
-    let dialer = PeerDialer::new(&limits, credentials);
     let links = PeerLinks::new(identity(1), dialer, book, lost, here, tasks.clone(), stop.clone());
     Fixture { tasks, stop, server_stop, streams, links }
 }

@@ -44,6 +44,7 @@ pub(super) struct GossipConnection {
     /// Whether the peer has shown that it knows this node. It then fetches all else with its own
     /// calls.
     knows_this_node: bool,
+    is_relayed: bool,
 }
 
 /// A gossip call to a peer that accepted the connection.
@@ -72,7 +73,8 @@ impl GossipClient {
         open: Option<GossipConnection>,
     ) -> Option<GossipCall> {
         let address = self.view.peer_address(peer)?;
-        let (mut client, is_known) = match open {
+        let is_relayed = self.dialer.has_tunnel(peer);
+        let (mut client, is_known) = match open.filter(|it| it.is_relayed == is_relayed) {
             Some(open) => (open.client, open.knows_this_node),
             None => (dial_any(&address.address, &self.dialer).await.ok()?, false),
         };
@@ -86,8 +88,11 @@ impl GossipClient {
         };
         let received = self.clock.wall_nanos();
         let lists = |it: &GossipMessage| it.digest.is_some() || it.nodes.contains(&self.descriptor);
-        let connection =
-            GossipConnection { client, knows_this_node: response.as_ref().is_ok_and(lists) };
+        let connection = GossipConnection {
+            client,
+            knows_this_node: response.as_ref().is_ok_and(lists),
+            is_relayed,
+        };
         Some(GossipCall { connection, response, sent, received })
     }
 

@@ -6,6 +6,7 @@ pub(super) mod descriptor;
 pub(super) mod gossip;
 pub(super) mod gossip_client;
 pub(super) mod gossip_loop;
+pub(super) mod health_loop;
 pub(super) mod heartbeat;
 pub(crate) mod inspector;
 pub(super) mod node_ids;

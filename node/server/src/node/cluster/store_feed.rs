@@ -66,7 +66,11 @@ impl StoreFeed {
             }
             // Without zone configurations the allocator would remove replicas that they require.
             if self.span_configs.get().is_some() {
-                let stores = self.view.stores(self.clock.now(), now);
+                let mut stores = self.view.stores(self.clock.now(), now);
+                // Pongs are newer than gossip, by which a lease would return to a slow node.
+                for it in &mut stores {
+                    it.slow = self.stats.monitor.lock().sheds(it.node_id).unwrap_or(it.slow);
+                }
                 if due || sent != stores {
                     self.inbox.push(Input::Stores(stores.clone()));
                     sent = stores;

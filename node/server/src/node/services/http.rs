@@ -1,9 +1,7 @@
 //! The node's readiness and metrics, as the HTTP server reports them.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
-use crdb_liveness::Membership;
 use crdb_proto::peer::StoreStats;
 use futures::future::BoxFuture;
 
@@ -25,15 +23,8 @@ pub(super) struct NodeHttpSource {
 
 impl HttpSource for NodeHttpSource {
     fn is_ready(&self) -> bool {
-        let (Some(member), process) = (self.slot.member(), &self.process) else { return false };
-        let record = process.view.record(member.node_id());
-        process.lifecycle.is_serving()
-            && process.forming.settled.load(Ordering::Acquire)
-            && member.liveness.is_live(&process.clock)
-            && record.is_some_and(|own| own.membership == Membership::Active)
-            && !member.disk.is_unhealthy(elapsed(), process.limits())
-            && !process.drain.is_draining()
-            && !process.credentials.as_ref().is_some_and(|own| own.has_expired())
+        let Some(member) = self.slot.member() else { return false };
+        member.readiness()() && member.monitor.lock().sheds(member.node_id()) != Some(true)
     }
 
     fn log_in<'a>(

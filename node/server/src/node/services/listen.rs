@@ -13,6 +13,7 @@ use super::console;
 use super::http::NodeHttpSource;
 use super::peer::NodePeerHandler;
 use super::sql::SqlGate;
+use crate::cluster_view::ClusterView;
 use crate::http;
 use crate::net::accept::{AcceptLimits, Accepts, Destinations, accept_loop};
 use crate::net::bind::AddressLock;
@@ -23,7 +24,7 @@ use crate::node::admin::service::AdminService;
 use crate::node::listeners::Listeners;
 use crate::node::member::MemberSlot;
 use crate::node::process::Process;
-use crate::peer::PeerService;
+use crate::peer::{PeerService, Relay};
 
 /// Spawns the servers on the I/O runtime, and returns the locks on the listen addresses.
 pub(crate) fn serve(
@@ -68,7 +69,13 @@ pub(crate) fn serve(
     let handler =
         Arc::new(NodePeerHandler { process: Arc::clone(process), slot: Arc::clone(slot) });
     let (main, streams) = (process.tasks.main.clone(), process.kv_streams.clone());
-    let peer = PeerService::new(handler, *limits, main, streams, tasks.clone(), stop.clone());
+    let relay = Relay::new(
+        Arc::<ClusterView>::clone(&process.view),
+        &process.dialer,
+        process.files.tunnels,
+    );
+    let peer =
+        PeerService::new(handler, relay, *limits, main, streams, tasks.clone(), stop.clone());
     tasks.spawn(Arc::clone(&peer).serve_streams(offered));
     let admin = AdminService::server(Arc::clone(process), Arc::clone(slot));
     let gate = Arc::new(CallGate { audit: Arc::clone(&process.audit), slot: Arc::clone(slot) });

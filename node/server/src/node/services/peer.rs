@@ -9,7 +9,7 @@ use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse, ConsistencyReport, Error, Unavailable};
 use crdb_proto::peer::{
     CatalogUsersQuery, ChecksumQuery, GossipMessage, InspectQuery, Inspection, JoinRequest,
-    JoinResponse, ListReplicasResponse, PromiseRequest, PromiseResponse, RaftBatch,
+    JoinResponse, ListReplicasResponse, Ping, Pong, PromiseRequest, PromiseResponse, RaftBatch,
     ReplicaChecksum, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult, SqlSession,
 };
 use crdb_raftstore::Input;
@@ -55,6 +55,10 @@ impl PeerHandler for NodePeerHandler {
         if let Some(member) = self.slot.member() {
             member.inbox.push(Input::Raft { from, batch });
         }
+    }
+
+    fn ping(&self, from: NodeId, ping: &Ping) -> Option<Pong> {
+        Some(self.slot.member()?.monitor.lock().on_ping(elapsed(), from, ping))
     }
 
     fn serves(&self, range: RangeId) -> bool {

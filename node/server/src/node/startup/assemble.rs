@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::{Key, NodeId, StoreId, layout};
 use crdb_kv::{DistSender, DistSenderConfig, TxnClient, TxnClientConfig};
+use crdb_liveness::HealthMonitor;
 use crdb_raftstore::{Input, Store, StoreConfig, StoreSettings};
 use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_sql::{Destinations, SqlNode, SqlNodeConfig, Timer};
@@ -113,7 +114,8 @@ pub(super) fn member(
     let inbox = Arc::new(Inbox::new(&limits, small_bytes));
     let evaluator = Arc::new(Evaluator::new(store.clone(), Arc::clone(&inbox), &limits));
     let links = peer_links(process, &identity, &inbox);
-    let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links)?;
+    let monitor = Arc::new(Mutex::new(HealthMonitor::new(node_id, process.config.limits.liveness)));
+    let (sender, txns) = kv_layer(process, node_id, &store, &evaluator, &links, &monitor)?;
     let inspector = inspector(process, &identity, &store);
     let admission = Arc::new(Admission::new(&limits));
     let (sql, connections, job_tasks) =
@@ -125,6 +127,7 @@ pub(super) fn member(
         store: store.clone(),
         txns: txns.clone(),
         disk: Arc::clone(&disk),
+        monitor: Arc::clone(&monitor),
         usage: Arc::new(Mutex::new(DiskUsage::measure(&process.dir, &limits))),
         clock: process.clock.clone(),
         limits,
@@ -172,6 +175,7 @@ pub(super) fn member(
         connections,
         job_tasks,
         liveness,
+        monitor,
         gossip_client,
         clocks: Arc::new(Mutex::new(ClockGuard::new(process.clock.max_offset()))),
         inspector,
@@ -264,12 +268,14 @@ fn kv_layer(
     store: &DiskStore,
     evaluator: &Arc<Evaluator>,
     links: &Arc<PeerLinks>,
+    monitor: &Arc<Mutex<HealthMonitor>>,
 ) -> Result<(Arc<DistSender>, TxnClient), NodeError> {
     let transport = Arc::new(NodeTransport {
         node: node_id,
         store: store.clone(),
         evaluator: Arc::clone(evaluator),
         links: Arc::clone(links),
+        monitor: Arc::clone(monitor),
         clock: process.clock.clone(),
         view: Arc::clone(&process.view),
         keepalive_interval: process.limits().keepalive_interval,

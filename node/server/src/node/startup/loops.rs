@@ -13,6 +13,7 @@ use super::sampler::Sampler;
 use crate::node::cluster::catalog_watch::CatalogWatch;
 use crate::node::cluster::descriptor::DescriptorPublisher;
 use crate::node::cluster::gossip_loop::GossipLoop;
+use crate::node::cluster::health_loop::HealthLoop;
 use crate::node::cluster::heartbeat::Heartbeater;
 use crate::node::cluster::quorum_watch::QuorumWatch;
 use crate::node::cluster::store_feed::StoreFeed;
@@ -36,6 +37,7 @@ use crate::node::queues::split::SplitQueue;
 use crate::node::store::disk_health::{DirectoryCheck, StallReporter};
 use crate::node::store::disk_usage::DiskUsageLoop;
 use crate::node::store::range_work::{LookupBacklog, MetaBacklog, MetaWriter, RemovedReplicaCheck};
+use crate::node::store::read_probe::ReadProbe;
 use crate::node::store::snapshot_sender::SnapshotSender;
 use crate::node::store::thread::{StoreDriver, StoreThread};
 use crate::peer::PeerLinks;
@@ -101,7 +103,7 @@ pub(super) fn spawn_store_thread(
         tasks: process.tasks.clone(),
         limits: *process.limits(),
     };
-    StoreThread::spawn(store, driver, process.lifecycle.clone())
+    StoreThread::spawn(store, driver, &process.lifecycle)
 }
 
 /// Spawns the queues and the jobs, which allocate ids and so must wait for the end of a recovery.
@@ -127,6 +129,31 @@ pub(super) fn spawn_member_loops(member: &Member) {
         limits: *process.limits(),
     };
     process.tasks.spawn_critical("event log", events.run());
+}
+
+/// Spawns the loops that detect faulty links and this node's slowness.
+pub(super) fn spawn_health_monitor(member: &Member, links: Arc<PeerLinks>) {
+    let process = &member.process;
+    let reads = ReadProbe {
+        disk: Arc::clone(&member.disk),
+        directory: process.dir.db(),
+        tracker: process.tasks.tracker.clone(),
+        interval: process.limits().read_probe_interval,
+    };
+    process.tasks.spawn_critical_on_io("read probe", reads.run());
+    let health = HealthLoop {
+        own: member.identity.clone(),
+        monitor: Arc::clone(&member.monitor),
+        links,
+        disk: Arc::clone(&member.disk),
+        inbox: Arc::clone(&member.inbox),
+        view: Arc::clone(&process.view),
+        settings: Arc::clone(&process.settings),
+        clock: process.clock.clone(),
+        tracker: process.tasks.tracker.clone(),
+        is_ready: Box::new(member.readiness()),
+    };
+    process.tasks.spawn_critical_on_io("health monitor", health.run());
 }
 
 fn spawn_cluster_loops(member: &Member) {

@@ -115,9 +115,10 @@ impl Startup {
         let store = assemble::open_store(process, membership).await?;
         let (member, links) = assemble::member(process, identity, store.handle())?;
         loops::spawn_transaction_loops(&member);
-        let thread = loops::spawn_store_thread(&member, store, links)?;
+        let thread = loops::spawn_store_thread(&member, store, Arc::clone(&links))?;
         let member = self.slot.set_member(member);
         loops::spawn_member_loops(member);
+        loops::spawn_health_monitor(member, links);
         *self.store_thread.lock() = Some(thread);
         recovery::finish(member).await.map_err(NodeError::Recovery)?;
         loops::spawn_maintenance_loops(member);

@@ -1,6 +1,6 @@
 //! Detection of disk stalls, and of a data directory that was removed.
 //!
-//! While a log write stalls, the store sends no messages, so its leases expire and other nodes take
+//! While a log write stalls, the store transfers its leases, or they expire and other nodes take
 //! them. A disk that stalls repeatedly would win them back each time. So after repeated stalls the
 //! store sheds its leases and accepts no replicas, and the node reports not ready, until the disk
 //! has been healthy for a while.
@@ -64,11 +64,46 @@ impl DirectoryCheck {
     }
 }
 
+/// The durations of a disk operation of which one runs at a time.
+#[derive(Debug, Default)]
+pub(crate) struct OperationTimer {
+    /// The start of the running operation in nanoseconds, or 0.
+    started: AtomicU64,
+    last_nanos: AtomicU64,
+}
+
+impl OperationTimer {
+    pub(crate) fn begin(&self, now: Duration) {
+        self.started.store(nanos(now).max(1), Ordering::Release);
+    }
+
+    /// Records the end of the operation, and returns its duration.
+    pub(crate) fn end(&self, now: Duration) -> Duration {
+        let took = self.running_for(now).unwrap_or_default();
+        self.last_nanos.store(nanos(took), Ordering::Release);
+        self.started.store(0, Ordering::Release);
+        took
+    }
+
+    pub(crate) fn running_for(&self, now: Duration) -> Option<Duration> {
+        let started = self.started.load(Ordering::Acquire);
+        (started > 0).then(|| now.saturating_sub(Duration::from_nanos(started)))
+    }
+
+    /// Returns the duration of the last operation, or of the running one if that is longer.
+    pub(crate) fn latest(&self, now: Duration) -> Duration {
+        let running = self.running_for(now).unwrap_or_default();
+        running.max(Duration::from_nanos(self.last_nanos.load(Ordering::Acquire)))
+    }
+}
+
 /// The health of the store's disk, derived from the duration of log writes.
 #[derive(Debug, Default)]
 pub(crate) struct DiskHealth {
-    /// Start of the current write in nanoseconds, or 0 between writes.
-    write_started: AtomicU64,
+    pub(crate) syncs: OperationTimer,
+    pub(crate) reads: OperationTimer,
+    /// All writes of one step, with their syncs.
+    writes: OperationTimer,
     /// End of the last stalled write in nanoseconds, or 0 if there was none.
     last_stall: AtomicU64,
     /// Whether the disk has stalled twice within the stall window.
@@ -78,14 +113,13 @@ pub(crate) struct DiskHealth {
 impl DiskHealth {
     /// Records the start of a write.
     pub(crate) fn begin(&self, now: Duration) {
-        self.write_started.store(nanos(now).max(1), Ordering::Release);
+        self.writes.begin(now);
     }
 
     /// Records the end of a write. Returns `Some(true)` when the disk becomes degraded, so that the
     /// store must shed its leases, and `Some(false)` when it has recovered.
     pub(crate) fn end(&self, now: Duration, limits: &Limits) -> Option<bool> {
-        let now = nanos(now);
-        let took = now.saturating_sub(self.write_started.swap(0, Ordering::AcqRel));
+        let (took, now) = (nanos(self.writes.end(now)), nanos(now));
         let before = self.last_stall.load(Ordering::Acquire);
         let recently = before > 0 && now.saturating_sub(before) < nanos(limits.disk_stall_window);
         if took >= nanos(limits.disk_stall) {
@@ -103,8 +137,7 @@ impl DiskHealth {
     }
 
     fn is_stalled(&self, now: Duration, limits: &Limits) -> bool {
-        let write_started = self.write_started.load(Ordering::Acquire);
-        write_started > 0 && nanos(now).saturating_sub(write_started) >= nanos(limits.disk_stall)
+        self.writes.running_for(now).is_some_and(|it| it >= limits.disk_stall)
     }
 }
 

@@ -41,6 +41,8 @@ pub(crate) struct Inbox {
 struct Waiting {
     prompt: Lane,
     bulk: Lane,
+    /// Whether the next `take` returns at once.
+    is_interrupted: bool,
 }
 
 impl Waiting {
@@ -118,17 +120,24 @@ impl Inbox {
     /// of each kind. Blocks until `deadline` if the queue is empty.
     pub(crate) fn take(&self, deadline: Mono, now: Mono) -> Vec<Input> {
         let mut waiting = self.waiting.lock();
-        if waiting.is_empty() && !self.is_stopped() {
+        if waiting.is_empty() && !waiting.is_interrupted && !self.is_stopped() {
             let timeout = deadline.since(now).min(Duration::from_secs(1));
             if !timeout.is_zero() {
                 self.arrived.wait_for(&mut waiting, timeout);
             }
         }
+        waiting.is_interrupted = false;
         let mut step = Vec::new();
         let mut left = self.step_bytes;
         waiting.prompt.take(&mut step, &mut left);
         waiting.bulk.take(&mut step, &mut left);
         step
+    }
+
+    /// Ends the current or the next wait for inputs.
+    pub(crate) fn interrupt(&self) {
+        self.waiting.lock().is_interrupted = true;
+        self.arrived.notify_one();
     }
 
     /// Asks the thread to end.

@@ -14,6 +14,7 @@ pub(super) mod evaluator;
 pub(super) mod inbox;
 pub(crate) mod inspection;
 pub(super) mod range_work;
+pub(super) mod read_probe;
 pub(super) mod snapshot_burst;
 pub(super) mod snapshot_receiver;
 pub(super) mod snapshot_sender;

@@ -7,8 +7,9 @@ use std::time::Duration;
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_kv::TxnClient;
+use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::CriticalLocality;
-use crdb_proto::peer::StoreStats;
+use crdb_proto::peer::{HealthReport, StoreStats};
 use crdb_raftstore::StoreCounts;
 use crdb_settings::ActiveVersion;
 use parking_lot::Mutex;
@@ -25,6 +26,7 @@ pub(crate) struct StatsSource {
     pub(crate) store: DiskStore,
     pub(crate) txns: TxnClient,
     pub(crate) disk: Arc<DiskHealth>,
+    pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
     /// The latest measurement of the data directory, updated by a loop.
     pub(crate) usage: Arc<Mutex<DiskUsage>>,
     pub(crate) version: Arc<ActiveVersion>,
@@ -58,6 +60,7 @@ impl StatsSource {
         let counts = self.counts();
         let DiskUsage { used, space, .. } = *self.usage.lock();
         let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
+        let HealthReport { slowness, link_faults, .. } = self.monitor.lock().report().clone();
         StoreStats {
             node_id: self.node_id.get(),
             replicas: counts.replicas,
@@ -83,6 +86,8 @@ impl StatsSource {
             cluster_version: self.version.get().bits(),
             membership_generation: Some(self.membership_generation.load(Ordering::Acquire)),
             ails: self.disk.is_unhealthy(elapsed(), &self.limits),
+            slowness,
+            link_faults,
         }
     }
 }

@@ -10,9 +10,11 @@ use std::time::Duration;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, RangeId, layout};
 use crdb_kv::{LastKeepalive, SendTicket, Transport, TransportError};
+use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use futures::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::time::{Instant, interval_at};
 use tracing::warn;
 
@@ -31,6 +33,7 @@ pub(crate) struct NodeTransport {
     pub(crate) links: Arc<PeerLinks>,
     pub(crate) clock: Clock,
     pub(crate) view: Arc<ClusterView>,
+    pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
     /// The interval of keepalives for batches on the local store.
     pub(crate) keepalive_interval: Duration,
     pub(crate) sent: BatchesSent,
@@ -167,7 +170,12 @@ impl Transport for NodeTransport {
     }
 
     fn is_draining(&self, node: NodeId) -> bool {
-        self.view.record(node).is_some_and(|record| record.draining)
+        let sheds = self.monitor.lock().sheds(node) == Some(true);
+        (sheds && !self.is_silent(node)) || self.view.record(node).is_some_and(|it| it.draining)
+    }
+
+    fn is_silent(&self, node: NodeId) -> bool {
+        self.monitor.lock().is_silent(node)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -1,0 +1,88 @@
+//! The stream of pings to one peer, which always takes the direct link.
+
+use std::io;
+use std::sync::Arc;
+
+use crdb_keys::NodeId;
+use crdb_proto::peer::{Ping, Pong, StreamKind};
+use tokio::sync::watch;
+use tracing::debug;
+
+use super::dial::{PeerDialer, open_stream};
+use super::framing::{FrameWriter, WriteMode};
+use super::{AddressBook, Identity};
+use crate::net::stream::NetStream;
+
+/// The bytes of pings that may be queued for a connection. Further ones are dropped.
+const QUEUED_BYTES_MAX: usize = 64 << 10;
+
+/// The sender of pings to one peer.
+pub(crate) struct PingLink {
+    pub(super) peer: NodeId,
+    pub(super) own: Identity,
+    pub(super) book: Arc<dyn AddressBook>,
+    pub(super) dialer: PeerDialer,
+}
+
+impl PingLink {
+    /// Sends each new value of `pings`, until their sender is dropped.
+    pub(crate) async fn run(self, mut pings: watch::Receiver<Ping>, on_pong: impl Fn(Pong) + Sync) {
+        let Self { peer, own, book, dialer } = &self;
+        while pings.changed().await.is_ok() {
+            let Ok(stream) = open_stream(*peer, StreamKind::Ping, own, &**book, dialer).await
+            else {
+                continue;
+            };
+            // An older ping would count the handshake as its round trip.
+            pings.mark_unchanged();
+            if let Err(error) = self.pump(stream, &mut pings, &on_pong).await {
+                debug!(%peer, %error, "ping stream closed");
+            }
+        }
+    }
+
+    async fn pump(
+        &self,
+        stream: NetStream,
+        pings: &mut watch::Receiver<Ping>,
+        on_pong: &impl Fn(Pong),
+    ) -> io::Result<()> {
+        let writer = FrameWriter::new(QUEUED_BYTES_MAX);
+        let mut reader = writer.connect(stream, self.dialer.limits());
+        let (mut drain, mut outdated) = (std::pin::pin!(writer.drain()), Box::pin(self.outdated()));
+        let generation = self.dialer.certificate_generation();
+        while generation == self.dialer.certificate_generation() {
+            tokio::select! {
+                pong = reader.next() => on_pong(pong?),
+                changed = pings.changed() => {
+                    changed.map_err(io::Error::other)?;
+                    if writer.has_room() {
+                        writer.send(&*pings.borrow(), WriteMode::Inline);
+                    }
+                }
+                error = &mut drain => return Err(error),
+                reason = &mut outdated => return Err(io::Error::other(reason)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns once new connections to the peer fail. A firewall may spare an open one, which then
+    /// says nothing about the link.
+    async fn outdated(&self) -> String {
+        let Self { peer, own, book, dialer } = self;
+        let mut failures = dialer.failures();
+        loop {
+            let failed = failures.recv().await.ok();
+            if failed.is_some() && failed == book.peer_address(*peer).map(|it| it.address) {
+                if let Err(reason) =
+                    open_stream(*peer, StreamKind::Ping, own, &**book, dialer).await
+                {
+                    return reason;
+                }
+                // One of several addresses may have failed again.
+                failures = dialer.failures();
+            }
+        }
+    }
+}
