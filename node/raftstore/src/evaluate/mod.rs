@@ -450,6 +450,7 @@ impl<E: Engine> Evaluation<E> {
         if let Some(moved) = evaluated.moved {
             let clock = &self.store.shared.clock;
             replica.observed_timestamps.record_commit(moved, chosen.lease_sequence, clock);
+            replica.raise_newest_version(moved);
         }
         let Evaluated { responses, batch, stats, locks, resolved, released, .. } = evaluated;
         let changes = LockChanges { locks, resolved, released };

@@ -29,7 +29,7 @@ pub struct EvalArgs<'a> {
     /// The GC threshold. Reads below it fail, because their versions may have been removed.
     pub gc_threshold: Timestamp,
     /// An upper bound on the timestamps of the range's versions. An export of later ones reads
-    /// nothing.
+    /// no version, and neither does the validation of a later scan.
     pub newest_version: Timestamp,
     /// Returns the timestamp that a write to a key must exceed, apart from its versions: the
     /// maximum of other transactions' reads, the closed timestamp and the lease start. Called once

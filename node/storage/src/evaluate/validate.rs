@@ -124,7 +124,7 @@ impl<R: Reader> Evaluation<'_, R> {
             budget.charge(version.as_ref().and_then(|it| it.value.as_ref()).map_or(0, Bytes::len));
             let newer = version.filter(|version| version.timestamp > since);
             found = newer.map(|version| (span.start.clone(), version.timestamp));
-        } else {
+        } else if since < self.args.newest_version {
             mvcc::scan(self.reader, span, until, Direction::Forward, &mut |key, newest, value| {
                 if newest > since {
                     found = Some((Bytes::copy_from_slice(key), newest));

@@ -120,3 +120,24 @@ fn a_scan_of_adjacent_hot_keys_visits_few_versions_of_each() {
         assert!(reader.1.get() <= most, "{} entries at {read}", reader.1.get());
     }
 }
+
+#[test]
+fn a_validation_covers_an_unchanged_range_in_one_page_but_checks_its_intents() {
+    let (engine, mut batch) = (MemoryEngine::new(), WriteBatch::new());
+    (0..4).for_each(|index| mvcc::put(&mut batch, &key(index), ts(12), Some(b"v")));
+    engine.write(&batch, Durability::Synced).unwrap();
+    let is_covered = |engine: &MemoryEngine, since: u64, newest: u64| {
+        let limits = Limits { scan_keys: 1, ..Limits::default() };
+        let args = EvalArgs { newest_version: ts(newest), limits, ..at(20, 0) };
+        let ((start, end), since) = (all_keys(), Some(ts(since).into()));
+        let spans = vec![kv::Span { start, end }];
+        let validate =
+            request::Kind::Validate(kv::ValidateRequest { spans, since, may_stop: true });
+        let evaluated = run(engine, kv::BatchHeader::default(), vec![request(validate)], &args);
+        evaluated.ok().map(|it| it.reads[0].span.end == all_keys().1)
+    };
+    assert_eq!(is_covered(&engine, 12, 12), Some(true));
+    assert_eq!(is_covered(&engine, 12, 13), Some(false));
+    assert_eq!(is_covered(&engine, 11, 12), None);
+    assert_eq!(is_covered(&many_intents(3), 12, 12), None);
+}
