@@ -77,6 +77,8 @@ pub enum SendError {
         key: Vec<u8>,
         /// Whether the lock timeout expired, as opposed to a NOWAIT request.
         timed_out: bool,
+        /// The transaction that holds the lock, if the range named it.
+        holder: Option<Box<kv::TxnMeta>>,
     },
     /// The transaction cannot commit at its timestamp.
     #[error("the transaction would have to commit at {needed}")]
@@ -149,9 +151,11 @@ impl SendError {
                 key: e.key.into(),
                 existing: e.existing.map(Into::into).unwrap_or_default(),
             },
-            Some(Kind::LockConflict(e)) => {
-                Self::LockConflict { key: e.key.into(), timed_out: e.timed_out }
-            }
+            Some(Kind::LockConflict(e)) => Self::LockConflict {
+                key: e.key.into(),
+                timed_out: e.timed_out,
+                holder: e.holder.map(Box::new),
+            },
             Some(Kind::TxnRetry(e)) => {
                 Self::TxnRetry { needed: e.needed.map(Into::into).unwrap_or_default() }
             }

@@ -22,6 +22,7 @@ mod limits;
 pub mod local;
 mod meta;
 mod multi_range;
+pub mod nonblocking;
 mod planted;
 mod range_cache;
 mod range_lookup;
@@ -52,8 +53,9 @@ pub use resume_span::ResumeSpan;
 pub use short_path::try_serve;
 pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
-    AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, Sleep, Txn,
-    TxnClient, TxnClientConfig, TxnCounts, TxnDeadline, TxnError, TxnOptions,
+    AsOf, CommitInfo, CommitKind, CommitOutcome, PendingReleases, ReadOptions, RetryCause,
+    SavepointId, Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnDeadline, TxnError,
+    TxnOptions,
 };
 
 /// Executes batches on whichever range holds their keys.

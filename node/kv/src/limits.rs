@@ -62,6 +62,8 @@ crdb_settings::limits! {
         pub blocking_intents: u64 = 1000, min 1;
         /// Finalized lock holders that one NOWAIT request cleans up before it fails.
         pub nowait_cleanups: usize = 100, min 1;
+        /// Intents that one non-blocking read meets before it waits like any other read.
+        pub nonblocking_conflicts: usize = 16, min 4;
         /// Queued cleanup jobs. If the queue is full, a transaction cleans up after itself.
         pub jobs_waiting: usize = 4096, min 1;
         /// Concurrent cleanup jobs. Most take a millisecond, but those that wait for an unreachable

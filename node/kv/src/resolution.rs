@@ -48,6 +48,10 @@ pub(crate) struct Resolved {
 }
 
 impl Resolved {
+    pub(crate) fn extend(&mut self, other: Self) {
+        self.spans.extend(other.spans);
+    }
+
     fn add(&mut self, done: Vec<Span>) {
         for span in done {
             match self.spans.last_mut() {
@@ -120,7 +124,7 @@ impl FinalizedTxn<'_> {
             if left.is_empty() {
                 return Ok(());
             }
-            resolved.spans.extend(self.resolve(sender, &left).await?.spans);
+            resolved.extend(self.resolve(sender, &left).await?);
         }
         let message = "the ranges did not confirm that all intents are resolved".to_owned();
         Err(SendError::Unavailable { message })

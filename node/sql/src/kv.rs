@@ -395,7 +395,7 @@ pub(crate) fn txn_error(error: TxnError) -> SqlError {
             SqlError::retry(Retry::Expired, "RETRY_COMMIT_DEADLINE_EXCEEDED")
         }
         TxnError::LockConflict { key, timed_out } => {
-            to_sql_error(SendError::LockConflict { key: key.into(), timed_out })
+            to_sql_error(SendError::LockConflict { key: key.into(), timed_out, holder: None })
         }
         TxnError::Cancelled { .. } => retry_error(&error.to_string()),
         TxnError::Ambiguous { message } => to_sql_error(SendError::Ambiguous { message }),

@@ -21,10 +21,11 @@
 
 use std::sync::atomic::Ordering;
 
-use crdb_keys::Timestamp;
+use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, Request, TxnMeta, request,
 };
+use futures::channel::oneshot;
 use prost::Message as _;
 
 use super::client::TxnClient;
@@ -33,7 +34,8 @@ use super::error::TxnError;
 use super::footprint::Footprint;
 use super::metrics::add;
 use super::outcome::{CommitInfo, CommitKind};
-use crate::resolution::{FinalizedTxn, chunks};
+use super::releases::PendingReleases;
+use crate::resolution::{FinalizedTxn, Resolved, chunks};
 use crate::{PlantedTxnBug, SendError};
 
 /// The cleanup job of one finished transaction.
@@ -49,9 +51,28 @@ struct Cleanup {
     keep_record: bool,
     /// Whether a locking or writing request may still be in flight.
     unanswered: bool,
+    /// The span whose intents are resolved first, and the guard to drop afterwards.
+    tracked: Option<(Span, oneshot::Sender<()>)>,
 }
 
 impl Txn {
+    /// Makes the commit or rollback return only once the intents in `span` are resolved, so that
+    /// not even a NOWAIT request meets them afterwards. Other intents are not waited for. If the
+    /// transaction or that call is dropped, `pending` can wait instead.
+    pub fn track_release(&mut self, span: Span, pending: &PendingReleases) {
+        self.tracked = Some(Box::new((span, pending.clone())));
+    }
+
+    /// Queues the cleanup, or runs it inline if the queue does not accept it.
+    async fn clean_up(&self, cleanup: Cleanup) {
+        if let Err(job) = self.client.background().push(Box::pin(cleanup.run())) {
+            job.await;
+        }
+        if let Some((_, pending)) = self.tracked.as_deref() {
+            Box::pin(pending.wait()).await;
+        }
+    }
+
     /// Moves the transaction's locks, intents and record into a cleanup job, or returns `None` if
     /// it has none.
     fn take_cleanup(&mut self, commit: Option<Timestamp>) -> Option<Cleanup> {
@@ -72,6 +93,7 @@ impl Txn {
             recorded,
             keep_record: self.lost && commit.is_none(),
             unanswered: self.unanswered,
+            tracked: self.tracked.as_deref().map(|(span, pending)| (span.clone(), pending.begin())),
         })
     }
 
@@ -88,7 +110,7 @@ impl Txn {
                 return;
             }
         }
-        self.client.run(cleanup).await;
+        self.clean_up(cleanup).await;
     }
 
     /// Rolls the transaction back. Its locks and intents are cleaned up in the background.
@@ -106,7 +128,7 @@ impl Txn {
         if let Some(cleanup) = self.take_cleanup(None)
             && known
         {
-            self.client.run(cleanup).await;
+            self.clean_up(cleanup).await;
         }
     }
 }
@@ -128,23 +150,14 @@ impl Drop for Txn {
     }
 }
 
-impl TxnClient {
-    /// Queues the cleanup, or runs it inline if the queue does not accept it.
-    async fn run(&self, cleanup: Cleanup) {
-        if let Err(job) = self.background().push(Box::pin(cleanup.run())) {
-            job.await;
-        }
-    }
-}
-
 impl Cleanup {
-    async fn run(self) {
+    async fn run(mut self) {
         if let Err(error) = self.run_steps().await {
             tracing::debug!(%error, "transaction cleanup failed; pushers or GC will finish it");
         }
     }
 
-    async fn run_steps(&self) -> Result<(), SendError> {
+    async fn run_steps(&mut self) -> Result<(), SendError> {
         let id = &self.meta.id;
         if self.commit.is_none() {
             // Release the locks first, because other transactions may be waiting for them.
@@ -163,7 +176,14 @@ impl Cleanup {
         let anchor = &self.meta.anchor;
         let ended = FinalizedTxn { id, anchor, commit: self.commit, limits, planted };
         let sender = &**self.client.sender();
-        let resolved = ended.resolve(sender, &self.footprint.intent_spans(&limits)).await?;
+        let (mut spans, mut resolved) = (self.footprint.intent_spans(&limits), Resolved::default());
+        if let Some((tracked, _guard)) = self.tracked.take() {
+            let first =
+                spans.extract_if(.., |it| Span::or_point(&it.start, &it.end).overlaps(&tracked));
+            let first = Vec::from_iter(first);
+            resolved = ended.resolve(sender, &first).await?;
+        }
+        resolved.extend(ended.resolve(sender, &spans).await?);
         if self.commit.is_some() {
             self.send_all(self.footprint.release_requests(id, self.unanswered, &limits)).await?;
         }

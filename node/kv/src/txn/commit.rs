@@ -298,9 +298,9 @@ impl Txn {
             let event = match &step {
                 CommitStep::OnePhase { exact } => match self.send_one_phase(*exact, policy).await {
                     // The batch had no effect, so it may be sent again.
-                    CommitEvent::Failed(SendError::LockConflict { key, timed_out: false })
-                        if policy == WaitPolicy::WaitError =>
-                    {
+                    CommitEvent::Failed(SendError::LockConflict {
+                        key, timed_out: false, ..
+                    }) if policy == WaitPolicy::WaitError => {
                         if self.buffer.get(&key).is_some() {
                             return Ok(CommitOutcome::Blocked);
                         }

@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdb_keys::Timestamp;
+use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::{Isolation, TxnMeta};
 use parking_lot::Mutex;
 
@@ -21,6 +21,7 @@ use super::open_reads::OpenRead;
 use super::options::{SavepointId, TxnOptions};
 use super::prefetch::Prefetch;
 use super::refresh::Refresher;
+use super::releases::PendingReleases;
 
 /// A transaction that takes its first lock within this time after it began omits `known_since`.
 /// Pushers then measure its expiry from its start, which leaves enough time for a heartbeat.
@@ -82,6 +83,8 @@ pub struct Txn {
     /// locks.
     pub(super) exact: bool,
     pub(super) state: TxnState,
+    /// The arguments of [`Txn::track_release`].
+    pub(super) tracked: Option<Box<(Span, PendingReleases)>>,
     /// Protects the versions that the transaction may read from garbage collection.
     open_read: Option<OpenRead>,
 }
@@ -140,6 +143,7 @@ impl Txn {
             committing: false,
             exact: false,
             state: TxnState::Active,
+            tracked: None,
             open_read: Some(
                 client.open_read(options.as_of.map_or(now, |as_of| now.min(as_of.timestamp))),
             ),

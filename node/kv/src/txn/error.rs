@@ -158,7 +158,7 @@ impl From<SendError> for TxnError {
             SendError::ConditionFailed { key, actual, .. } => {
                 Self::Duplicate { key: key.into(), actual: actual.unwrap_or_default().into() }
             }
-            SendError::LockConflict { key, timed_out } => {
+            SendError::LockConflict { key, timed_out, .. } => {
                 Self::LockConflict { key: key.into(), timed_out }
             }
             SendError::DeadlineExceeded { deadline, would_be } => {

@@ -70,6 +70,7 @@ mod outcome;
 mod prefetch;
 mod read;
 pub(crate) mod refresh;
+mod releases;
 #[cfg(test)]
 mod tests;
 
@@ -81,3 +82,4 @@ pub use heartbeat::Sleep;
 pub use metrics::TxnCounts;
 pub use options::{AsOf, ReadOptions, SavepointId, TxnOptions};
 pub use outcome::{CommitInfo, CommitKind, CommitOutcome};
+pub use releases::PendingReleases;

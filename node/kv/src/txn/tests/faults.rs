@@ -86,7 +86,7 @@ pub(super) struct World {
     pub(super) local: LocalSender,
     pub(super) faulty: Arc<Faulty>,
     /// The client whose commits get the faults.
-    client: TxnClient,
+    pub(super) client: TxnClient,
     /// The client of another node.
     other: TxnClient,
 }

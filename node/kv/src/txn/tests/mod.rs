@@ -8,9 +8,11 @@ mod contention;
 mod faults;
 mod lapse;
 mod limits;
+mod nonblocking;
 #[cfg(feature = "planted-bugs")]
 mod planted;
 mod prefetch;
+mod releases;
 mod rewrites;
 mod short_path;
 
