@@ -70,6 +70,8 @@ fn request(namespace: &str, method: &str, path: &str, body: &str) -> Result<Stri
     let upload = ["--header", "Content-Type: application/octet-stream", "--data-binary", body];
     Cmd::new("curl")
         .args_of(if body.is_empty() { &[] } else { &upload })
+        // Older versions of curl sign the hash of the body without sending it.
+        .args_of(&["--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])
         .words("--silent --show-error --fail --noproxy * --max-time 20")
         .words(&format!(
             "--aws-sigv4 aws:amz:us-east-1:s3 --user {KEY_ID}:{KEY} --request {method}"
