@@ -102,6 +102,16 @@ impl HealthMonitor {
         Some(report.slowness.is_some_and(|it| it.sheds))
     }
 
+    /// Whether this node leaves its load balancers. The last of several in a region stays, because
+    /// a regional balancer has no other.
+    #[must_use]
+    pub fn sheds_clients(&self) -> bool {
+        let regional = || self.links.values().filter(|it| it.region == PeerRegion::Same);
+        let mut reports = regional().filter_map(|it| it.fresh_report(&self.limits));
+        self.sheds(self.own) == Some(true)
+            && (regional().next().is_none() || reports.any(|it| it.serves && it.slowness.is_none()))
+    }
+
     /// Whether `peer` has stopped answering, and no relay reaches it.
     #[must_use]
     pub fn is_silent(&self, peer: NodeId) -> bool {

@@ -268,3 +268,16 @@ fn a_slow_node_serves_when_too_few_others_do() {
     cluster.node(3).around.serves = true;
     assert_eq!(sheds(&mut cluster), [Some(false); 2]);
 }
+
+#[test]
+fn the_last_node_of_a_region_keeps_its_clients() {
+    let mut cluster = Cluster::settled("aabbc");
+    cluster.node(1).measured.sync = ms(300);
+    for has_neighbour in [true, false] {
+        cluster.node(2).around.serves = has_neighbour;
+        cluster.run(6_000);
+        let monitor = &cluster.node(1).monitor;
+        assert_eq!(monitor.sheds(NodeId(1)), Some(true));
+        assert_eq!(monitor.sheds_clients(), has_neighbour);
+    }
+}
