@@ -37,6 +37,7 @@ pub(crate) const SUITES: [Suite; 12] = [
     suite("operator", &[Tier::Unit, Tier::Operator], "A crash at every point, and idle clusters"),
     on_kind("tls", None, "TLS migration, renewal and CA rotation on kind"),
     on_kind("balancers", None, "Planned events behind each load balancer on kind"),
+    on_kind("gray-on-kind", None, "A broken link and a slow pod behind the Service on kind"),
     on_kind("day-two", Some(SoakImage::Release), "Upgrades, rollbacks, stops and resizes on kind"),
     on_kind("gitea", Some(SoakImage::Gitea), "Gitea on kind during a decommission and a zone loss"),
     on_kind("backup-on-kind", Some(SoakImage::SeaweedFs), "A lost cluster and drills on kind"),
