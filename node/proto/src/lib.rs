@@ -42,6 +42,7 @@ pub use crdb::peer::v1 as peer;
 
 pub mod abort;
 mod convert;
+pub mod faults;
 mod known;
 pub mod latency;
 mod shape;
