@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 use crdb_allocator::{
-    Conformance, SpanConfig, SpanConfigs, StoreInfo, critical_localities, unsatisfiable_reason,
+    Conformance, SpanConfig, SpanConfigs, StoreInfo, StoreStatus, critical_localities,
+    unsatisfiable_reason,
 };
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::admin::{RangeCounts, ZoneConformance, ZoneViolation};
 use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse};
+use crdb_proto::what_if::node_list;
 
 /// An object with a configuration of its own.
 #[derive(Clone, Debug, Default)]
@@ -75,6 +77,21 @@ impl Zone {
         found
     }
 
+    /// Names the preferred nodes that shed their leases. The text is empty if there are none.
+    fn explain_lease_preference(&self, stores: &[StoreInfo]) -> String {
+        let is_preferred =
+            |it: &StoreInfo| self.config.lease_rank(it) < self.config.lease_preferences.len();
+        let slow = stores
+            .iter()
+            .filter(|it| it.slow && it.status == StoreStatus::Live && is_preferred(it));
+        let slow: Vec<u32> = slow.map(|it| it.node_id.get()).collect();
+        match slow.len() {
+            0 => String::new(),
+            1 => format!("leases avoid {} while it is slow", node_list(&slow)),
+            _ => format!("leases avoid {} while they are slow", node_list(&slow)),
+        }
+    }
+
     /// Builds the report, without its target and history. It lists up to `range_ids_max` ranges for
     /// each violation.
     #[must_use]
@@ -131,6 +148,10 @@ impl Zone {
             constraint,
             ranges: ids.len() as u64,
             range_ids: ids.into_iter().take(range_ids_max).collect(),
+            explanation: match kind {
+                "lease_preference" => self.explain_lease_preference(&observation.stores),
+                _ => String::new(),
+            },
         });
         ZoneConformance {
             zone_id: self.id,
@@ -145,5 +166,42 @@ impl Zone {
             critical_localities,
             ..ZoneConformance::default()
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_allocator::{Conjunction, Constraint};
+    use crdb_proto::kv::ReplicaDescriptor;
+
+    use super::*;
+
+    #[test]
+    fn a_violated_lease_preference_names_the_slow_nodes_that_meet_it() {
+        let mut zone = Zone { spans: vec![Span::new("c", "e")], ..Zone::default() };
+        let first = Constraint { prohibited: false, key: "zone".into(), value: "1".into() };
+        zone.config.lease_preferences =
+            vec![Conjunction { replicas: None, constraints: vec![first] }];
+        let replica = |id| ReplicaDescriptor { node_id: id, store_id: id, ..<_>::default() };
+        let replicas = [1, 2, 3].map(replica).into();
+        let range = ObservedRange {
+            descriptor: RangeDescriptor { end_key: "z".into(), replicas, ..<_>::default() },
+            status: Some(RangeStatusResponse { leaseholder: Some(replica(2)), ..<_>::default() }),
+        };
+        let explanation = |slow: u32| {
+            let stores = [1_u32, 2, 3].map(|id| StoreInfo {
+                locality: vec![("zone".into(), id.to_string())],
+                slow: id == slow,
+                ..StoreInfo::empty(NodeId(id))
+            });
+            let observation = Observation {
+                ranges: vec![range.clone()],
+                stores: stores.into(),
+                ..<_>::default()
+            };
+            let violations = zone.report(&observation, &SpanConfigs::default(), 1).violations;
+            violations.into_iter().find(|it| it.kind == "lease_preference").unwrap().explanation
+        };
+        assert_eq!([1, 3].map(explanation), ["leases avoid n1 while it is slow", ""]);
     }
 }

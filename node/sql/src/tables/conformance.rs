@@ -42,6 +42,7 @@ pub(super) const OF_SYSTEM: &[VirtualTable] = &[
             ("config", S::Text),
             ("violating_ranges", S::Int8),
             ("range_ids", S::Array(&S::Int8)),
+            ("explanation", S::Text),
         ],
         rows: Rows::Fetched(|info| rows(info, constraint_stats).boxed()),
     },
@@ -126,7 +127,10 @@ fn stats(zone: ZoneConformance) -> Vec<Row> {
 fn constraint_stats(zone: ZoneConformance) -> Vec<Row> {
     let violations = zone.violations.into_iter().filter(|it| !it.constraint.is_empty());
     violations
-        .map(|it| vec![text(it.kind), text(it.constraint), int(it.ranges), ids(it.range_ids)])
+        .map(|it| {
+            let why = text_or_null(it.explanation);
+            vec![text(it.kind), text(it.constraint), int(it.ranges), ids(it.range_ids), why]
+        })
         .collect()
 }
 

@@ -128,6 +128,8 @@ fn detail_fields(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Vec<(&'sta
             format!("{} in {} ranges{}", what.trim(), it.ranges, format_range_ids(&it.range_ids)),
         )
     }));
+    let explained = zone.violations.iter().filter(|it| !it.explanation.is_empty());
+    facts.extend(explained.map(|it| ("Explanation", it.explanation.clone())));
     if let Some(residency) = doubts.residency(zone) {
         facts.push(("Residency", residency.summary.clone()));
         facts.extend(time(residency.recorded_since_nanos).map(|at| ("Recorded since", at)));
@@ -167,7 +169,7 @@ fn zone_document(zone: &ZoneConformance, doubts: &PlacementDoubts) -> Value {
     let violations = zone.violations.iter().map(|it| {
         json!({
             "kind": it.kind, "constraint": it.constraint,
-            "ranges": it.ranges, "rangeIDs": it.range_ids,
+            "ranges": it.ranges, "rangeIDs": it.range_ids, "explanation": it.explanation,
         })
     });
     let residency = doubts.residency(zone).unwrap_or_default();
