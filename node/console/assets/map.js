@@ -43,6 +43,8 @@ function state(node) {
   if (node.state !== "live") return badge("critical", node.state === "dead" ? "Dead" : "Down");
   if (node.is_damaged) return badge("critical", "Damaged");
   if (node.is_stalling) return badge("warning", "Slow disk");
+  if (node.slowness) return badge("warning", "Slow");
+  if (node.link_faults.length > 0) return badge("warning", "Faulty link");
   if (node.is_decommissioning) return badge("info", "Leaving");
   return node.is_draining ? badge("warning", "Draining") : badge("healthy", "Live");
 }

@@ -28,6 +28,10 @@ export function render(page) {
     value.upgrade ? operation("Upgrade", value.upgrade.fraction, value.upgrade.detail) : [],
     jobs.problem ? [] : (jobs.value?.rows ?? []).map(job),
   ].flat();
+  const faults = [
+    value.nodes.filter((node) => node.slowness).map((node) => `${nodeName(node.id)} ${node.slowness}`),
+    value.nodes.flatMap((node) => node.link_faults).map(sentence),
+  ].flat();
   return [
     top,
     h("div", { class: "verdict", role: "status" }, !problem && notice(value.health.level, value.health.text)),
@@ -35,6 +39,7 @@ export function render(page) {
     h("div", null, operations.length > 0 && section("In progress", h("ul", { class: "card operations" }, operations))),
     section("Nodes", map(value.nodes, { moves }),
       value.removed.length > 0 && h("p", { class: "lead" }, `Decommissioned: ${value.removed.map(nodeName).join(", ")}.`)),
+    faults.length > 0 && section("Slow nodes and faulty links", table(page, "Faults", FAULT_COLUMNS, faults)),
     moves.length > 0 && section("Replica moves", table(page, "Moves", MOVE_COLUMNS, moves.slice(0, MOVES_LISTED))),
     h("p", { class: "lead" }, value.cluster_id && `Cluster ${value.cluster_id}, version ${value.version}.`),
   ];
@@ -74,6 +79,8 @@ function purpose(move) {
   if (move.is_catch_up) return "catches up";
   return move.replaced_node ? `replaces ${nodeName(move.replaced_node)}` : `copy from ${nodeName(move.sender)}`;
 }
+
+const FAULT_COLUMNS = [{ label: "Evidence", class: "name", cell: (text) => text }];
 
 const MOVE_COLUMNS = [
   { label: "Range", cell: (move) => rangeLink(move.range_id) },

@@ -3,6 +3,7 @@
 //! It names the worst problem. The checks are listed from the worst to the mildest.
 
 use crdb_proto::admin::{Certificate, Liveness, NodeSample, RangeCounts};
+use crdb_proto::faults::{LINK_ADVICE, describe_link, faulty_links};
 use crdb_proto::what_if::node_list;
 use serde::Serialize;
 
@@ -41,6 +42,8 @@ const CHECKS: &[(Level, Check)] = &[
     (Level::Critical, damaged),
     (Level::Critical, cut_off),
     (Level::Warning, down),
+    (Level::Warning, slow),
+    (Level::Warning, links),
     (Level::Warning, without_leaseholder),
     (Level::Warning, disks),
     (Level::Warning, clock_offset),
@@ -157,10 +160,26 @@ fn down(cluster: &Cluster<'_>) -> Option<String> {
     ))
 }
 
+fn slow(cluster: &Cluster<'_>) -> Option<String> {
+    let (id, text) = cluster.nodes.iter().find_map(|it| Some((it.id, it.slowness.as_ref()?)))?;
+    let others = cluster.subject(|it| it.slowness.is_some() && it.id != id, ["is", "are"]);
+    let others = others.map(|nodes| format!(" {nodes} slow too.")).unwrap_or_default();
+    Some(format!("n{id} {text}.{others}"))
+}
+
+fn links(cluster: &Cluster<'_>) -> Option<String> {
+    let links = faulty_links(&cluster.facts.status.nodes);
+    let (from, fault) = links.first()?;
+    let is_other = |id| {
+        ![*from, fault.peer].contains(&id)
+            && links.iter().any(|(from, it)| [*from, it.peer].contains(&id))
+    };
+    let others = cluster.subject(|it| is_other(it.id), ["has", "have"]);
+    let others = others.map(|nodes| format!(" {nodes} faulty links too.")).unwrap_or_default();
+    Some(format!("All nodes are live, but {}: {LINK_ADVICE}.{others}", describe_link(*from, fault)))
+}
+
 fn disks(cluster: &Cluster<'_>) -> Option<String> {
-    if let Some(nodes) = cluster.subject(|node| node.is_stalling, ["has", "have"]) {
-        return Some(format!("{nodes} a disk that stalls: check it, or replace the node."));
-    }
     // The capacity leaves out what other programs use, so their files show only in the free space.
     let is_filling = |it: &Node| {
         it.used_bytes / DISK_PERCENT_MAX > it.capacity_bytes / 100

@@ -11,6 +11,7 @@ use crdb_proto::admin::{
     CertificatesResponse, ClusterStatusResponse, HistoryResponse, Liveness, Membership, NodeStatus,
     RangeCounts,
 };
+use crdb_proto::faults::describe_link;
 use crdb_proto::kv::{NodeDescriptor, Tier};
 use crdb_settings::Version;
 use serde::Serialize;
@@ -56,6 +57,9 @@ struct Node {
     is_decommissioning: bool,
     is_damaged: bool,
     is_stalling: bool,
+    /// The evidence that the node is slow, worded to follow its name.
+    slowness: Option<String>,
+    link_faults: Vec<String>,
     /// For a node that is down, the time since its last heartbeat, if that is known.
     silent_seconds: Option<u64>,
     replicas: u64,
@@ -131,6 +135,12 @@ fn node(facts: &Facts, status: &NodeStatus, descriptor: &NodeDescriptor) -> Node
         is_decommissioning: status.membership() == Membership::Decommissioning,
         is_damaged: status.damaged,
         is_stalling: status.disk_stalling,
+        slowness: status.describe_slowness(),
+        link_faults: status
+            .link_faults
+            .iter()
+            .map(|it| describe_link(descriptor.node_id, it))
+            .collect(),
         reserved_bytes: status.reserved_bytes,
         silent_seconds: (state != NodeState::Live && status.updated_at_nanos > 0)
             .then_some(silence.as_secs()),

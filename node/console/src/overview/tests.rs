@@ -1,6 +1,6 @@
 //! Tests of the overview, on three healthy nodes with one change each.
 
-use crdb_proto::admin::{Certificate, NodeSample, PeerLink};
+use crdb_proto::admin::{Certificate, LinkFault, NodeSample, PeerLink, SlowCause, Slowness};
 use expect_test::expect;
 
 use super::*;
@@ -46,6 +46,23 @@ fn stop(facts: &mut Facts, nodes: &[usize]) {
     nodes.iter().for_each(|id| facts.status.nodes[id - 1].set_liveness(Liveness::Suspect));
 }
 
+fn slow(facts: &mut Facts, nodes: &[usize]) {
+    let cause = SlowCause::DiskSync.into();
+    let slowness = Slowness {
+        cause,
+        own_millis: 300,
+        peers_millis: 2,
+        recovering: false,
+        sheds: nodes.len() == 1,
+    };
+    nodes.iter().for_each(|id| facts.status.nodes[id - 1].slowness = Some(slowness));
+}
+
+fn cut(facts: &mut Facts, from: usize, peer: u32, relay: u32) {
+    let fault = LinkFault { peer, broken: true, delay_millis: 0, relay };
+    facts.status.nodes[from - 1].link_faults.push(fault);
+}
+
 fn link(round_trip_nanos: u64) -> PeerLink {
     PeerLink { node_id: 1, round_trip_nanos, clock_offset_nanos: -300_000_000 }
 }
@@ -76,6 +93,16 @@ fn the_sentence_names_the_worst_problem_and_its_cure() {
         |it| it.status.nodes[0].used_bytes = 90_000,
         |it| it.status.nodes[1].reserved_bytes = 200_000,
         |it| it.status.nodes[1].disk_stalling = true,
+        |it| slow(it, &[2]),
+        |it| slow(it, &[2, 3]),
+        |it| {
+            cut(it, 1, 2, 3);
+            cut(it, 2, 1, 3);
+        },
+        |it| {
+            cut(it, 1, 2, 3);
+            cut(it, 2, 3, 0);
+        },
         |it| sample(it).links.push(link(2_000_000)),
         |it| sample(it).links.push(link(600_000_000)),
         |it| it.certificates.node = Some(Certificate { not_after_seconds: 110, ..<_>::default() }),
@@ -105,6 +132,10 @@ fn the_sentence_names_the_worst_problem_and_its_cure() {
         Warning: n1 is running out of disk space: enlarge the disk, or add nodes.
         Warning: n2 is running out of disk space: enlarge the disk, or add nodes.
         Warning: n2 has a disk that stalls: check it, or replace the node.
+        Warning: n2 is slow, with disk syncs of 300 ms (peers: 2 ms), so it sheds its leases: check its disk, or replace it.
+        Warning: n2 is slow, with disk syncs of 300 ms (peers: 2 ms), but it keeps its leases: check its disk, or replace it. n3 is slow too.
+        Warning: All nodes are live, but the link from n1 to n2 is broken, so n3 relays its traffic: check the network and the firewalls between the nodes.
+        Warning: All nodes are live, but the link from n2 to n3 is broken, and no node can relay its traffic: check the network and the firewalls between the nodes. n1 has faulty links too.
         Warning: The clocks of n1 and n2 differ by 299 ms, and a node stops at 400 ms: synchronize the clocks.
         Healthy: The cluster is healthy: all 3 nodes are live, and every range has its replicas.
         Warning: This node's certificate has less than a sixth of its life left: renew it.
