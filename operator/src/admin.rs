@@ -7,6 +7,7 @@
 
 mod certificates;
 mod databases;
+mod faults;
 mod settings;
 mod transport;
 mod upgrade;
@@ -29,6 +30,7 @@ use crdb_proto::admin::{
     DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionRequest,
     DecommissionVerdict, DrainRequest, InitRequest, NodeDeparture, UndrainRequest,
 };
+use crdb_proto::faults::faulty_links;
 use crdb_settings::Version;
 use tonic::transport::{Channel, Endpoint};
 
@@ -470,12 +472,18 @@ fn counts(reported: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCo
 /// because the operator's clock may be far off.
 fn members(nodes: Vec<admin::NodeStatus>) -> Vec<MemberView> {
     let now = nodes.iter().map(|node| node.updated_at_nanos).max().unwrap_or(0);
-    nodes.into_iter().filter_map(|node| member(node, now)).collect()
+    let links = faulty_links(&nodes);
+    nodes.into_iter().filter_map(|node| member(node, &links, now)).collect()
 }
 
-fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
+fn member(
+    node: admin::NodeStatus,
+    links: &[(u32, admin::LinkFault)],
+    now: u64,
+) -> Option<MemberView> {
     let (liveness, membership) = (node.liveness(), membership(node.membership()));
     let alive = liveness == admin::Liveness::Live;
+    let faults = faults::of(&node, links);
     let descriptor = node.descriptor?;
     let downtime = match node.expires_at_nanos {
         // The liveness record was never read, so the downtime is unknown.
@@ -502,6 +510,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
         leases: if alive { node.leases } else { 0 },
         used_bytes: node.used_bytes,
         damaged: node.damaged,
+        faults,
     })
 }
 

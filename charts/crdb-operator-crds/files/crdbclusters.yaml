@@ -1916,6 +1916,11 @@ spec:
                       format: uint64
                       minimum: 0.0
                       type: integer
+                    linkFaults:
+                      description: The first few of the node's broken or slow links to running peers, with their relays.
+                      items:
+                        type: string
+                      type: array
                     liveness:
                       description: The node's liveness according to the database.
                       enum:
@@ -2000,6 +2005,10 @@ spec:
                       required:
                       - verdict
                       type: object
+                    slowness:
+                      description: The evidence that the node is much slower than its peers. Absent if it is not.
+                      nullable: true
+                      type: string
                     storeUUID:
                       description: UUID of the node's store.
                       nullable: true

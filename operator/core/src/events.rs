@@ -82,6 +82,7 @@ pub fn events(
     events.extend(upgrade_event(old, new));
     events.extend(power_event(old, new));
     events.extend(new.node_rows.iter().filter_map(|row| node_down_event(old, new, row)));
+    events.extend(new.node_rows.iter().flat_map(|row| fault_events(old, row)));
     events.extend(new.zone_configs.iter().filter_map(|row| zone_config_event(old, row)));
     events.extend(old.tls.iter().zip(&new.tls).flat_map(|(old, new)| tls_events(old, new)));
     let was_ready = conditions::is_true(&old.conditions, conditions::READY);
@@ -194,6 +195,23 @@ fn node_down_event(
     })
 }
 
+/// Returns the events for a node that became slow, or has more faulty links than before.
+fn fault_events(old: &CrdbClusterStatus, row: &NodeRow) -> Vec<ClusterEvent> {
+    let before = old.node_rows.iter().find(|before| before.node_id == row.node_id);
+    let slow = row.describe_slowness().filter(|_| before.is_none_or(|it| it.slowness.is_none()));
+    let has_more = row.link_faults.len() > before.map_or(0, |it| it.link_faults.len());
+    let notes = [("NodeSlow", slow), ("LinkFaulty", has_more.then(|| row.link_faults.join("; ")))];
+    let events = notes.into_iter().filter_map(|(reason, note)| {
+        Some(ClusterEvent {
+            warning: true,
+            reason: reason.to_owned(),
+            action: "Reconcile",
+            note: note?,
+        })
+    });
+    events.collect()
+}
+
 /// Returns the event for a declared zone configuration that was written (also to repair drift) or
 /// that a user manages.
 fn zone_config_event(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<ClusterEvent> {
@@ -246,7 +264,11 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
         // Other conditions report why the cluster is not ready.
         conditions::READY => (condition.reason == "SpecInvalid", holds),
         conditions::AVAILABLE => (!holds, holds || !first),
-        conditions::DEGRADED if condition.reason == "NodeDown" => (true, false),
+        conditions::DEGRADED
+            if matches!(condition.reason.as_str(), "NodeDown" | "NodeSlow" | "LinkFaulty") =>
+        {
+            (true, false)
+        }
         conditions::DEGRADED => (holds, holds || !first),
         conditions::INITIALIZED => (false, holds),
         conditions::DECOMMISSIONING => {

@@ -84,6 +84,7 @@ mod tests {
             leases: 0,
             used_bytes: 0,
             damaged: false,
+            faults: Default::default(),
         };
         use Membership::{Active, Decommissioned, Decommissioning};
         assert_eq!(check_vacant(&slot, Some(3), &[node(3, Decommissioned)]), Ok(()));

@@ -148,6 +148,8 @@ pub(super) struct LastReconcile {
 pub(super) struct HealthSummary {
     /// The id, liveness, membership and draining flag of each node.
     nodes: Vec<(u32, Liveness, Membership, bool)>,
+    /// Whether each node is slow and sheds, and the number of its faulty links.
+    faults: Vec<(bool, bool, usize)>,
     available: bool,
     replicated: bool,
     conforming: bool,
@@ -156,9 +158,11 @@ pub(super) struct HealthSummary {
 impl HealthSummary {
     pub(super) fn of(view: &ClusterView) -> HealthSummary {
         let nodes = view.nodes.iter();
+        let faults = view.nodes.iter().map(|node| &node.faults);
         let ranges = view.ranges.unwrap_or_default();
         HealthSummary {
             nodes: nodes.map(|n| (n.node_id, n.liveness, n.membership, n.draining)).collect(),
+            faults: faults.map(|it| (it.slowness.is_some(), it.sheds, it.links.len())).collect(),
             available: ranges.unavailable == 0,
             replicated: ranges.under_replicated == 0,
             conforming: ranges.constraint_violations == 0,

@@ -300,6 +300,12 @@ pub struct NodeRow {
     /// Whether the node was drained because of spec.maintenance.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub maintenance: bool,
+    /// The evidence that the node is much slower than its peers. Absent if it is not.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub slowness: Option<String>,
+    /// The first few of the node's broken or slow links to running peers, with their relays.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub link_faults: Vec<String>,
     /// UUID of the node's store.
     #[serde(default, rename = "storeUUID", skip_serializing_if = "Option::is_none")]
     pub store_uuid: Option<String>,
@@ -321,6 +327,13 @@ pub struct NodeRow {
     /// The progress of the node's decommission. Absent if there is none or it is complete.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decommission: Option<DecommissionStatus>,
+}
+
+impl NodeRow {
+    /// Returns the node's name followed by the evidence, if it is slow.
+    pub fn describe_slowness(&self) -> Option<String> {
+        Some(format!("n{} ({}) {}", self.node_id?, self.name, self.slowness.as_ref()?))
+    }
 }
 
 /// State of a node's volume.

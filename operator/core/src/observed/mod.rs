@@ -5,6 +5,7 @@
 
 mod balancer;
 mod failure;
+mod faults;
 mod foreign;
 mod lookup;
 mod repair;
@@ -26,6 +27,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
 pub use self::failure::{PodFailure, PodFailureKind};
+pub use self::faults::{FaultyLink, NodeFaults};
 pub use self::foreign::ForeignSlot;
 pub use self::lookup::Lookup;
 pub use self::repair::RepairProgress;
@@ -91,6 +93,9 @@ pub struct Observed {
     pub foreign: BTreeMap<SlotName, (ForeignSlot, Option<VolumeView>)>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.
     pub terminating_pods: BTreeSet<SlotName>,
+    /// Slots whose pod is unready although it has run for `Limits::min_ready` and its node votes,
+    /// because that node is slow.
+    pub slow_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
     pub responses: BTreeMap<SlotName, NodeResponse>,
     /// The states of the preflight pods of upgrades, by name.
@@ -197,6 +202,32 @@ impl Observed {
         }
     }
 
+    /// Fills in [`Observed::slow_pods`], and clears the failures inferred from their past exits.
+    /// Kubernetes shows an unready container that once crashed like one in a crash loop.
+    pub fn recognize_slow_pods(&mut self, limits: &Limits) {
+        use PodFailureKind::{CrashLoop, DiskFull, OutOfMemory};
+        let is_candidate = |pod: &PodView| {
+            let is_old = has_elapsed(&time_of(pod.created), &time_of(self.now), limits.min_ready);
+            pod.running && !pod.ready && !pod.terminating && is_old
+        };
+        let slots = self.slots.keys().filter(|it| self.pod(it).is_some_and(is_candidate));
+        self.slow_pods = slots.filter(|it| self.sheds(it)).cloned().collect();
+        let slow = self.slots.iter_mut().filter(|(slot, _)| self.slow_pods.contains(*slot));
+        for pod in slow.filter_map(|(_, view)| view.pod.as_mut()).filter(|it| it.restarts > 0) {
+            pod.failure.take_if(|it| matches!(it.kind, CrashLoop | DiskFull | OutOfMemory));
+        }
+    }
+
+    /// Whether the node in a slot sheds its work because it is slow.
+    pub(crate) fn sheds(&self, slot: &SlotName) -> bool {
+        self.member(slot).is_some_and(|node| node.faults.sheds)
+    }
+
+    /// Returns the evidence that the node in a slot is slow.
+    pub(crate) fn slowness(&self, slot: &SlotName) -> Option<&str> {
+        self.member(slot)?.faults.slowness.as_deref()
+    }
+
     /// Returns the pod of a slot.
     pub(crate) fn pod(&self, slot: &SlotName) -> Option<&PodView> {
         self.slots.get(slot)?.pod.as_ref()
@@ -219,7 +250,8 @@ impl Observed {
     /// cluster.
     ///
     /// Active nodes are preferred to decommissioning ones, and those to decommissioned ones, which
-    /// the others ignore. Next comes the node that sees the most live nodes, then the first slot.
+    /// the others ignore. Next comes the node that sees the most live nodes, then one that is not
+    /// slow, then the first slot.
     pub fn gateway(&self) -> Option<(&SlotName, &ClusterView)> {
         let all =
             self.responses.values().filter_map(NodeResponse::view).flat_map(|view| &view.nodes);
@@ -234,7 +266,14 @@ impl Observed {
         let mut best = None;
         for (slot, response) in &self.responses {
             let NodeResponse::Member { node_id, view, .. } = response else { continue };
-            let rank = (!decommissioned.contains(node_id), !leaving.contains(node_id), view.live());
+            let is_slow =
+                view.nodes.iter().any(|it| it.node_id == *node_id && it.faults.slowness.is_some());
+            let rank = (
+                !decommissioned.contains(node_id),
+                !leaving.contains(node_id),
+                view.live(),
+                !is_slow,
+            );
             if best.as_ref().is_none_or(|(highest, _)| rank > *highest) {
                 best = Some((rank, (slot, view.as_ref())));
             }
@@ -478,6 +517,8 @@ pub struct MemberView {
     pub used_bytes: u64,
     /// Whether the node's store has a damaged file.
     pub damaged: bool,
+    /// The node's slowness and faulty links.
+    pub faults: NodeFaults,
 }
 
 /// Cluster-wide range counts.

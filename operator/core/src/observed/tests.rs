@@ -32,6 +32,7 @@ fn volume_marks_stand_in_for_unread_liveness_records() {
         leases: 0,
         used_bytes: 0,
         damaged: false,
+        faults: Default::default(),
     };
     let volume = |node_id: u32, membership: &str| {
         let store_uuid = Some(format!("store-{node_id}"));

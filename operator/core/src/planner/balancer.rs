@@ -87,7 +87,9 @@ fn zones(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Zone> {
         let name = pool.zone.as_deref().or(pool.region.as_deref()).unwrap_or("default");
         let new = || Zone { name: name.to_owned(), locality: locality(pool), ..Zone::default() };
         let pod = observed.slots.get(&planned.slot).and_then(|slot| slot.pod.as_ref());
-        let ready = pod.is_some_and(|pod| pod.ready && !pod.terminating);
+        // The zone's Service must widen before the kubelet takes its last endpoint away.
+        let ready =
+            pod.is_some_and(|pod| pod.ready && !pod.terminating) && !observed.sheds(&planned.slot);
         zones.entry(name).or_insert_with(new).ready_nodes += u32::from(ready);
     }
     zones.into_values().collect()

@@ -26,7 +26,8 @@ pub(super) fn judge(
     limits: &Limits,
 ) -> Verdict {
     let policy = desired.spec.upgrade.canary.unwrap_or_default();
-    let why = failure_suffix(pod);
+    let why =
+        observed.slowness(slot).map_or_else(|| failure_suffix(pod), |it| format!(": it {it}"));
     if let Some(text) = crash(slot, pod) {
         return Verdict::Failed(text);
     }

@@ -28,12 +28,14 @@ pub(super) fn closed_budget(
     let slots = || plan.slots.iter().map(|planned| &planned.slot);
     let until = gate::closed_until(desired, observed, None)
         .or_else(|| gate::unstable_until(observed, slots()))?;
-    // A drained node is not Ready but still votes, so it may go only if all others are in order.
+    // A drained or slow node is not Ready but votes, so it may go only if all others are in order.
     let unready: Vec<_> = slots().filter(|slot| pod_of(slot).is_none_or(|it| !it.ready)).collect();
     let evicts_unready = match unready.as_slice() {
         [slot] => {
             let is_down = observed.member(slot).is_none_or(|it| it.liveness != Liveness::Live);
-            observed.view().is_some() && (is_down || gate::pending_repair(observed).is_none())
+            let wait =
+                gate::pending_repair(observed).or_else(|| gate::broken_link(observed, Some(*slot)));
+            observed.view().is_some() && (is_down || wait.is_none())
         }
         _ => false,
     };

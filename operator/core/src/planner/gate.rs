@@ -16,16 +16,28 @@ use crate::validate::Desired;
 const DEFAULT_REPLICAS: usize = 3;
 
 /// Returns the event that opens the gate, or `None` if it is open. The node of `exempt` need not
-/// respond, because it is the one to be stopped.
+/// respond or have working links, because it is the one to be stopped.
 pub(super) fn closed_until(
     desired: &Desired,
     observed: &Observed,
     exempt: Option<&SlotName>,
 ) -> Option<String> {
-    pending_repair(observed).or_else(|| {
-        let unresponsive = observed.unresponsive_slots(&desired.name);
-        let slot = unresponsive.iter().find(|slot| Some(*slot) != exempt)?;
-        Some(format!("{slot} responds"))
+    pending_repair(observed)
+        .or_else(|| {
+            let unresponsive = observed.unresponsive_slots(&desired.name);
+            let slot = unresponsive.iter().find(|slot| Some(*slot) != exempt)?;
+            Some(format!("{slot} responds"))
+        })
+        .or_else(|| broken_link(observed, exempt))
+}
+
+/// Returns the wait for a broken link that does not end at `exempt`. The node to be stopped may be
+/// its only relay.
+pub(super) fn broken_link(observed: &Observed, exempt: Option<&SlotName>) -> Option<String> {
+    let exempt = exempt.and_then(|slot| observed.member(slot)).map(|node| node.node_id);
+    observed.view()?.nodes.iter().filter(|it| Some(it.node_id) != exempt).find_map(|node| {
+        let link = node.faults.links.iter().find(|it| it.broken && Some(it.peer) != exempt)?;
+        Some(format!("the link from n{} to n{} works", node.node_id, link.peer))
     })
 }
 
@@ -52,5 +64,13 @@ pub(super) fn unstable_until<'a>(
 ) -> Option<String> {
     let slot =
         slots.find(|it| observed.pod(it).is_none_or(|pod| !pod.stable || pod.terminating))?;
-    Some(format!("{slot} has been ready for a while"))
+    Some(stable_event(observed, slot))
+}
+
+/// Returns the event that makes the pod of a slot stable.
+pub(super) fn stable_event(observed: &Observed, slot: &SlotName) -> String {
+    match observed.slowness(slot) {
+        Some(_) => format!("{slot} is no longer slow, or is replaced (kubectl crdb replace)"),
+        None => format!("{slot} has been ready for a while"),
+    }
 }

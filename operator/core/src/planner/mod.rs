@@ -99,7 +99,7 @@ pub fn plan(
         };
     }
     power::plan_power(desired, status, observed, &mut plan);
-    restore::plan_restore(desired, observed, all_ready(&plan, observed), &mut plan);
+    restore::plan_restore(desired, observed, all_ready_or_slow(&plan, observed), &mut plan);
     plan.marks = pending_marks(desired, status, &plan, observed);
     identity::plan_foreign_slots(observed, &mut plan);
     plan.unready_pods = loss::unready_pods(observed);
@@ -303,6 +303,11 @@ fn all_running(plan: &Plan, observed: &Observed) -> bool {
         let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
         pod.is_some_and(|pod| pod.running)
     })
+}
+
+fn all_ready_or_slow(plan: &Plan, observed: &Observed) -> bool {
+    let mut slots = plan.slots.iter().map(|planned| &planned.slot);
+    slots.all(|it| observed.slow_pods.contains(it) || observed.pod(it).is_some_and(|pod| pod.ready))
 }
 
 fn all_ready(plan: &Plan, observed: &Observed) -> bool {

@@ -5,7 +5,8 @@
 //! outdated revision is due while the maintenance window is open.
 //!
 //! Invariants:
-//! 1. A pod is evicted only while the [`gate`] is open and every pod is stable.
+//! 1. A pod is evicted only while the [`gate`] is open and every pod is stable. A slow pod does
+//!    not wait for slow ones, since the restart may be their cure.
 //! 2. Repairs and decommissions take priority.
 //! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
@@ -54,11 +55,11 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
             due.push((planned.slot.clone(), pod.uid.clone(), written, moves));
         }
     }
-    // Unresponsive nodes go first: a restart may fix them, and they block all other restarts.
+    // Unresponsive and slow nodes go first: a restart may fix them, and they block all others.
     let unresponsive = observed.unresponsive_slots(&desired.name);
     due.sort_by_key(|(slot, .., moves)| {
         let zone = desired.pool(&slot.pool).map(|pool| (&pool.region, &pool.zone));
-        (!unresponsive.contains(slot), !moves, zone)
+        (!unresponsive.contains(slot), !observed.slow_pods.contains(slot), !moves, zone)
     });
     let Some((slot, pod_uid, written, moves)) = due.first().cloned() else { return };
     let done = all - due.len();
@@ -69,6 +70,10 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     } else if !written {
         // A pod created from the old template would be due for a restart again.
         "waiting until its StatefulSet is updated".to_owned()
+    } else if observed.slow_pods.contains(&slot) && observed.slow_pods.len() > 1 {
+        // A budget that allowed the eviction of one unready pod would allow that of all.
+        plan.step = Step::ReplacePod { slot: slot.clone(), pod_uid };
+        "now".to_owned()
     } else {
         plan.step = Step::RestartPod { slot: slot.clone(), pod_uid };
         "now".to_owned()
@@ -94,6 +99,8 @@ pub(super) fn restart_blocker(
         return Some("waiting for another operation".to_owned());
     }
     let staying = plan.slots.iter().map(|it| &it.slot).filter(|it| !plan.should_decommission(it));
+    let is_slow = |slot: &SlotName| observed.slow_pods.contains(slot);
+    let staying = staying.filter(|it| !(is_slow(slot) && is_slow(it)));
     let until = gate::closed_until(desired, observed, Some(slot))
         .or_else(|| gate::unstable_until(observed, staying))?;
     Some(format!("waiting until {until}"))

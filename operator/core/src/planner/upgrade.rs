@@ -398,16 +398,17 @@ impl UpgradePlanner<'_> {
                 Decision::Wait(format!("waiting until {slot} is decommissioned"))
             }
             Some(slot) => {
-                Decision::Wait(format!("waiting until {slot} has been ready for a while"))
+                Decision::Wait(format!("waiting until {}", gate::stable_event(self.observed, slot)))
             }
         }
     }
 
     /// Chooses the next slot. Nodes that cannot start go first and together: they block all others,
-    /// and the upgrade may be their cure.
+    /// and the upgrade may be their cure. For the same reasons slow nodes follow, one at a time.
     fn upgrade_next(&self) -> Decision {
         let mut old = self.staying();
         old.retain(|it| it.release != self.upgrade.to);
+        old.sort_by_key(|it| !self.observed.slow_pods.contains(&it.slot));
         let is_broken = |slot: &&SlotName| {
             use PodFailureKind::{ContainerConfig, CrashLoop, ImagePull, OutOfMemory};
             let failure = self.observed.pod(slot).and_then(|pod| pod.failure.as_ref());

@@ -114,6 +114,7 @@ mod tests {
             leases: 0,
             used_bytes: 0,
             damaged: false,
+            faults: Default::default(),
         };
         let view = ClusterView { nodes: (1..=3).map(member).collect(), ..ClusterView::default() };
         let mut observed = Observed::default();

@@ -5,7 +5,7 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, NodeRow, OperationType, UpgradePhase};
 
 use super::inputs::{ConditionUpdate, StatusInputs};
-use super::placement;
+use super::{faults, placement};
 use crate::observed::{MemberView, NodeResponse, PodFailureKind, PodView};
 use crate::plan::HaltReason;
 use crate::reason::Reason;
@@ -86,12 +86,11 @@ impl StatusInputs<'_> {
             );
             return update(Reason::StaleVolume, text);
         }
-        (
-            conditions::DEGRADED,
-            State::False,
-            Reason::AsExpected,
-            placement::unverified(rows).unwrap_or_default(),
-        )
+        if let Some((reason, text)) = faults::degraded(rows) {
+            return update(reason, text);
+        }
+        let remark = placement::unverified(rows).unwrap_or_default();
+        (conditions::DEGRADED, State::False, Reason::AsExpected, remark)
     }
 
     /// Describes the loss of all stores: the cluster was initialized, yet every node waits for

@@ -60,6 +60,9 @@ fn describe_eviction_blocker(row: &NodeRow) -> String {
         None if row.maintenance => "is undrained (kubectl crdb undrain)",
         // Another node has taken the slot, so this one will never return.
         None if !row.pod.starts_with(&row.name) => "is decommissioned (kubectl crdb decommission)",
+        None if row.slowness.is_some() => {
+            "is no longer slow, or is replaced (kubectl crdb replace)"
+        }
         None => "is ready",
     };
     format!("{} {event}", row.name)

@@ -7,6 +7,7 @@
 mod balancer;
 mod degraded;
 mod eviction;
+mod faults;
 mod inputs;
 mod operation;
 mod placement;
@@ -240,6 +241,7 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
         row.ranges = 0;
         row.leases = 0;
         row.used_bytes = 0;
+        row.slowness.iter_mut().chain(&mut row.link_faults).for_each(faults::strip_delays);
         if let Some(progress) = &mut row.decommission {
             progress.message.clear();
             progress.remaining_replicas = 0;
@@ -256,7 +258,11 @@ fn without_counters(status: &CrdbClusterStatus) -> CrdbClusterStatus {
         ranges.under_replicated = u64::from(ranges.under_replicated > 0);
         ranges.constraint_violations = u64::from(ranges.constraint_violations > 0);
     }
+    if let Some(upgrade) = &mut status.upgrade {
+        faults::strip_delays(&mut upgrade.message);
+    }
     for condition in &mut status.conditions {
+        faults::strip_delays(&mut condition.message);
         // The messages for these reasons contain counters.
         let counts = ["UnderReplicated", "AllReplicated", "MovingReplicas", "DrainingLeases"];
         if counts.contains(&condition.reason.as_str()) || condition.reason == "Decommissioning" {

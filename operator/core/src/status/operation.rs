@@ -150,13 +150,14 @@ impl StatusInputs<'_> {
                 let pod = slots.find_map(|(_, view)| view.pod.as_ref());
                 pod.is_none_or(|pod| Some(&pod.uid) != operation.pod_uid.as_ref() || pod.ready)
             }
-            // The replacement pod has to become ready first.
+            // The replacement pod has to become ready first, or turn out to be slow.
             OperationType::RestartPod => {
                 let mut slots = self.observed.slots.iter().filter(|(slot, _)| same_slot(slot));
                 let pod = slots.find_map(|(_, view)| view.pod.as_ref());
                 let chosen = matches!(self.step(), Step::RestartPod { slot, .. }
                     if same_slot(slot));
-                !chosen && pod.is_some_and(|pod| pod.ready && !pod.terminating)
+                let is_slow = self.observed.slow_pods.iter().any(same_slot);
+                !chosen && (is_slow || pod.is_some_and(|pod| pod.ready && !pod.terminating))
             }
             OperationType::Decommission => {
                 let starts = matches!(self.step(), Step::StartDecommission { slot, .. }

@@ -195,6 +195,7 @@ impl StatusInputs<'_> {
             let view = self.observed.slots.get(slot);
             view.is_some_and(|view| view.creation_error.is_some())
                 || self.pod(slot).is_some_and(|pod| pod.failure.is_some())
+                || self.observed.slowness(slot).is_some()
                 || (is_down && matches!(response, Some(NodeResponse::Unreachable(_))))
         };
         let failed = self.plan.slots.iter().any(|planned| has_failed(&planned.slot));

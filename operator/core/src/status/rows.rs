@@ -4,6 +4,7 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType, VolumeStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+use super::faults::FAULTS_MAX;
 use super::inputs::StatusInputs;
 use crate::observed::MemberView;
 use crate::plan::{DecommissionCause, PlannedDecommission};
@@ -137,6 +138,9 @@ impl StatusInputs<'_> {
         row.liveness = node.liveness;
         row.membership = Some(node.membership);
         row.draining = node.draining;
+        row.slowness.clone_from(&node.faults.slowness);
+        row.link_faults =
+            node.faults.links.iter().take(FAULTS_MAX).map(|it| it.message.clone()).collect();
         // The flag stays set from the record of a drain until the drain ends, so that the operator
         // undrains only the nodes that it drained.
         let operation = self.before.operation.as_ref();

@@ -51,7 +51,7 @@ impl StepExecutor<'_> {
                 Ok(admin.init(&node, store_uuid, cluster_id).await?)
             }
             Step::ReplacePod { slot, pod_uid } => {
-                tracing::info!(%slot, pod_uid, "replacing a pod that is down");
+                tracing::info!(%slot, pod_uid, "replacing a pod that is down or slow");
                 Ok(delete::<Pod>(client, namespace, &slot.pod(), pod_uid).await?)
             }
             Step::RestartPod { slot, pod_uid } => {

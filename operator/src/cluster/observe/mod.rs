@@ -61,6 +61,7 @@ pub(super) async fn observe_database(
         observed.certificates = database::certificates(ctx, key, &observed).await;
     }
     observed.infer_decommissioned_from_marks();
+    observed.recognize_slow_pods(&ctx.limits);
     observed.discount_time_off(object.status().power.as_ref());
     let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
     observed.unavailable_for =

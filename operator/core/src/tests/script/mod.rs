@@ -14,6 +14,7 @@
 //! - Certificates: see [`tls`].
 //! - Restores and backups: see [`restore`].
 //! - Cluster settings: see [`settings`].
+//! - Slow nodes and faulty links: see [`faults`].
 //! - Time: `wait` (in seconds).
 //!
 //! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
@@ -23,6 +24,7 @@
 
 mod balancer;
 mod databases;
+mod faults;
 mod print;
 mod restore;
 mod settings;
@@ -139,6 +141,7 @@ impl goldenscript::Runner for Scenario {
                 self.observed.joint_preflight = Some(JointPreflight { nodes, status });
             }
             ("progress", [node]) => self.progress(node, &keys)?,
+            ("fault", words) => self.fault(words)?,
             ("lb", words) => return self.balancer(words, &keys),
             ("tls", words) => return self.tls(words, &keys),
             ("database", words) => return self.database(words, &keys),
@@ -339,6 +342,7 @@ impl Scenario {
                     leases: 2,
                     used_bytes: 1000,
                     damaged: false,
+                    faults: Default::default(),
                 };
                 self.members.insert(node_id, member);
                 let cluster_id = keys.get("cluster").cloned();
@@ -485,6 +489,7 @@ impl Scenario {
 
     fn compute_plan(&mut self) -> Result<(Desired, Plan), String> {
         self.share_view();
+        self.observed.recognize_slow_pods(&self.limits);
         let desired = self.desired().map_err(|error| format!("invalid: {error}\n"))?;
         let plan = plan(&desired, &self.status, &self.observed, FRESH_ID, &self.limits);
         Ok((desired, plan))

@@ -280,6 +280,7 @@ impl World {
                 leases: 0,
                 used_bytes: self.used_bytes,
                 damaged: false,
+                faults: Default::default(),
             }
         };
         self.nodes.iter().map(member).collect()
