@@ -100,7 +100,9 @@ fn check_drain(cluster: &CrdbCluster, ids: &[u32]) -> Result<(), Failure> {
 fn drain_progress(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Progress {
     let rows = cluster.status.iter().flat_map(|status| &status.node_rows);
     let rows = rows.filter(|row| row.node_id.is_some_and(|id| ids.contains(&id)));
-    let done = |row: &NodeRow| row.draining == drain && row.ready != drain;
+    let is_back = |row: &NodeRow| row.ready || row.slowness.is_some();
+    let done =
+        |row: &NodeRow| row.draining == drain && if drain { !row.ready } else { is_back(row) };
     let (mut lines, mut open) = (Vec::new(), false);
     for row in rows {
         if row.membership == Some(Membership::Decommissioned) {
@@ -109,6 +111,7 @@ fn drain_progress(cluster: &CrdbCluster, ids: &[u32], drain: bool) -> Progress {
         }
         let state = match (done(row), drain) {
             (true, true) => "drained: it serves no clients, and keeps its data",
+            (true, false) if !row.ready => "undrained, but it gets no clients while it is slow",
             (true, false) => "back in service",
             (false, _) => "waiting for the operator",
         };

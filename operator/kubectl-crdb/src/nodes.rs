@@ -120,7 +120,7 @@ fn severity(row: &NodeRow) -> Option<Severity> {
         _ if has_left(row) => None,
         Liveness::Dead => Some(Severity::Bad),
         Liveness::Suspect | Liveness::Unknown => Some(Severity::Note),
-        Liveness::Live => (!row.ready).then_some(Severity::Note),
+        Liveness::Live => (!row.ready || faults(row).next().is_some()).then_some(Severity::Note),
     }
 }
 
@@ -159,6 +159,11 @@ fn cells(row: &NodeRow, leaving: bool, wide: bool) -> Vec<String> {
         cells.extend([style::bytes(row.used_bytes), known(&row.store_uuid)]);
     }
     cells
+}
+
+/// Describes a node's slowness and each of its faulty links.
+pub(crate) fn faults(row: &NodeRow) -> impl Iterator<Item = String> {
+    row.describe_slowness().into_iter().chain(row.link_faults.iter().cloned())
 }
 
 /// Whether a node is fully decommissioned, so that being dead is expected.

@@ -147,6 +147,7 @@ fn scale_progress(
             open |= pool.ready != pool.desired;
         }
         for row in status.node_rows.iter().filter(|row| row.pool == *name) {
+            lines.extend(row.describe_slowness());
             let Some(decommission) = &row.decommission else { continue };
             let line = progress::line(&nodes::label(row), decommission);
             if decommission.state == crdb_api::v1alpha1::DecommissionState::Blocked && is_observed {

@@ -151,6 +151,7 @@ fn format_header(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Pal
         .filter(|(_, value)| !value.is_empty())
         .map(|(label, value)| vec![format!("{label}:"), value])
         .collect();
+    rows.extend(style::labelled("Faults", status.node_rows.iter().flat_map(nodes::faults)));
     rows.extend(style::labelled("Power", power::summary(status).map(ToOwned::to_owned)));
     rows.extend(style::labelled("Upgrade", upgrade::report::details(&cluster.spec, status)));
     rows.extend(style::labelled("Volumes", resize::details(&cluster.spec, status)));
@@ -269,13 +270,14 @@ fn next_steps(
             | "CrashLooping"
             | "OutOfMemory"
             | "NodeDown"
-            | "NodeLost",
+            | "NodeLost"
+            | "NodeSlow",
         ) => {
             // The details of these causes are in the pods' events, and a few pods are enough to
             // show them.
             let troubled = status.node_rows.iter().filter(|row| {
                 let is_down = matches!(row.liveness, Liveness::Dead | Liveness::Suspect);
-                (is_down || !row.ready) && !nodes::has_left(row)
+                (is_down || !row.ready || row.slowness.is_some()) && !nodes::has_left(row)
             });
             steps.extend(
                 troubled
@@ -362,6 +364,14 @@ status:
   - {type: Ready, status: 'False', reason: NotAllNodesReady, message: '1 of 2 nodes is ready', lastTransitionTime: '2026-01-01T00:00:00Z'}
 ";
 
+    /// Returns [`HEALTHY`] with faults of n2.
+    pub(crate) fn with_faults() -> String {
+        let faults = "slowness: is slow, linkFaults: [the link from n2 to n1 is broken]";
+        HEALTHY
+            .replace("nodeID: 2,", &format!("nodeID: 2, {faults},"))
+            .replace("'False', reason: AsExpected", "'True', reason: NodeSlow")
+    }
+
     fn show(yaml: &str) -> String {
         let now = "2026-01-01T00:02:05Z".parse().unwrap();
         summary(&cluster::tests::from_yaml(yaml), Palette(false), now, false, false)
@@ -394,6 +404,19 @@ status:
               - kubectl crdb sql -n db -c prod
         "#]]
         .assert_eq(&show(HEALTHY));
+    }
+
+    #[test]
+    fn faults_show_although_all_pods_are_ready() {
+        let text = show(&with_faults());
+        for part in [
+            "State:       NodeSlow\n",
+            "Faults:      n2 (prod-b-1) is slow\n",
+            " the link from n2 to n1 is broken\n",
+            "describe pod prod-b-1-0\n",
+        ] {
+            assert!(text.contains(part), "{part}: {text}");
+        }
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crdb_api::{CrdbCluster, CrdbClusterSpec, conditions};
 
 use crate::failure::Failure;
 use crate::flags::GlobalFlags;
-use crate::nodes::{find_node, label};
+use crate::nodes::{faults, find_node, label};
 use crate::output::print;
 use crate::{cluster, power, resize, upgrade};
 
@@ -43,6 +43,7 @@ fn explain_node(row: &NodeRow) -> String {
         }
         None => format!("{name} has not joined the cluster.\n"),
     };
+    text.extend(faults(row).map(|fault| format!("  {fault}\n")));
     if let Some(removal) = &row.removal {
         text.push_str(match removal.verdict {
             RemovalVerdict::Ready => "It can be removed.\n",

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::facts::{Fact, Facts};
 use crate::infrastructure::{self, class_names, default_class, follows_the_pod};
+use crate::nodes;
 
 /// The minor version of the oldest supported Kubernetes.
 const KUBERNETES_MINOR_MIN: u32 = 31;
@@ -57,6 +58,7 @@ pub(super) fn all(facts: &Facts) -> Vec<Finding> {
         ("rights", judge(&facts.missing_rights, |missing| rights(missing))),
         ("network", network(clusters)),
         ("reclaim", judge(&facts.classes, |all| reclaim(all, clusters, &facts.schedules))),
+        ("faults", judge(&facts.clusters, |_| faults(clusters))),
     ];
     let finding = |(check, (level, message, fix)): (_, Verdict)| Finding {
         check,
@@ -354,6 +356,23 @@ fn network(clusters: &[CrdbCluster]) -> Verdict {
     }
 }
 
+fn faults(clusters: &[CrdbCluster]) -> Verdict {
+    let found = clusters.iter().filter_map(|cluster| {
+        let mut faults = cluster.status.as_ref()?.node_rows.iter().flat_map(nodes::faults);
+        let first = format!("in {}, {}", cluster.name_any(), faults.next()?);
+        Some(match faults.count() {
+            0 => first,
+            more => format!("{first} (and {more} more)"),
+        })
+    });
+    let found: Vec<String> = found.collect();
+    if found.is_empty() {
+        return ok("no cluster reports a slow node or a faulty link");
+    }
+    let fix = "see 'kubectl crdb status'; repair the machine or the network, or replace the node";
+    (Level::Warning, found.join("; "), fix)
+}
+
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
@@ -418,6 +437,13 @@ mod tests {
     }
 
     #[test]
+    fn a_slow_node_is_a_warning() {
+        let (level, text, _) = faults(&[yaml(&crate::status::tests::with_faults())]);
+        assert_eq!(level, Level::Warning);
+        assert_eq!(text, "in prod, n2 (prod-b-1) is slow (and 1 more)");
+    }
+
+    #[test]
     fn every_problem_comes_with_a_fix() {
         let mut cluster = named("prod");
         cluster.spec.pools = yaml("[{name: a, region: r, zone: elsewhere, nodes: 1}]");
@@ -456,6 +482,7 @@ mod tests {
             warning  network       any pod can connect to prod as root, without TLS
                                    fix: list its clients in spec.networkPolicy.allowedSources
             ok       reclaim       no storage class retains volumes that are to be deleted
+            ok       faults        no cluster reports a slow node or a faulty link
         "#]].assert_eq(&text);
     }
 }
