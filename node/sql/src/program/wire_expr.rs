@@ -103,8 +103,13 @@ impl ProgramExpr {
         Some(wire)
     }
 
-    /// Returns the conjunction of two conditions.
+    /// Returns the conjunction of two conditions. That of two constants is folded, as
+    /// [`Self::to_expr`] demands.
     pub(super) fn and(self, other: Self) -> Self {
+        if [&self, &other].iter().all(|it| it.kind() == ProgramExprKind::Constant) {
+            let is = |it: &Self, truth| it.value == encode_datum(&Datum::Bool(truth));
+            return if is(&self, false) || is(&other, true) { self } else { other };
+        }
         Self { kind: ProgramExprKind::And.into(), operands: vec![self, other], ..Self::default() }
     }
 

@@ -124,3 +124,24 @@ fn no_program_is_sent_before_the_upgrade_or_above_its_size_limit() {
         assert!(rounds.iter().flatten().all(|(scan, _)| scan.program.is_empty()));
     }
 }
+
+#[test]
+fn conditions_that_read_no_column_combine_in_any_position() {
+    let mut fixture = Fixture::new(Default::default());
+    fixture.rows("CREATE TABLE t (k INT PRIMARY KEY, g INT); INSERT INTO t VALUES (1, 1), (2, 1)");
+    let values = [Some("1"), Some("0"), None];
+    for params in values.into_iter().flat_map(|a| values.map(|b| [a, b])) {
+        for sql in [
+            "SELECT k FROM t WHERE $1 > 0 AND $2 > 0",
+            "SELECT k FROM t WHERE $1 > 0 AND $2 > 0 AND $1 < 9 AND g = 1",
+            "SELECT k FROM t WHERE g = 1 AND ($1 > 0 AND $2 > 0)",
+            "SELECT k FROM t WHERE $1 > 0 AND g::TEXT ~ '1' AND $2 > 0",
+            "SELECT sum(g) FROM t WHERE $1 > 0 AND $2 > 0 GROUP BY k % 2",
+        ] {
+            let found = block_on(run_params(&mut fixture.session, sql, &params)).unwrap();
+            let expected = if params == [Some("1"); 2] { 2 } else { 0 };
+            assert_eq!(found.rows.len(), expected, "{sql} with {params:?}");
+        }
+    }
+    assert!(fixture.rows("SELECT k FROM t WHERE 1 = 1 AND 1 > NULL").is_empty());
+}
