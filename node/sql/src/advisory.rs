@@ -9,21 +9,26 @@
 //! shared      write <key>/<holder>   then check that there is no <key>; if there is, undo and wait
 //! ```
 //!
-//! Invariant: each side writes before it reads, so of two conflicting requests at least one sees
-//! the other.
+//! Invariants:
+//! 1. Each side writes before it reads, so of two conflicting requests at least one sees the other.
+//! 2. A statement that releases a lock, or fails to take one, returns only once the intent is gone.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
-use crdb_kv::{ReadOptions, Txn, TxnError, TxnOptions};
+use crdb_kv::{PendingReleases, ReadOptions, Txn, TxnError, TxnOptions};
 use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy, response};
 use crdb_value::{Result, SqlError, SqlState};
+use futures::future::join_all;
 use parking_lot::Mutex;
 
 use crate::kv::{Batch, txn_error};
 use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
+
+/// The reserved table id whose key space holds the advisory locks.
+pub(crate) const ADVISORY_LOCKS: u64 = 90;
 
 /// A request for a lock.
 #[derive(Clone)]
@@ -46,6 +51,11 @@ struct State {
     held: BTreeMap<(Key, bool), HeldLock>,
     /// The keys on which the session's transaction may have an exclusive lock.
     in_transaction: BTreeSet<Key>,
+    /// The number of savepoints of the session's transaction.
+    savepoints: usize,
+    /// The releases of the KV transactions that have tried to lock during the session's
+    /// transaction. A cancelled statement drops those without waiting.
+    releases: Option<PendingReleases>,
 }
 
 impl State {
@@ -62,14 +72,14 @@ struct HeldLock {
     intent: Key,
     /// The number of unlock calls that release it.
     count: u64,
-    /// Whether it also lasts until the session's transaction ends.
-    transactional: bool,
+    /// If the session's transaction holds it too, the number of savepoints that precede that.
+    savepoints: Option<usize>,
 }
 
 impl HeldLock {
-    fn add(&mut self, mode: AdvisoryMode) {
+    fn add(&mut self, mode: AdvisoryMode, savepoints: usize) {
         self.count += u64::from(!mode.transactional);
-        self.transactional |= mode.transactional;
+        self.savepoints = self.savepoints.or(mode.transactional.then_some(savepoints));
     }
 }
 
@@ -160,10 +170,10 @@ impl AdvisoryLocks {
         request: &LockRequest,
     ) -> Result<bool> {
         let LockRequest { key, mode, .. } = request;
-        let (other, in_transaction) = {
-            let mut state = self.0.lock();
+        let (other, in_transaction, releases) = {
+            let state = &mut *self.0.lock();
             if let Some(held) = state.held.get_mut(&(key.clone(), mode.shared)) {
-                held.add(*mode);
+                held.add(*mode, state.savepoints);
                 return Ok(true);
             }
             if state.held.len() >= node.limits.advisory_locks {
@@ -175,9 +185,12 @@ impl AdvisoryLocks {
             }
             let other =
                 state.held.get(&(key.clone(), !mode.shared)).map(|held| held.intent.clone());
-            (other, state.in_transaction.contains(key))
+            let releases = state.releases.get_or_insert_default().clone();
+            (other, state.in_transaction.contains(key), releases)
         };
+        let span = layout::table_span(ADVISORY_LOCKS);
         if mode.transactional && !mode.shared {
+            own.track_release(span, &releases);
             let before = own.savepoint();
             let locked = request.lock_exclusive(own, other.as_ref()).await.map_err(txn_error)?;
             if locked {
@@ -199,6 +212,7 @@ impl AdvisoryLocks {
         }
         loop {
             let mut txn = begin(node);
+            txn.track_release(span.clone(), &releases);
             let taken = match mode.shared {
                 true => {
                     lock_shared(node, &mut txn, request, other.is_some() || in_transaction).await
@@ -210,9 +224,12 @@ impl AdvisoryLocks {
             };
             if let Ok(Some(intent)) = taken {
                 txn.release_snapshot();
-                let mut held = HeldLock { txn, intent, count: 0, transactional: false };
-                held.add(*mode);
-                self.0.lock().held.insert((key.clone(), mode.shared), held);
+                // Locks that are released together need not each wait for all others.
+                txn.track_release(span, &PendingReleases::default());
+                let mut held = HeldLock { txn, intent, count: 0, savepoints: None };
+                let mut state = self.0.lock();
+                held.add(*mode, state.savepoints);
+                state.held.insert((key.clone(), mode.shared), held);
                 return Ok(true);
             }
             txn.rollback().await;
@@ -245,23 +262,46 @@ impl AdvisoryLocks {
         self.release_unused().await;
     }
 
+    /// Records the number of savepoints, after one was added or released.
+    pub(crate) fn set_savepoints(&self, count: usize) {
+        let mut state = self.0.lock();
+        state.savepoints = count;
+        for held in state.held.values_mut() {
+            held.savepoints = held.savepoints.map(|before| before.min(count));
+        }
+    }
+
+    /// Gives up the transaction's locks that follow the savepoint at position `at`, and returns
+    /// whether there were any. [`Self::release_unused`] releases them.
+    pub(crate) fn roll_back_to(&self, at: usize) -> bool {
+        let mut state = self.0.lock();
+        state.savepoints = at + 1;
+        let held = state.held.values_mut();
+        held.filter_map(|held| held.savepoints.take_if(|before| *before > at)).count() > 0
+    }
+
     /// Releases the locks of a transaction that has ended.
     pub(crate) async fn end_transaction(&self) {
         {
             let mut state = self.0.lock();
             state.in_transaction.clear();
-            if state.held.is_empty() {
+            state.savepoints = 0;
+            if state.held.is_empty() && state.releases.is_none() {
                 return;
             }
-            state.held.values_mut().for_each(|held| held.transactional = false);
+            state.held.values_mut().for_each(|held| held.savepoints = None);
         }
         Box::pin(self.release_unused()).await;
+        self.0.lock().releases = None;
     }
 
-    async fn release_unused(&self) {
-        let unused = self.0.lock().remove_if(|held| held.count == 0 && !held.transactional);
-        for mut held in unused {
-            held.txn.rollback().await;
+    /// Releases the locks that neither the session nor its transaction holds any more.
+    pub(crate) async fn release_unused(&self) {
+        let mut unused = self.0.lock().remove_if(|it| it.count == 0 && it.savepoints.is_none());
+        join_all(Vec::from_iter(unused.iter_mut().map(|held| held.txn.rollback()))).await;
+        let releases = self.0.lock().releases.clone();
+        if let Some(releases) = releases {
+            releases.wait().await;
         }
     }
 

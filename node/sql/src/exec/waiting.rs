@@ -7,15 +7,12 @@ use crdb_settings::Version;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::ExecCtx;
-use crate::advisory::LockRequest;
+use crate::advisory::{ADVISORY_LOCKS, LockRequest};
 use crate::catalog::{CatalogData, Need};
 use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
 use crate::kv::Batch;
 use crate::plan::{BlockingFn, LockWait, SizedPart};
-
-/// The reserved table id whose key space holds the advisory locks.
-const ADVISORY_LOCKS: u64 = 90;
 
 pub(super) async fn call(
     ctx: &mut ExecCtx<'_>,

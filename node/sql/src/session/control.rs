@@ -215,7 +215,10 @@ impl Session {
     pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<Vec<(String, String)>> {
         self.commit_open(cancel).await?;
         let open = self.txn.take();
+        // The transaction has committed, so a cancellation must no longer fail the statement.
+        let committed = self.write_flag.raise();
         self.info.effects.locks.end_transaction().await;
+        drop(committed);
         let changed = self.reset_locals(open.map(|open| open.locals).unwrap_or_default());
         self.publish_txn_state();
         Ok(changed)
@@ -293,6 +296,7 @@ impl Session {
             open.savepoint(&self.info.node.txns, name, vars);
             open.log_step(LogStep::Savepoint(name.to_owned()));
         }
+        self.info.effects.locks.set_savepoints(open.savepoints.len());
         Ok(tagged("SAVEPOINT"))
     }
 
@@ -317,6 +321,7 @@ impl Session {
             open.release(name)?;
             open.log_step(LogStep::Release(name.to_owned()));
             self.cursors.release(at);
+            self.info.effects.locks.set_savepoints(at);
         }
         Ok(tagged("RELEASE"))
     }
@@ -336,6 +341,10 @@ impl Session {
         }
         let at = open.find(name)?;
         self.cursors.rollback(at + 1);
+        if self.info.effects.locks.roll_back_to(at) {
+            // A replay would take these locks again, and keep them.
+            open.log = None;
+        }
         let vars = if open.savepoints.get(at).is_some_and(|s| s.id.is_none()) {
             open.restart().await;
             self.registration.record_client_retry();
@@ -353,6 +362,7 @@ impl Session {
             open.log_step(LogStep::RollbackTo(name.to_owned()));
             vars
         };
+        self.info.effects.locks.release_unused().await;
         self.open_transaction()?.failed = false;
         let parameters = self.restore(vars);
         Ok(ExecResult { parameters, ..tagged("ROLLBACK") })

@@ -85,6 +85,8 @@ impl Session {
             Err(error) => Err(error),
         };
         if self.txn.is_none() {
+            // The statement may have committed, so a cancellation must no longer fail it.
+            let _ended = self.write_flag.raise();
             self.info.effects.locks.end_transaction().await;
         }
         self.publish_txn_state();
@@ -263,6 +265,7 @@ impl Session {
                 open.schema.as_ref().is_some_and(|it| it.state.lock().is_committing);
             if open.savepoints.is_empty() || is_committing {
                 open.restart().await;
+                Box::pin(self.info.effects.locks.end_transaction()).await;
             }
         } else {
             let mut changed = self.rollback_open().await;

@@ -11,7 +11,7 @@ use crdb_kv::{SendError, Sender};
 use crdb_proto::kv;
 use crdb_sql::{Session, SessionArgs, SqlState};
 use futures::FutureExt as _;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, Either, select};
 use parking_lot::Mutex;
 
 use crate::harness::{Cluster, block_on, interleave, poll_for, rows, run};
@@ -192,4 +192,48 @@ fn a_lock_that_a_savepoint_released_does_not_count_as_held() {
     one(&mut first, "BEGIN; SAVEPOINT s; SELECT pg_advisory_xact_lock(1); ROLLBACK TO s");
     assert_eq!(one(&mut second, "SELECT pg_try_advisory_lock(1)"), "t");
     assert_eq!(one(&mut first, "SELECT pg_try_advisory_lock_shared(1)"), "f");
+}
+
+#[test]
+fn an_advisory_lock_is_free_when_its_release_returns() {
+    let cluster = Cluster::new(2).upgraded();
+    let (mut holder, mut other) = (cluster.session(0), cluster.session(1));
+    // The holder's background work advances only while one of its statements waits.
+    let mut worker = cluster.txns.first().unwrap().run_cleanup().boxed();
+    assert!(poll_for(&mut worker, 1).is_none());
+    one(&mut other, "CREATE TABLE t (k INT)");
+    let scripts = [
+        ("SELECT pg_advisory_lock#; SELECT pg_advisory_unlock#", "t"),
+        ("SELECT pg_advisory_lock#; SELECT pg_advisory_unlock_all()", "t"),
+        ("SELECT pg_advisory_lock#; DISCARD ALL", "t"),
+        ("LOCK", "t"),
+        ("BEGIN; LOCK; INSERT INTO t VALUES (1); COMMIT", "t"),
+        ("BEGIN; LOCK; ROLLBACK", "t"),
+        ("BEGIN; LOCK; SELECT missing", "t"),
+        ("BEGIN; SAVEPOINT a; SAVEPOINT b; LOCK; RELEASE b; ROLLBACK TO a", "t"),
+        ("BEGIN; SAVEPOINT cockroach_restart; LOCK; ROLLBACK TO cockroach_restart", "t"),
+        ("BEGIN; LOCK; SAVEPOINT a; LOCK; ROLLBACK TO a", "f"),
+        ("BEGIN; SAVEPOINT a; LOCK; RELEASE a; SAVEPOINT b; ROLLBACK TO b", "f"),
+    ];
+    let mut run_script = |script: &str| {
+        for sql in script.split(';') {
+            let statement = run(&mut holder, sql).boxed();
+            let Either::Left((result, _)) = block_on(select(statement, &mut worker)) else {
+                panic!("the worker has stopped");
+            };
+            assert_eq!(result.is_err(), sql.contains("missing"), "{sql}");
+        }
+    };
+    for (script, is_free) in scripts {
+        for call in ["(7)", "_shared(7)"] {
+            let script = script.replace("LOCK", "SELECT pg_advisory_xact_lock#").replace('#', call);
+            run_script(&script);
+            assert_eq!(one(&mut other, "SELECT pg_try_advisory_xact_lock(7)"), is_free, "{script}");
+            run_script("ROLLBACK");
+        }
+    }
+    // A refused request leaves nothing behind either.
+    one(&mut other, "SELECT pg_advisory_lock_shared(7)");
+    run_script("SELECT pg_try_advisory_lock(7)");
+    assert_eq!(one(&mut other, "SELECT pg_try_advisory_lock(7)"), "t");
 }
