@@ -266,6 +266,10 @@ impl Kv {
         Self(client)
     }
 
+    pub(crate) fn client(&self) -> &TxnClient {
+        &self.0
+    }
+
     /// Sends a batch. Reads are served at `read_at`, or at a time the leaseholder picks.
     pub(crate) async fn send(
         &self,
@@ -297,7 +301,13 @@ impl Kv {
             }),
             requests: batch.requests,
         };
-        let response = self.0.send_non_txn(request).await?;
+        let response = self.0.send_non_txn(request).await.map_err(|error| match error {
+            // A read of the present has outlasted its timestamp, and can get a new one.
+            SendError::ReadBelowThreshold { threshold } if read_at.is_none() => {
+                SendError::TxnRetry { needed: threshold }
+            }
+            error => error,
+        })?;
         if response.responses.len() != expected {
             return Err(SendError::Invalid {
                 message: format!(
@@ -362,6 +372,7 @@ pub(crate) fn to_sql_error(error: SendError) -> SqlError {
             };
             SqlError::new(SqlState("55P03"), why)
         }
+        SendError::CatalogOutdated { message } => retry_error(&message),
         error @ SendError::ReadBelowThreshold { .. } => {
             SqlError::new(SqlState("XXUUU"), error.to_string())
         }
@@ -400,6 +411,7 @@ pub(crate) fn txn_error(error: TxnError) -> SqlError {
         TxnError::Cancelled { .. } => retry_error(&error.to_string()),
         TxnError::Ambiguous { message } => to_sql_error(SendError::Ambiguous { message }),
         TxnError::Unavailable { message } => to_sql_error(SendError::Unavailable { message }),
+        TxnError::Outdated { message } => SqlError::retry(Retry::Expired, message),
         TxnError::ReadBelowThreshold { threshold } => {
             to_sql_error(SendError::ReadBelowThreshold { threshold })
         }

@@ -36,6 +36,7 @@ pub(crate) mod extension;
 mod history;
 mod index_layout;
 mod key_owners;
+mod late_writes;
 mod lease;
 mod lock;
 pub(crate) mod operator_class;
@@ -73,7 +74,8 @@ pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
 use bytes::Bytes;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{Timestamp, layout};
-use crdb_kv::AsOf;
+use crdb_kv::{AsOf, nonblocking};
+use crdb_liveness::LivenessRecord;
 use crdb_proto::peer::CatalogUsersQuery;
 use crdb_value::{Result, SqlError, SqlState};
 pub(crate) use desc::undefined_index;
@@ -84,6 +86,7 @@ pub(crate) use draft::Draft;
 pub use enums::EnumDesc;
 pub(crate) use enums::duplicate_type;
 pub(crate) use index_layout::{IndexLayout, RowPartitions, entry_prefix};
+pub(crate) use late_writes::LateWrites;
 use lease::CatalogLease;
 pub(crate) use lock::LockMode;
 pub use lock::SchemaLock;
@@ -115,7 +118,7 @@ pub use view::ViewDesc;
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 
-use crate::kv::{Batch, Kv, sql};
+use crate::kv::{Batch, Kv, Reply, sql};
 use crate::limits::Limits;
 use crate::timer::Timer;
 
@@ -140,6 +143,7 @@ pub struct Catalog {
     pub(crate) limits: Limits,
     state: Mutex<State>,
     history: history::CatalogHistory,
+    late_writes: LateWrites,
 }
 
 impl State {
@@ -185,11 +189,17 @@ impl State {
 }
 
 impl Catalog {
-    pub(crate) fn new(kv: Kv, clock: Clock, timer: Arc<dyn Timer>, limits: Limits) -> Self {
+    pub(crate) fn new(
+        kv: Kv,
+        clock: Clock,
+        timer: Arc<dyn Timer>,
+        limits: Limits,
+        late_writes: LateWrites,
+    ) -> Self {
         let lease = Arc::new(CatalogLease::new(Timestamp::ZERO, &timer, &limits));
         let state = State { current: None, older: Vec::new(), lease };
         let history = history::CatalogHistory::new(limits.history_versions);
-        Self { kv, clock, timer, limits, state: Mutex::new(state), history }
+        Self { kv, clock, timer, limits, state: Mutex::new(state), late_writes, history }
     }
 
     /// See [`crate::SqlNode::set_liveness_expiration`].
@@ -211,12 +221,16 @@ impl Catalog {
         let mut state = self.state.lock();
         state.older.retain(|older| older.pins.strong_count() > 0);
         let current = state.current.as_ref().map_or(0, |s| s.version());
-        state
-            .older
-            .iter()
-            .filter_map(|it| it.pins.upgrade())
-            .map(|it| it.version)
-            .fold(current, u64::min)
+        let pins = state.older.iter().filter_map(|it| it.pins.upgrade());
+        let pinned = pins.map(|it| it.version).fold(current, u64::min);
+        // After the pins, because a late write is recorded before its pin is dropped.
+        self.late_writes.min_version().map_or(pinned, |late| late.min(pinned))
+    }
+
+    /// Keeps the versions of the node's previous process in use until its last liveness record has
+    /// expired. Before `Version::V0_2`, this must precede the first heartbeat.
+    pub fn inherit_versions(&self, predecessor: &LivenessRecord) {
+        self.late_writes.inherit(predecessor);
     }
 
     /// Adopts the version of a query, and describes the users of its tables that still have an
@@ -231,6 +245,10 @@ impl Catalog {
         if query.used_tables.is_empty() && query.written_tables.is_empty() {
             return Ok(Vec::new());
         }
+        // Before its first heartbeat, the node cannot speak for its previous process.
+        if !self.state.lock().lease.is_valid_at(0) {
+            return Ok(vec!["a process that is starting".to_owned()]);
+        }
         let mut users = BTreeSet::new();
         for older in &self.state.lock().older {
             let Some(pins) = older.pins.upgrade().filter(|it| it.version < query.version) else {
@@ -241,6 +259,7 @@ impl Catalog {
             }
             users.extend(pins.sessions(query).into_iter().map(|id| format!("session {id:032x}")));
         }
+        users.extend(self.late_writes.user(query));
         Ok(users.into_iter().collect())
     }
 
@@ -306,7 +325,7 @@ impl Catalog {
                 let state = self.state.lock();
                 (Arc::clone(&state.lease), state.current.as_ref().map(|s| Arc::clone(&s.data)))
             };
-            let data = self.read(known).await?;
+            let data = Box::pin(self.read(known)).await?;
             let mut state = self.state.lock();
             // A lease that began during the read does not cover it, so read again. Returning would
             // often leave the node without a catalog, because its first heartbeat begins a lease.
@@ -317,29 +336,44 @@ impl Catalog {
     }
 
     /// Reads the newest catalog version. Returns `known` if nothing changed, and otherwise reads
-    /// only the changes if it can.
+    /// only the changes if it can. It does not wait for a transaction that has yet to commit.
     async fn read(&self, known: Option<Arc<CatalogData>>) -> Result<Arc<CatalogData>> {
         let missing = || {
             SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "the cluster has no catalog")
                 .with_hint("The cluster is not initialized; run `crdb init`.")
         };
+        let newest =
+            sql(nonblocking::get_committed(self.kv.client(), layout::catalog_version_key()).await)?;
+        let at = newest.read_timestamp.map(Timestamp::from);
+        let record = Reply { responses: newest.responses }.value(0)?.ok_or_else(missing)?;
         if let Some(known) = known {
-            let mut batch = Batch::new();
-            batch.get(layout::catalog_version_key());
-            let (mut reply, at) = sql(self.kv.send_timed(batch, None, None).await)?;
-            let record = reply.value(0)?.ok_or_else(missing)?;
             if record == known.record_bytes {
                 if let Some(at) = at {
                     self.history.confirm(&known, at);
                 }
                 return Ok(known);
             }
-            if let Some(data) = self.read_changes(&known, record).await? {
+            if let Some(data) = self.read_changes(&known, record.clone()).await? {
                 return Ok(data);
             }
         }
-        let mut reply = sql(self.kv.send(CatalogData::batch(), None, None).await)?;
+        let mut reply = self.read_at_least(&record, CatalogData::batch).await?;
         CatalogData::decode(&mut reply)?.ok_or_else(missing)
+    }
+
+    /// Sends a batch that begins with the version record, and sees the version `record` or a later
+    /// one. It waits for an unfinished change only if that version is not below its intents.
+    async fn read_at_least(&self, record: &[u8], batch: impl Fn() -> Batch) -> Result<Reply> {
+        let requests = batch().into_requests();
+        let responses =
+            sql(nonblocking::read_below_intents(self.kv.client(), &requests).await)?.responses;
+        let found = Reply { responses: Vec::from_iter(responses.first().cloned()) }.value(0)?;
+        if let Some(found) = found
+            && VersionRecord::decode(&found)?.version >= VersionRecord::decode(record)?.version
+        {
+            return Ok(Reply { responses });
+        }
+        sql(self.kv.send(batch(), None, None).await)
     }
 
     /// Applies the changes up to the version `record`, or a later one, to `known`. Returns `None`
@@ -355,7 +389,7 @@ impl Catalog {
                 break;
             };
             let mut reply =
-                sql(self.kv.send(CatalogData::changes_batch(&changed), None, None).await)?;
+                self.read_at_least(&record, || CatalogData::changes_batch(&changed)).await?;
             match reply.value(0)? {
                 Some(now) if now == record => {
                     return known.with_changes(record, &changed, &mut reply).map(Some);

@@ -54,7 +54,8 @@ impl SchemaTxn {
                 None => txn.delete(key).await?,
             }
         }
-        Ok(())
+        // Readers of the catalog would have to wait for a commit with writes in flight.
+        loan.kv.flush().await.map_err(txn_error)
     }
 
     /// Returns the writes of the catalog version that follows `base`.

@@ -8,8 +8,8 @@
 //! Invariants:
 //! 1. The commit publishes all keys at one timestamp. After a crash the intents expire like any
 //!    others, so no reader and no backup sees a part of the version.
-//! 2. Other changes wait for the lock, so they cannot starve a large one. Statements read only the
-//!    version record, which gets its intent last.
+//! 2. Other changes wait for the lock, so they cannot starve a large one. Statements read the
+//!    catalog below its intents.
 
 use std::sync::Arc;
 
@@ -98,6 +98,8 @@ impl SqlNode {
         let version = base.record.successor(mark, change.next_id, change.changed_keys());
         self.buffer_write(kv, (key, Some(value))).await?;
         self.buffer_write(kv, (layout::catalog_version_key(), Some(version.encode()))).await?;
+        // Readers of the catalog would have to wait for a commit with writes in flight.
+        kv.flush().await.map_err(txn_error)?;
         kv.commit().await.map(drop).map_err(txn_error)
     }
 

@@ -145,9 +145,14 @@ fn migrate(migration: Migration, steps: i64) -> (Vec<String>, Vec<String>, bool)
     }
     drop(migration);
     cluster.down.first().unwrap().store(true, Ordering::Relaxed);
+    // Nothing of the dead gateway has expired yet, and the catalog already shows the outcome.
+    let columns = "SELECT attrelid, attname FROM pg_attribute WHERE attname IN ('a', 'b', 'r') \
+        ORDER BY 1, 2";
+    let at_once = poll_for(&mut rows(&mut other, columns).boxed(), 100_000);
     cluster.advance(Duration::from_secs(60));
     block_on(cluster.heartbeat());
     let after = state(&mut other);
+    assert_eq!(at_once, Some(block_on(rows(&mut other, columns))), "step {steps}");
 
     block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
     block_on(rows(&mut other, "BEGIN; LOCK kept, replaced NOWAIT; COMMIT"));
