@@ -22,14 +22,14 @@
 mod flag;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use crdb_allocator::StoreInfo;
 use crdb_keys::NodeId;
 use crdb_proto::admin::NodeStatus;
-use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::kv::{RangeDescriptor, TxnMeta};
 use crdb_proto::peer::{
     CatalogUsersQuery, InspectQuery, Inspection, SqlSession, SqlStatement, SqlTransaction,
 };
@@ -145,6 +145,13 @@ struct State {
     last: Option<StatementText>,
     txn: Option<TxnState>,
     txns_executed: u64,
+    awaited: Weak<AwaitedChanges>,
+}
+
+/// A transaction, and the tables for whose online schema changes it waits.
+pub(crate) struct AwaitedChanges {
+    pub(crate) txn: TxnMeta,
+    pub(crate) tables: Vec<u64>,
 }
 
 struct RunningStatement {
@@ -269,6 +276,13 @@ impl Registry {
 
     pub(crate) fn has_session(&self, id: u128) -> bool {
         self.sessions.lock().contains_key(&id)
+    }
+
+    /// Lists the wait of a session until `awaited` is dropped.
+    pub(crate) fn set_awaited(&self, session: u128, awaited: &Arc<AwaitedChanges>) {
+        if let Some(entry) = self.sessions.lock().get(&session) {
+            entry.state.lock().awaited = Arc::downgrade(awaited);
+        }
     }
 
     fn entries(&self) -> Vec<Arc<Entry>> {
@@ -522,6 +536,7 @@ impl Entry {
             isolation: txn.info.isolation.to_owned(),
             priority: txn.info.priority.to_owned(),
         });
+        let awaited = state.awaited.upgrade();
         SqlSession {
             id: id_bytes(self.id),
             user: self.client.user.clone(),
@@ -540,6 +555,8 @@ impl Entry {
             transaction,
             memory_bytes: bytes(held),
             memory_bytes_most: bytes(most_held),
+            awaited_tables: awaited.as_ref().map(|it| it.tables.clone()).unwrap_or_default(),
+            waiting_txn: awaited.map(|it| it.txn.clone()),
         }
     }
 }

@@ -197,7 +197,7 @@ pub(crate) fn user_relation(
 ) -> Result<Arc<TableDesc>> {
     match lookup_table(info, snapshot, name)? {
         NamedRelation::Table(table, _) if table.state == DescState::Offline => {
-            Err(SqlError::retry(Retry::Offline, "the table is offline"))
+            Err(SqlError::retry(Retry::Offline, "the table is offline").with_table(&table.name))
         }
         NamedRelation::Table(table, _) => Ok(table),
         _ => Err(not_a_table_error(name)),

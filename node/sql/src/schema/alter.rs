@@ -56,7 +56,10 @@ impl SqlNode {
         edit: &(dyn Fn(&mut TableEdits<'_>, &TableDesc) -> Result<()> + Sync),
     ) -> Result<Vec<String>> {
         self.require_version(Version::INDEXES, "indexes and constraints").await?;
-        self.finish_abandoned_job(name).await?;
+        // The job may have to wait for the session's own transaction.
+        if statement.info.schema_txn().is_none() {
+            self.finish_abandoned_job(name).await?;
+        }
         let mut new_parents = Vec::new();
         let (((has_job, has_zones), mut notices), applied) = self
             .apply_change(statement.info, |snapshot, now| {
@@ -69,7 +72,7 @@ impl SqlNode {
                     Some(table)
                         if table.state == DescState::Offline || table.elements.job.is_some() =>
                     {
-                        return Ok(Decision::Wait);
+                        return Ok(Decision::WaitFor(vec![table.id]));
                     }
                     Some(view) if view.is_view() => return Err(wrong_kind_error(name, "table")),
                     Some(table) => table,
@@ -83,8 +86,8 @@ impl SqlNode {
                 let Some(new) = edits.edited(table.id) else {
                     return Ok(edits.decide((false, false)));
                 };
-                if new.has_offline_parent(snapshot) {
-                    return Ok(Decision::Wait);
+                if let Some(parent) = new.offline_parent(snapshot) {
+                    return Ok(Decision::WaitFor(vec![parent]));
                 }
                 let (has_job, is_revertible) =
                     (new.elements.is_changing(), new.elements.has_additions());

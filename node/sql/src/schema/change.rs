@@ -45,6 +45,9 @@ pub(crate) enum Decision<T> {
     Done(T),
     /// Another change of the same object is in progress, so try again later.
     Wait,
+    /// Like `Wait`, for the changes of these tables. A change that can be part of a transaction
+    /// must name them, because they may be waiting for that transaction.
+    WaitFor(Vec<u64>),
 }
 
 pub(super) fn write_size((key, value): &(Key, Option<Bytes>)) -> usize {
@@ -230,7 +233,7 @@ impl SqlNode {
             let now = self.clock.wall_nanos();
             let (mut change, value) = match decide(&snapshot, now)? {
                 Decision::Done(value) => return Ok((value, snapshot.version())),
-                Decision::Wait => {
+                Decision::Wait | Decision::WaitFor(_) => {
                     drop(snapshot);
                     self.pause_for_change(started).await?;
                     continue;

@@ -6,10 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use crdb_proto::kv::TxnMeta;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::change::{Change, Decision, mark_table};
+use super::deadlock::DeadlockCheck;
 use super::publish::Applied;
 use super::rekey::implicit_notice;
 use super::wait::{CatalogWait, waiting_error};
@@ -29,11 +31,10 @@ impl TableDesc {
         self.elements.foreign_keys.iter().map(|key| key.parent).filter(|id| *id != self.id)
     }
 
-    /// Whether a table that this one references is being truncated or rewritten offline.
-    pub(super) fn has_offline_parent(&self, catalog: &CatalogData) -> bool {
+    /// Finds a table that this one references and that is being truncated or rewritten offline.
+    pub(super) fn offline_parent(&self, catalog: &CatalogData) -> Option<u64> {
         self.parents()
-            .filter_map(|id| catalog.table_by_id(id))
-            .any(|it| it.state == DescState::Offline)
+            .find(|id| catalog.table_by_id(*id).is_some_and(|it| it.state == DescState::Offline))
     }
 }
 
@@ -193,8 +194,10 @@ impl SqlNode {
         let ((notices, creating), applied) = self
             .apply_change(caller.info, |snapshot, now| {
                 let owner = caller.authorize(snapshot)?.role()?;
-                if snapshot.table(*schema, name).is_some_and(|it| it.state == DescState::Dropping) {
-                    return Ok(Decision::Wait);
+                if let Some(old) = snapshot.table(*schema, name)
+                    && old.state == DescState::Dropping
+                {
+                    return Ok(Decision::WaitFor(vec![old.id]));
                 }
                 if snapshot.has_relation(*schema, name) {
                     let skipped =
@@ -212,8 +215,8 @@ impl SqlNode {
                 new.desc.acl = table;
                 new.sequences =
                     new.sequences.into_iter().map(|it| it.with_acl(&sequence)).collect();
-                if new.desc.has_offline_parent(snapshot) {
-                    return Ok(Decision::Wait);
+                if let Some(parent) = new.desc.offline_parent(snapshot) {
+                    return Ok(Decision::WaitFor(vec![parent]));
                 }
                 let mut change = Change::new(snapshot);
                 let mut desc = change.number_table(new, snapshot, now);
@@ -268,8 +271,14 @@ impl SqlNode {
 
     /// Waits until `session` may write a table in the state `Creating`. Its own transaction does
     /// not count, because its checks see its own writes.
-    pub(crate) async fn wait_for_creation(&self, table: u64, session: u128) -> Result<()> {
+    pub(crate) async fn wait_for_creation(
+        &self,
+        table: u64,
+        session: u128,
+        txn: Option<TxnMeta>,
+    ) -> Result<()> {
         let (started, own) = (self.clock.wall_nanos(), format_id(session));
+        let mut check = DeadlockCheck::ignoring_own_use();
         loop {
             let mut blockers = self.try_finish_creation(table).await?;
             blockers.retain(|blocker| !blocker.contains(&own));
@@ -280,6 +289,9 @@ impl SqlNode {
                 return Err(waiting_error(&blockers).with_detail(
                     "They wrote a referenced table before the new table was created.",
                 ));
+            }
+            if let Some(txn) = &txn {
+                check.check_changes(self, session, txn, vec![table]).await?;
             }
             self.catalog().pause(started).await;
         }

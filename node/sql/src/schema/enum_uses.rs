@@ -55,7 +55,7 @@ impl<'a> TableEdits<'a> {
         let snapshot = self.snapshot;
         let tables = snapshot.tables(ty.database).filter(|it| !self.is_dropped(it));
         let mut tables: Vec<_> = tables.filter(|it| uses(snapshot, it, ty)).collect();
-        self.must_wait |= tables.iter().any(|it| it.elements.job.is_some());
+        self.awaited.extend(tables.iter().filter(|it| it.elements.job.is_some()).map(|it| it.id));
         self.wait_for_alterations(ty.database);
         tables.sort_by_key(|it| it.id);
         tables
@@ -64,8 +64,9 @@ impl<'a> TableEdits<'a> {
     /// Makes the change wait for each ALTER TABLE in a database, whose target may use any enum.
     fn wait_for_alterations(&mut self, database: u64) {
         let snapshot = self.snapshot;
-        self.must_wait |=
-            snapshot.tables(database).any(|it| it.elements.pending_alteration().is_some());
+        let altered =
+            snapshot.tables(database).filter(|it| it.elements.pending_alteration().is_some());
+        self.awaited.extend(altered.map(|it| it.id));
     }
 
     /// Replaces the stored expressions of a table for which `rewrite` returns a text.
@@ -78,7 +79,7 @@ impl<'a> TableEdits<'a> {
         let rewritten = expressions(&mut current).map(|(sql, spec)| rewrite(sql, spec));
         let rewritten: Vec<_> = rewritten.collect::<Result<_>>()?;
         if rewritten.iter().any(Option::is_some) {
-            self.must_wait |= table.elements.job.is_some();
+            self.awaited.extend(table.elements.job.map(|_| table.id));
             let pairs = expressions(self.edit(table)).zip(rewritten);
             pairs.filter_map(|((sql, _), new)| Some((sql, new?))).for_each(|(sql, new)| *sql = new);
         }
@@ -135,7 +136,7 @@ impl<'a> TableEdits<'a> {
         cascade: bool,
     ) -> Result<()> {
         let (snapshot, tables) = (self.snapshot, self.tables_using(ty));
-        if self.must_wait {
+        if !self.awaited.is_empty() {
             // The job may be removing the last use.
             return Ok(());
         }

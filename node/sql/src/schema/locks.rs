@@ -16,7 +16,7 @@ use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::change::{Change, Decision};
-use super::deadlock::{DeadlockCheck, deadlock_error};
+use super::deadlock::DeadlockCheck;
 use super::wait::CatalogWait;
 use crate::activity::format_id;
 use crate::advisory::write_intent;
@@ -136,17 +136,17 @@ impl SqlNode {
 /// The reason why an object cannot be locked yet.
 enum Obstacle {
     Lock(Arc<SchemaLock>),
-    /// An online schema change is in progress.
-    Change,
+    /// Online schema changes of these tables are in progress.
+    Changes(Vec<u64>),
 }
 
-/// Whether an online schema change of a table, or the validation of a foreign key to it, is in
-/// progress.
-fn is_changing(catalog: &CatalogData, id: u64) -> bool {
-    let Some(table) = catalog.table_by_id(id) else { return false };
-    table.state != DescState::Public
-        || table.elements.job.is_some()
-        || catalog.foreign_keys_to(id).any(|(_, key)| key.validity().is_pending())
+/// Lists the tables whose online schema changes keep a table from being locked: itself, and those
+/// that validate a foreign key to it.
+fn changing_tables(catalog: &CatalogData, id: u64) -> Vec<u64> {
+    let own = catalog.table_by_id(id);
+    let own = own.filter(|it| it.state != DescState::Public || it.elements.job.is_some());
+    let children = catalog.foreign_keys_to(id).filter(|(_, key)| key.validity().is_pending());
+    children.map(|(child, _)| child).chain(own).map(|it| it.id).collect()
 }
 
 impl SchemaTxn {
@@ -176,8 +176,9 @@ impl SchemaTxn {
                 if let Some(other) = others.find(|it| it.is_on(lock.object)) {
                     return Ok(Decision::Done(Err(Obstacle::Lock(Arc::clone(other)))));
                 }
-                if is_changing(snapshot, lock.object) {
-                    return Ok(Decision::Done(Err(Obstacle::Change)));
+                let tables = changing_tables(snapshot, lock.object);
+                if !tables.is_empty() {
+                    return Ok(Decision::Done(Err(Obstacle::Changes(tables))));
                 }
             }
             let mut change = Change::new(snapshot);
@@ -205,6 +206,7 @@ impl SchemaTxn {
         let node = &*self.node;
         let (pending, started) =
             (self.write_lock(kv, mode, object).await?, node.clock.wall_nanos());
+        let mut check = DeadlockCheck::default();
         let lock = loop {
             match self.publish_lock(&pending, ids).await? {
                 Ok(lock) => break lock,
@@ -217,14 +219,16 @@ impl SchemaTxn {
                         round?;
                     }
                 }
-                Err(Obstacle::Change) => {
+                Err(Obstacle::Changes(tables)) => {
                     wait.next_round(node, started, "an online schema change")?;
+                    check.check_changes(node, self.session, kv.meta(), tables).await?;
                     node.pause_for_change(started).await?;
                 }
             }
         };
         if matches!(mode, LockMode::Writes | LockMode::All) {
             self.wait_for_users(&lock, wait, started).await?;
+            CatalogWait::fence_lock(node, &lock, kv).await?;
             // The last users may have committed after the transaction's snapshot.
             match kv.options().isolation {
                 Isolation::Serializable => kv.refresh_to_present().await.map_err(txn_error)?,
@@ -242,16 +246,14 @@ impl SchemaTxn {
         started: u64,
     ) -> Result<()> {
         let node = &*self.node;
-        let (mut wait, mut check) = (CatalogWait::for_lock(lock), DeadlockCheck::new(node));
+        let (mut wait, mut check) = (CatalogWait::for_lock(lock), DeadlockCheck::default());
         loop {
             let blockers = wait.blockers_except(node, &lock.session).await?;
             if blockers.is_empty() {
                 return Ok(());
             }
             let round = policy.next_round(node, started, &blockers.join(", "))?;
-            if check.is_deadlocked(node, lock).await? {
-                return Err(deadlock_error(&blockers));
-            }
+            check.check_lock(node, lock, &blockers).await?;
             let pause = node.catalog().elapsed_since(started) / 4;
             node.timer.sleep(pause.max(Duration::from_millis(1)).min(round)).await;
         }

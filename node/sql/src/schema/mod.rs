@@ -66,6 +66,7 @@ pub(crate) use alter::{ElementName, SchemaStatement};
 pub(crate) use change::Change;
 pub use conformance::ConformanceReport;
 pub(crate) use ddl::truncated_tables;
+pub(crate) use deadlock::DeadlockCheck;
 pub(crate) use enum_uses::dependent_columns;
 pub(crate) use job_runner::is_transient;
 pub(crate) use rename::{Renamed, rename_in_defaults, rename_table};

@@ -53,7 +53,7 @@ impl SqlNode {
         loop {
             let attempt = self.publish_change(|snapshot, now| {
                 Ok(match decide(snapshot, now)? {
-                    Decision::Wait => Decision::Wait,
+                    Decision::Wait | Decision::WaitFor(_) => Decision::Wait,
                     Decision::Done(value) => Decision::Done(Ok(value)),
                     Decision::Publish(change, value) if snapshot.locks().next().is_none() => {
                         Decision::Publish(change, Ok(value))

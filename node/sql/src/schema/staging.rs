@@ -9,6 +9,7 @@ use crdb_keys::layout;
 use crdb_value::{Result, SqlError};
 
 use super::change::{Change, Decision};
+use super::deadlock::DeadlockCheck;
 use super::locks::borrowed;
 use crate::catalog::elements::IndexState;
 use crate::catalog::{DescState, Descriptor, Draft, LockMode, Snapshot, TableDesc};
@@ -53,15 +54,19 @@ impl SchemaTxn {
         loan: &mut Loan,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<T> {
-        let started = self.node.clock.wall_nanos();
+        let (started, mut check) = (self.node.clock.wall_nanos(), DeadlockCheck::default());
         loop {
             let snapshot = self.pin().await?;
             let (change, value) = match decide(&snapshot, self.node.clock.wall_nanos())? {
                 Decision::Done(value) => return Ok(value),
                 Decision::Publish(change, value) => (change, value),
                 Decision::Wait => {
+                    return Err(SqlError::internal("a transaction waits for an unnamed change"));
+                }
+                Decision::WaitFor(tables) => {
                     drop(snapshot);
                     loan.wait.next_round(&self.node, started, "an online schema change")?;
+                    check.check_changes(&self.node, self.session, loan.kv.meta(), tables).await?;
                     self.node.pause_for_change(started).await?;
                     self.node.catalog().adopt_latest().await?;
                     continue;

@@ -17,8 +17,8 @@ pub(super) struct TableEdits<'a> {
     pub(super) change: Change,
     /// The notices for the client.
     pub(super) notices: Vec<String>,
-    /// Whether the change has to wait for the job of a table.
-    pub(super) must_wait: bool,
+    /// The tables for whose jobs the change has to wait.
+    pub(super) awaited: BTreeSet<u64>,
     tables: BTreeMap<u64, TableDesc>,
     removed_views: BTreeSet<u64>,
 }
@@ -50,7 +50,7 @@ impl<'a> TableEdits<'a> {
             now,
             change: Change::new(snapshot),
             notices: Vec::new(),
-            must_wait: false,
+            awaited: BTreeSet::new(),
             tables: BTreeMap::new(),
             removed_views: BTreeSet::new(),
         }
@@ -184,8 +184,9 @@ impl<'a> TableEdits<'a> {
         let is_offline = |id: &u64| {
             self.snapshot.table_by_id(*id).is_some_and(|it| it.state == DescState::Offline)
         };
-        if self.must_wait || self.tables.keys().any(is_offline) {
-            return Decision::Wait;
+        self.awaited.extend(self.tables.keys().copied().filter(is_offline));
+        if !self.awaited.is_empty() {
+            return Decision::WaitFor(Vec::from_iter(self.awaited));
         }
         for mut table in self.tables.into_values() {
             self.change.assign_oids(&mut table);

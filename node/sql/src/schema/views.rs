@@ -115,7 +115,7 @@ impl SqlNode {
             let elements = snapshot.table_by_id(id).map(|it| &it.elements);
             elements.is_some_and(|it| it.rewrite.is_some() || it.pending_alteration().is_some())
         };
-        edits.must_wait = view.used_objects().any(is_changing);
+        edits.awaited.extend(view.used_objects().filter(|id| is_changing(*id)));
         if let Some(old) = old {
             check_replacement(&old.columns, &columns)?;
             let new = edits.edit(old);

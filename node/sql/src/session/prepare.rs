@@ -9,12 +9,13 @@ use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::txn::{OpenTxn, is_retryable};
-use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, ranges};
+use super::{CancelFlag, Session, TransactionStatus, backup_columns, control, inspect, ranges};
 use crate::activity::StatementText;
 use crate::analyze;
 use crate::analyze::Analyzed;
 use crate::catalog::{PRIVATE_VERSION, Snapshot};
 use crate::plan::{CachedPlan, Column, PlanTables, Prepared, StatementPlan};
+use crate::schema::DeadlockCheck;
 use crate::tables::show::show_columns;
 
 /// The version of a plan that does not depend on the catalog.
@@ -129,13 +130,14 @@ impl Session {
     ) -> Result<Prepared> {
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         let as_of = self.prepared_as_of(&parsed.statement).await?;
+        let mut check = DeadlockCheck::default();
         loop {
             let snapshot = self.begin_statement_at(as_of).await?;
             match self.analyze(&snapshot, parsed, &given(&snapshot)?) {
                 // The parameters of a utility statement take their types from a table's key.
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_for_offline_table().await?;
+                    Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;
                 }
                 prepared => return prepared,
             }
@@ -154,6 +156,7 @@ impl Session {
         let columns = match (&parsed.statement, columns) {
             (Statement::Show(show), _) => Some(show_columns(show)?),
             (Statement::Backup(statement), _) => backup_columns::columns(statement),
+            (Statement::Inspect(_), _) => Some(inspect::columns()),
             (other, None) => ranges::columns(other),
             (_, columns) => columns,
         };

@@ -13,6 +13,7 @@ use super::txn::{LogStep, is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Execution, Session};
 use crate::catalog::Snapshot;
 use crate::plan::{CachedPlan, PlanTables, Prepared, StatementPlan};
+use crate::schema::DeadlockCheck;
 
 impl Session {
     /// Runs a statement in its own transaction and commits it. A query with more than `buffer`
@@ -39,7 +40,7 @@ impl Session {
             let pin = snapshot.pin_tables(self.registration.id(), Arc::clone(&plan.tables.uses));
             drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
-            kv.bind_deadline(pin.lease());
+            pin.bind(&mut kv);
             kv.set_lock_timeout(self.write_lock_timeout());
             self.registration
                 .set_autocommit_txn(modes.info(Some(&kv), self.info.env.statement_micros));
@@ -242,6 +243,7 @@ impl Session {
         cancel: &CancelFlag,
         as_of: Option<AsOf>,
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
+        let mut check = DeadlockCheck::default();
         // The new table that this statement may write although it is not public yet.
         let mut created = None;
         loop {
@@ -261,8 +263,12 @@ impl Session {
                 };
                 if let Some(table) = plan.tables.creating.filter(|table| created != Some(*table)) {
                     drop(snapshot);
-                    Box::pin(self.info.node.wait_for_creation(table, self.registration.id()))
-                        .await?;
+                    Box::pin(self.info.node.wait_for_creation(
+                        table,
+                        self.registration.id(),
+                        self.waiting_txn(),
+                    ))
+                    .await?;
                     created = Some(table);
                     continue;
                 }
@@ -272,7 +278,11 @@ impl Session {
                 if !is_paused && plan.tables.offline.iter().all(is_blocked) {
                     return Ok((snapshot, plan));
                 }
+                let mut awaited = plan.tables.offline.clone();
+                awaited.retain(|version| !is_blocked(version));
                 drop(snapshot);
+                Box::pin(self.check_offline_wait(&mut check, |it| awaited.contains(&it.modified)))
+                    .await?;
                 Box::pin(self.wait_for_pause(&plan.tables.paused, cancel)).await?;
                 continue;
             }

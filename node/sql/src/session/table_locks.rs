@@ -1,7 +1,8 @@
-//! LOCK TABLE, and the wait of a statement for the table locks of other transactions.
+//! LOCK TABLE, and the wait of a statement for table locks and offline tables.
 
 use std::sync::Arc;
 
+use crdb_proto::kv::TxnMeta;
 use crdb_settings::Version;
 use crdb_sqlfront::ast::{LockTable, ObjectName, TableLockMode};
 use crdb_value::{Result, Retry, SqlError};
@@ -11,7 +12,8 @@ use super::run::read_only_error;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::user_table;
-use crate::catalog::{CatalogData, LockMode, SchemaLock, TableUse};
+use crate::catalog::{CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
+use crate::schema::DeadlockCheck;
 use crate::schema_txn::LockWaitPolicy;
 
 impl Session {
@@ -73,6 +75,40 @@ impl Session {
         }
     }
 
+    /// Describes the open transaction for a deadlock check. Without a KV transaction it is empty.
+    pub(super) fn waiting_txn(&self) -> Option<TxnMeta> {
+        Some(self.txn.as_ref()?.kv.as_ref().map(|kv| kv.meta().clone()).unwrap_or_default())
+    }
+
+    /// Fails with 40P01 if the wait of the open transaction for offline tables is a deadlock.
+    pub(super) async fn check_offline_wait(
+        &self,
+        check: &mut DeadlockCheck,
+        is_awaited: impl Fn(&TableDesc) -> bool,
+    ) -> Result<()> {
+        let (Some(txn), Some(catalog)) = (self.waiting_txn(), &self.info.env.catalog) else {
+            return Ok(());
+        };
+        let tables = Vec::from_iter(
+            catalog
+                .unfinished_tables()
+                .filter(|it| it.state == DescState::Offline && is_awaited(it))
+                .map(|it| it.id),
+        );
+        check.check_changes(&self.info.node, self.registration.id(), &txn, tables).await
+    }
+
+    /// Waits a moment for the offline table that `error` names.
+    pub(super) async fn wait_after_offline_error(
+        &self,
+        check: &mut DeadlockCheck,
+        error: &SqlError,
+    ) -> Result<()> {
+        let name = error.fields().table;
+        self.check_offline_wait(check, |it| name.as_ref() == Some(&it.name)).await?;
+        self.wait_for_offline_table().await
+    }
+
     /// Runs LOCK TABLE.
     pub(super) async fn lock_tables(
         &mut self,
@@ -104,13 +140,13 @@ impl Session {
             M::Share | M::ShareRowExclusive | M::Exclusive => (false, Some(LockMode::Writes)),
             M::AccessExclusive => (false, Some(LockMode::All)),
         };
-        let mut locked = None;
+        let (mut locked, mut check) = (None, DeadlockCheck::default());
         loop {
             let snapshot = self.begin_statement().await?;
             let table = match user_table(&self.info, &snapshot, name) {
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_for_offline_table().await?;
+                    Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;
                     continue;
                 }
                 table => table?.id,

@@ -11,6 +11,7 @@ use crate::analyze::undefined_database;
 use crate::catalog::Need;
 use crate::context::Params;
 use crate::expr::VarChange;
+use crate::schema::DeadlockCheck;
 use crate::tables::show::show_rows;
 
 /// The variable of SET SESSION AUTHORIZATION. It never changes, so setting it only resets the role.
@@ -91,6 +92,7 @@ impl Session {
             }
             // Erasing the type keeps the check for `Send` within the compiler's recursion limit.
             Statement::Backup(it) => self.backup_statement(it, params, cancel).boxed().await,
+            Statement::Inspect(it) => self.inspect(it, cancel).boxed().await,
             Statement::Analyze(tables) => Box::pin(self.analyze_tables(tables, cancel)).await,
             Statement::Show(show) => self.show(show, params, cancel).await,
             Statement::SplitAt(_)
@@ -141,6 +143,7 @@ impl Session {
         params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
+        let mut check = DeadlockCheck::default();
         loop {
             cancel.check()?;
             let snapshot = self.begin_statement().await?;
@@ -155,7 +158,7 @@ impl Session {
                 }
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
-                    self.wait_for_offline_table().await?;
+                    Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;
                 }
                 Err(error) => return Err(error),
             }

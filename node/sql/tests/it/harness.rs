@@ -212,10 +212,13 @@ impl SqlPeers for Peers {
         node: NodeId,
         query: InspectQuery,
     ) -> BoxFuture<'_, Result<Inspection, String>> {
-        // These nodes have no stores of their own, so there are only statements.
+        // These nodes have no stores of their own. The first reports the locks of the shared one.
+        let cluster = self.cluster.upgrade().filter(|_| query.lock_waits && at(node) == 0);
+        let locks = cluster.map(|it| it.local.store().contended_locks(Default::default()));
         let statements = move |sql: &SqlNode| query.statements.then(|| sql.statement_stats());
         let inspect = move |sql: &SqlNode| Inspection {
             statements: statements(sql).unwrap_or_default(),
+            locks: locks.clone().unwrap_or_default(),
             ..Inspection::default()
         };
         self.call_peer(node, inspect).boxed()

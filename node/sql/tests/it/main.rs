@@ -5,6 +5,7 @@
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
 mod access;
+mod alter_pairs;
 mod alter_race;
 mod backup;
 mod backup_schedules;
@@ -13,12 +14,15 @@ mod bank;
 mod batches;
 mod catalog_cost;
 mod ddl_race;
+mod deadlocks;
 mod dumps;
 mod generated_columns;
 mod harness;
 mod hostile;
 mod index_equivalence;
+mod inspect;
 mod jobs;
+mod late_writes;
 mod limits;
 mod lookups;
 mod mutable_expressions;
@@ -36,6 +40,7 @@ mod results;
 mod retention;
 mod schema_transactions;
 mod scripts;
+mod sequence_restarts;
 mod session_effects;
 mod sorting;
 mod spilling;
