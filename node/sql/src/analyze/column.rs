@@ -243,5 +243,6 @@ fn check_default(
         )
         .with_position(e.pos().0));
     }
-    Ok(analyzer.uses.iter().map(|it| it.table).collect())
+    let used = analyzer.uses.iter().map(|it| it.table);
+    Ok(used.filter(|id| analyzer.snapshot.sequence_by_id(*id).is_some()).collect())
 }

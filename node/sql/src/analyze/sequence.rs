@@ -23,8 +23,13 @@ impl Analyzer<'_> {
             // Values for a constant OID are reserved before the call can check.
             self.needs.insert(Need::relation((*oid).into(), function.sequence_privileges()));
         }
-        let Raw::Cast { expr, .. } = name else { return Ok(()) };
-        let Raw::Const(Datum::Text(text)) = &**expr else { return Ok(()) };
+        let cast = if let Raw::Cast { expr, .. } = &*name { Some(&**expr) } else { None };
+        let Some(Raw::Const(Datum::Text(text))) = cast else {
+            // The database stands for any of its sequences; see `SequenceDesc::pinned_ids`.
+            let database = self.snapshot.database(&self.info.env.database);
+            self.uses.extend(database.map(|it| TableUse { table: it.id, writes: false }));
+            return Ok(());
+        };
         let oid = match self.snapshot.bound_sequence(&self.default_sequences, text) {
             Some(sequence) => Datum::Oid(sequence.oid()),
             None => Datum::decode_text(SqlType::Regclass, text, &self.info.env.format)?,

@@ -3,14 +3,16 @@
 //! `nextval` is no part of its transaction, which may commit at a timestamp below that of the
 //! increment. A counter as of the end time may then be behind a row of the backup, and the restored
 //! sequence would repeat a value. So counters are exported after all rows, and one that has
-//! advanced is stored with its later value. That can only leave a gap.
+//! advanced is stored with its later value. That can only leave a gap. A counter that a restart or
+//! a drop has deleted meanwhile is stored with its last value.
 
 use bytes::Bytes;
-use crdb_keys::{Key, Timestamp, nanos};
+use crdb_keys::{Key, Span, Timestamp, encoding, layout, nanos};
 use crdb_value::Result;
 use prost::Message;
 
-use crate::catalog::SequenceDesc;
+use super::cursor::{ExportCursor, Interval};
+use crate::catalog::{CatalogData, SequenceDesc};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::sequences::decode_counter;
@@ -27,6 +29,12 @@ pub(super) struct Counter {
 impl Counter {
     pub(super) fn of(sequence: &SequenceDesc) -> Self {
         Self { key: sequence.counter_key(), descends: sequence.increment < 0 }
+    }
+
+    /// Whether a sequence of `catalog` still draws from it.
+    fn is_in(&self, catalog: &CatalogData) -> bool {
+        let owner = layout::parse_table_key(&self.key).and_then(|it| catalog.sequence_by_id(it.0));
+        owner.is_some_and(|it| it.counter_key() == self.key)
     }
 }
 
@@ -50,9 +58,17 @@ impl SqlNode {
         let later = Some(latest).filter(|it| *it < self.clock.now());
         let mut before = sql(self.kv.send(batch(), Some(end), None).await)?;
         let mut after = sql(self.kv.send(batch(), later, None).await)?;
+        self.catalog().adopt_latest().await?;
+        let catalog = self.catalog().pin().await?.data();
         let mut advanced = Vec::new();
         for (at, counter) in counters.iter().enumerate() {
-            let Some(value) = after.value(at)? else { continue };
+            let value = match after.value(at)? {
+                None if !counter.is_in(&catalog) => {
+                    self.last_value(&counter.key, end, latest.min(self.clock.now())).await?
+                }
+                value => value,
+            };
+            let Some(value) = value else { continue };
             let change =
                 decode_counter(Some(&value))? - decode_counter(before.value(at)?.as_deref())?;
             if change != 0 && (change < 0) == counter.descends {
@@ -60,5 +76,23 @@ impl SqlNode {
             }
         }
         Ok(advanced)
+    }
+
+    /// Returns the newest value that was written to a key after `since`, and up to `end`.
+    async fn last_value(
+        &self,
+        key: &Key,
+        since: Timestamp,
+        end: Timestamp,
+    ) -> Result<Option<Bytes>> {
+        let span = Span::new(key.clone(), encoding::next_key(key));
+        let interval = Interval { since: Some(since), end, all_versions: true };
+        let mut cursor = ExportCursor::new(self, span, interval);
+        while let Some(page) = cursor.next_page().await? {
+            if let Some(value) = page.into_iter().find_map(|it| it.value) {
+                return Ok(Some(Bytes::copy_from_slice(&value)));
+            }
+        }
+        Ok(None)
     }
 }

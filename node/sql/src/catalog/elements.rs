@@ -39,6 +39,10 @@ pub struct Elements {
     /// The comments on the table and its parts. Those on dropped parts are not stored.
     #[prost(message, repeated, tag = "11")]
     pub(crate) comments: Vec<TableComment>,
+    /// Whether the TRUNCATE for which the table is offline also restarts its sequences. Written
+    /// from `Version::V0_2` on.
+    #[prost(bool, tag = "12")]
+    pub(crate) restarts_sequences: bool,
 }
 
 /// A change of the primary key or the partitions. While it lasts, writes also maintain a second

@@ -295,6 +295,7 @@ impl IdMap {
             job: None,
             rewrite: None,
             alteration: None,
+            restarts_sequences: _,
             statistics,
             dropped_columns,
             last_dropped_column,

@@ -39,10 +39,10 @@ pub struct SequenceDesc {
     /// The column that the sequence is dropped with.
     #[prost(message, optional, tag = "11")]
     pub(crate) owner: Option<SequenceOwner>,
-    /// The `start` at its creation, which together with the next field fixes the origin.
+    /// The first value of a new counter, which together with the next field fixes the origin.
     #[prost(sint64, tag = "12")]
     pub(crate) first_start: i64,
-    /// The `increment` at its creation.
+    /// The `increment` when the origin was fixed.
     #[prost(sint64, tag = "13")]
     pub(crate) first_increment: i64,
     /// The catalog version that wrote this descriptor. Sessions discard older cached values.
@@ -58,8 +58,8 @@ pub struct SequenceDesc {
     /// Absent for the initial schema. Written from `Version::MIGRATIONS` on.
     #[prost(uint64, optional, tag = "17")]
     pub(crate) stored_schema: Option<u64>,
-    /// The number of restarts inside transactions. Each moves the counter to new keys, so that a
-    /// rollback finds the old one unchanged. Written from `Version::MIGRATIONS` on.
+    /// The id of the counter. A restart inside a transaction adds one, so that a rollback finds the
+    /// old counter unchanged; see also `restarted`. Written from `Version::MIGRATIONS` on.
     #[prost(uint64, tag = "21")]
     pub(crate) restarts: u64,
 }
@@ -97,6 +97,21 @@ impl SequenceDesc {
 
     pub(crate) fn ty(&self) -> SqlType {
         SqlType::from_oid(self.type_oid).unwrap_or(SqlType::Int8)
+    }
+
+    /// Returns the sequence with a new counter, whose first value is `value` without any write.
+    ///
+    /// Restarts that were rolled back have left values under the ids just after the current one.
+    /// So the new id is the next multiple of 2^32.
+    pub(crate) fn restarted(&self, value: i64) -> Self {
+        let restarts = (self.restarts | u64::from(u32::MAX)) + 1;
+        Self { restarts, first_start: value, first_increment: self.increment, ..self.clone() }
+    }
+
+    /// The ids that a statement which draws from the sequence may have pinned. One that computes
+    /// the sequence's name pins the database instead.
+    pub(crate) fn pinned_ids(&self) -> [u64; 2] {
+        [self.id, self.database]
     }
 
     /// The key of the counter.

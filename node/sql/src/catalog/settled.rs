@@ -24,7 +24,7 @@ impl TableDesc {
         let pending = elements.alteration.take().filter(|it| it.is_pending());
         let added_keys = pending.as_deref().map_or(&[][..], |it: &Alteration| &it.added_keys);
         let replaced_key = elements.rewrite.take().and_then(|it| it.dropped_column);
-        elements.job = None;
+        (elements.job, elements.restarts_sequences) = (None, false);
         elements.indexes.retain(|it| it.state() == IndexState::Public);
         elements.checks.retain_mut(|it| {
             it.validity().settled().map(|validity| it.set_validity(validity)).is_some()

@@ -1,6 +1,6 @@
 //! DROP and TRUNCATE of databases and tables, each as a sequence of catalog changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdb_keys::layout;
@@ -12,7 +12,8 @@ use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
 use crate::analyze::Caller;
 use crate::catalog::{
-    CatalogData, DatabaseDesc, DescState, Object, ROOT, TableDesc, TableName, undefined_table,
+    CatalogData, DatabaseDesc, DescState, Object, ROOT, SequenceDesc, Snapshot, TableDesc,
+    TableName, undefined_table,
 };
 use crate::node::SqlNode;
 
@@ -129,13 +130,38 @@ impl SqlNode {
         Ok(true)
     }
 
-    /// Runs TRUNCATE for several tables at once.
+    /// Runs TRUNCATE for several tables at once. With `restarts`, which needs `Version::V0_2`, the
+    /// catalog version that empties them also restarts their sequences.
     pub(crate) async fn truncate_tables(
         &self,
         caller: Caller<'_>,
         names: &[TableName],
+        restarts: bool,
     ) -> Result<()> {
-        let ((ids, _), _) = self
+        let started = self.clock.wall_nanos();
+        loop {
+            let tables = self.take_offline(caller, names, restarts).await?;
+            self.finish_tables(&Vec::from_iter(tables.iter().map(|it| it.id))).await?;
+            let catalog = self.catalog().pin().await?.data();
+            let has_old_rows = tables.iter().any(|old| {
+                catalog.table_by_id(old.id).is_some_and(|it| it.primary.id == old.primary.id)
+            });
+            // A restart may have been undone; see `blocked_truncations`.
+            if !(restarts && has_old_rows) {
+                return Ok(());
+            }
+            self.pause_for_change(started).await?;
+        }
+    }
+
+    /// Runs the first step of TRUNCATE, and returns its tables.
+    async fn take_offline(
+        &self,
+        caller: Caller<'_>,
+        names: &[TableName],
+        restarts: bool,
+    ) -> Result<Vec<Arc<TableDesc>>> {
+        let ((tables, _), _) = self
             .change_catalog(|snapshot, now| {
                 caller.authorize(snapshot)?;
                 let (mut edits, tables) =
@@ -146,11 +172,19 @@ impl SqlNode {
                 {
                     return Ok(Decision::Wait);
                 }
-                tables.iter().for_each(|table| edits.edit(table).state = DescState::Offline);
-                Ok(edits.decide(tables.iter().map(|table| table.id).collect::<Vec<_>>()))
+                for table in &tables {
+                    let offline = edits.edit(table);
+                    offline.state = DescState::Offline;
+                    offline.elements.restarts_sequences = restarts;
+                    // These writes make the step wait for the locks on the sequences.
+                    for sequence in snapshot.owned_sequences(table).filter(|_| restarts) {
+                        edits.change.put_sequence(snapshot, SequenceDesc::clone(sequence));
+                    }
+                }
+                Ok(edits.decide(tables))
             })
             .await?;
-        self.finish_tables(&ids).await
+        Ok(tables)
     }
 
     /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
@@ -168,7 +202,7 @@ impl SqlNode {
         CatalogWait::new(started).users_of(ids.iter().copied()).run(self).await?;
         let retains = self.may_retain().await?;
         self.change_catalog(|snapshot, now| {
-            let mut change = Change::new(snapshot);
+            let (mut change, blocked) = (Change::new(snapshot), blocked_truncations(snapshot));
             for table in ids.iter().filter_map(|id| snapshot.table_by_id(*id)) {
                 // The table is in a later schema change, which this call must not finish.
                 if table.modified > started {
@@ -179,17 +213,10 @@ impl SqlNode {
                     // The table is offline for a primary key change, not for a TRUNCATE.
                     DescState::Offline if table.rewriting.is_some() => {}
                     DescState::Offline => {
-                        change.drop_layout(table);
                         let mut next = mark_table(table, DescState::Public, snapshot, now);
-                        next.renumber_indexes();
-                        next.elements.statistics = None;
-                        if retains {
-                            change.retain_partitions(
-                                snapshot,
-                                (table, &snapshot.zones),
-                                &mut next,
-                                0,
-                            );
+                        next.elements.restarts_sequences = false;
+                        if !blocked.contains(&table.modified) {
+                            change.empty_table(snapshot, table, &mut next, retains);
                         }
                         change.put_table(&next);
                     }
@@ -237,6 +264,39 @@ impl SqlNode {
         .await?;
         Ok(())
     }
+}
+
+impl Change {
+    /// Gives the `next` version of an offline table new indexes, and its sequences new counters if
+    /// the TRUNCATE restarts them.
+    fn empty_table(
+        &mut self,
+        snapshot: &Snapshot,
+        table: &TableDesc,
+        next: &mut TableDesc,
+        retains: bool,
+    ) {
+        self.drop_layout(table);
+        next.renumber_indexes();
+        next.elements.statistics = None;
+        if retains {
+            self.retain_partitions(snapshot, (table, &snapshot.zones), next, 0);
+        }
+        if table.elements.restarts_sequences {
+            for sequence in snapshot.owned_sequences(table) {
+                self.put_restarted(snapshot, sequence, sequence.start);
+            }
+        }
+    }
+}
+
+/// Returns the first catalog version of each TRUNCATE that has to restart a locked sequence. The
+/// lock's holder may be waiting for its tables, so they return with their rows, and it starts over.
+fn blocked_truncations(catalog: &CatalogData) -> BTreeSet<u64> {
+    let locks = catalog.locks().filter(|lock| lock.is_on(lock.object));
+    let owners = locks.filter_map(|lock| catalog.sequence_by_id(lock.object)?.owner);
+    let tables = owners.filter_map(|owner| catalog.table_by_id(owner.table));
+    tables.filter(|it| it.elements.restarts_sequences).map(|it| it.modified).collect()
 }
 
 /// Returns the error for a relation that is not of the `kind` that the statement needs.

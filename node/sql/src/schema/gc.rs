@@ -79,12 +79,17 @@ impl SqlNode {
 
     /// Runs a job that deletes dropped keys.
     pub(crate) async fn run_deletion(&self, job: &mut ClaimedJob<'_>) -> Result<()> {
-        // A statement that still draws from a dropped sequence needs its counter.
-        let whole =
-            job.record.dropped.iter().filter(|keys| keys.index.is_none()).map(|keys| keys.table);
-        let whole: Vec<u64> = whole.collect();
-        if !whole.is_empty() {
-            self.wait_in_job(job, CatalogWait::new(job.record.catalog_version).users_of(whole))
+        // A statement that still draws from a dropped or restarted sequence needs its old counter.
+        let (catalog, mut used) = (self.catalog().pin().await?.data(), Vec::new());
+        for keys in &job.record.dropped {
+            match catalog.sequence_by_id(keys.table) {
+                _ if keys.index.is_none() => used.push(keys.table),
+                Some(sequence) => used.extend(sequence.pinned_ids()),
+                None => {}
+            }
+        }
+        if !used.is_empty() {
+            self.wait_in_job(job, CatalogWait::new(job.record.catalog_version).users_of(used))
                 .await?;
         }
         "deleting keys".clone_into(&mut job.record.running_status);

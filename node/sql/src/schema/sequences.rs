@@ -1,4 +1,7 @@
 //! CREATE, ALTER and DROP SEQUENCE.
+//!
+//! Invariant, from `Version::V0_2` on: no schema change writes a counter that statements can draw
+//! from. It switches to a new counter in its own catalog version instead.
 
 use crdb_keys::layout;
 use crdb_settings::Version;
@@ -10,7 +13,7 @@ use super::ddl::wrong_kind_error;
 use crate::analyze::{Caller, apply_options, new_sequence};
 use crate::catalog::acl::ObjectKind;
 use crate::catalog::{
-    DescState, SequenceDesc, Snapshot, TableName, duplicate_relation, undefined_table,
+    DescState, LockMode, SequenceDesc, Snapshot, TableName, duplicate_relation, undefined_table,
 };
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -21,6 +24,29 @@ impl Change {
         self.set_name(sequence.schema(), &sequence.name, Some(sequence.id));
         self.writes.push((layout::descriptor_key(sequence.id), Some(sequence.encode_descriptor())));
     }
+
+    /// Stores a sequence with a new counter whose first value is `value`, outside a transaction.
+    pub(super) fn put_restarted(
+        &mut self,
+        snapshot: &Snapshot,
+        sequence: &SequenceDesc,
+        value: i64,
+    ) {
+        self.drop_rows(sequence.id, Some(sequence.counter_index()));
+        self.put_sequence(snapshot, sequence.restarted(value));
+    }
+}
+
+/// Fails if a change takes a sequence away from its identity column.
+fn check_owner(snapshot: &Snapshot, old: &SequenceDesc, new: &SequenceDesc) -> Result<()> {
+    let owner = old.owner.and_then(|it| snapshot.table_by_id(it.table)?.column_with_id(it.column));
+    if new.owner != old.owner
+        && owner.is_some_and(|it| it.identity.is_some() && it.sequences.contains(&old.id))
+    {
+        let message = "cannot change ownership of identity sequence";
+        return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
+    }
+    Ok(())
 }
 
 fn find<'a>(snapshot: &'a Snapshot, name: &TableName) -> Result<Option<&'a SequenceDesc>> {
@@ -70,38 +96,44 @@ impl SqlNode {
         applied.wait_for_nodes(self).await.map(|()| notices)
     }
 
-    /// Runs ALTER SEQUENCE.
-    pub(crate) async fn alter_sequence(
+    /// Runs ALTER SEQUENCE. Returns false, and changes nothing, if it needs a transaction's locks
+    /// and the session has none open.
+    pub(crate) async fn try_alter_sequence(
         &self,
         caller: Caller<'_>,
         name: &TableName,
         options: &ast::SequenceOptions,
-    ) -> Result<()> {
-        let catalog = caller.info.pin_catalog().await?;
-        let before = find(&catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?.clone();
-        drop(catalog);
-        let (last, is_called) = self.sequence_state(&before).await?;
+    ) -> Result<bool> {
+        let (txn, mut locked) = (caller.info.schema_txn(), None);
+        let (last, keeps_first) = loop {
+            let catalog = caller.info.pin_catalog().await?;
+            let old = find(&catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?.clone();
+            let is_published = catalog.published().sequence_by_id(old.id).is_some();
+            drop(catalog);
+            let (last, is_called) = self.sequence_state(&old).await?;
+            // An unused counter stands one increment before the first value, so a new increment
+            // needs a new counter. Nobody may draw between this read and the switch.
+            let keeps_first = !is_called
+                && options.restart.is_none()
+                && options.increment.is_some_and(|it| it != old.increment);
+            if !keeps_first || !is_published || locked.replace(old.id) == Some(old.id) {
+                break (last, keeps_first);
+            }
+            let Some(txn) = &txn else { return Ok(false) };
+            for id in old.pinned_ids() {
+                Box::pin(txn.lock_table(id, LockMode::All)).await?;
+            }
+        };
+        let next_value = |new: &SequenceDesc| {
+            options.restart.map(|it| it.unwrap_or(new.start)).or(keeps_first.then_some(last))
+        };
+        let switches = txn.is_none() && self.has_version(Version::V0_2).await?;
         let (new, applied) = self
             .apply_change(caller.info, |snapshot, _| {
                 caller.authorize(snapshot)?;
                 let old = find(snapshot, name)?.ok_or_else(|| undefined_table(&name.shown))?;
                 let new = apply_options(caller.info, snapshot, old, options)?;
-                let owner = old.owner.and_then(|it| {
-                    snapshot
-                        .table_by_id(it.table)?
-                        .columns
-                        .iter()
-                        .find(|column| column.id == it.column)
-                });
-                if new.owner != old.owner
-                    && owner
-                        .is_some_and(|it| it.identity.is_some() && it.sequences.contains(&old.id))
-                {
-                    return Err(SqlError::new(
-                        SqlState::FEATURE_NOT_SUPPORTED,
-                        "cannot change ownership of identity sequence",
-                    ));
-                }
+                check_owner(snapshot, old, &new)?;
                 if options.restart.is_none() && !new.contains(last.into()) {
                     let message = format!(
                         "the current value ({last}) is outside of the new bounds ({}..{})",
@@ -111,25 +143,23 @@ impl SqlNode {
                         .with_hint("Add RESTART."));
                 }
                 let mut change = Change::new(snapshot);
-                change.put_sequence(snapshot, new.clone());
+                match next_value(&new).filter(|_| switches) {
+                    Some(value) => change.put_restarted(snapshot, &new, value),
+                    None => change.put_sequence(snapshot, new.clone()),
+                }
                 Ok(Decision::Publish(change, new))
             })
             .await?;
         applied.wait_for_nodes(self).await?;
-        match options.restart {
-            Some(value) => {
-                self.restart_sequence(caller.info, &new, value.unwrap_or(new.start)).await
-            }
-            // The counter stands one increment before the first value.
-            None if !is_called && new.increment != before.increment => {
-                self.restart_sequence(caller.info, &new, last).await
-            }
-            None => Ok(()),
+        if let Some(value) = next_value(&new).filter(|_| !switches) {
+            self.restart_sequence(caller.info, &new, value).await?;
         }
+        Ok(true)
     }
 
-    /// Makes `value` the next value of a sequence. In a transaction it gets a new counter,
-    /// so that a rollback restores the old one.
+    /// Makes `value` the next value of a sequence. A transaction locks it and writes a new counter,
+    /// so that a rollback restores the old one. Without one, as only before `Version::V0_2`, this
+    /// overwrites the counter.
     pub(crate) async fn restart_sequence(
         &self,
         info: &SessionInfo,

@@ -14,6 +14,8 @@ pub(super) struct Run {
     pub(super) first: i64,
     pub(super) step: i64,
     pub(super) count: u64,
+    /// The id of the counter that they came from.
+    pub(super) counter: u64,
 }
 
 impl Run {
@@ -40,6 +42,7 @@ impl SequenceDesc {
             first,
             step: self.increment,
             count: u64::try_from(available).unwrap_or(count).min(count),
+            counter: self.restarts,
         })
     }
 
@@ -129,7 +132,10 @@ impl SqlNode {
                 stored,
             );
             match self.kv.send(batch, None, None).await {
-                Ok(_) => return Ok(Run { first, step: sequence.increment, count: 1 }),
+                Ok(_) => {
+                    let (step, counter) = (sequence.increment, sequence.restarts);
+                    return Ok(Run { first, step, count: 1, counter });
+                }
                 Err(SendError::ConditionFailed { actual, .. }) => stored = actual.map(Bytes::from),
                 Err(error) => return Err(counter_error(error)),
             }

@@ -58,8 +58,13 @@ impl State {
     }
 
     /// Takes a ready value, and logs it unless the logs have `max_runs` runs.
-    fn draw(&mut self, sequence: u64, max_runs: usize) -> Option<i64> {
+    fn draw(&mut self, sequence: &SequenceDesc, max_runs: usize) -> Option<i64> {
+        let (sequence, counter) = (sequence.id, sequence.restarts);
         let ready = self.ready.get_mut(&sequence)?;
+        // The sequence may have been restarted since the attempt that drew these values.
+        while ready.front()?.counter != counter {
+            ready.pop_front();
+        }
         let drawn = ready.front_mut()?.take(1);
         if ready.front().is_some_and(|run| run.count == 0) {
             ready.pop_front();
@@ -152,7 +157,7 @@ impl SessionSequences {
     /// Implements `nextval`.
     pub(crate) async fn next_value(&self, node: &SqlNode, sequence: &SequenceDesc) -> Result<i64> {
         loop {
-            let drawn = self.0.lock().draw(sequence.id, node.limits.sequence_runs);
+            let drawn = self.0.lock().draw(sequence, node.limits.sequence_runs);
             match drawn {
                 Some(value) => return Ok(value),
                 None => self.reserve(node, sequence, 1).await?,

@@ -72,12 +72,30 @@ impl Session {
         }
         for (column, options) in actions.iter().filter_map(sequence_options) {
             let sequence = self.identity_sequence(&name, column).await?;
-            node.alter_sequence(self.caller(source), &sequence, options).await?;
+            Box::pin(self.alter_sequence(source, &sequence, options)).await?;
         }
         if commits {
             self.commit(source.cancel).await?;
         }
         Ok(notices)
+    }
+
+    /// Runs ALTER SEQUENCE, in a transaction of its own if it has to lock the sequence.
+    pub(super) async fn alter_sequence(
+        &mut self,
+        source: Source<'_>,
+        name: &TableName,
+        options: &ast::SequenceOptions,
+    ) -> Result<()> {
+        let (node, mut commits) = (Arc::clone(&self.info.node), false);
+        while !node.try_alter_sequence(self.caller(source), name, options).await? {
+            commits |=
+                self.begin_schema_transaction("changes of increments", source.cancel).await?;
+        }
+        if commits {
+            self.commit(source.cancel).await?;
+        }
+        Ok(())
     }
 
     /// Runs a rename as an ALTER VIEW if it names a view, and returns whether it does.

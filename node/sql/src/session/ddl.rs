@@ -117,7 +117,7 @@ impl Session {
             Statement::AlterSequence(alter) => {
                 let (name, exists) = self.altered_name(&alter.name, alter.if_exists).await?;
                 let altered = if exists {
-                    node.alter_sequence(self.caller(source), &name, &alter.options).await
+                    Box::pin(self.alter_sequence(source, &name, &alter.options)).await
                 } else {
                     Ok(())
                 };

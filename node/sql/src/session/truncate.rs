@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use crdb_settings::Version;
 use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
-use crdb_value::Result;
+use crdb_value::{Result, SqlState};
 
 use super::ddl::with_notices;
+use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::Caller;
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, ZoneObject};
@@ -58,11 +60,16 @@ impl Session {
                 && catalog.zones.is_stored(it.path().id())
         });
         let mut result = with_notices("TRUNCATE TABLE", notices);
+        let is_atomic =
+            self.restarts_sequences(truncate).await? && node.has_version(Version::V0_2).await?;
         // A new index would start in a range without the constraints of its zone. A table that is
         // still being created or changed cannot get new indexes.
         if is_placed
             || tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
         {
+            if is_atomic {
+                return Box::pin(self.truncate_in_own_transaction(truncate, cancel)).await;
+            }
             self.open(self.defaults, false);
             self.truncate_rows(truncate, cancel).await?;
             result.committed = self.has_written();
@@ -71,18 +78,45 @@ impl Session {
             let started = node.clock.wall_nanos();
             let name = |it: &Arc<TableDesc>| TableName::of(it);
             let caller = Caller { info: &self.info, statement };
-            node.truncate_tables(caller, &tables.iter().map(name).collect::<Vec<_>>()).await?;
+            node.truncate_tables(caller, &tables.iter().map(name).collect::<Vec<_>>(), is_atomic)
+                .await?;
             node.delete_dropped_rows(started).await;
         }
         for sequence in tables
             .iter()
-            .filter(|_| truncate.restart_identity)
+            .filter(|_| truncate.restart_identity && !is_atomic)
             .flat_map(|it| catalog.owned_sequences(it))
         {
             node.set_sequence(sequence, sequence.start, false).await?;
             self.info.effects.sequences.record_set(sequence.id, None);
         }
         Ok(result)
+    }
+
+    /// Deletes the rows and restarts the sequences in one transaction, and repeats that after a
+    /// conflict. A transaction with a schema change is not replayed by itself.
+    async fn truncate_in_own_transaction(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let mut tries = self.info.node.limits.schema_change_tries;
+        loop {
+            self.open(self.defaults, false);
+            let error = match self.truncate_in_transaction(truncate, cancel).await {
+                Ok(result) => match self.commit(cancel).await {
+                    Ok(_) => return Ok(ExecResult { committed: true, ..result }),
+                    Err(error) => error,
+                },
+                Err(error) => error,
+            };
+            tries -= 1;
+            let is_conflict = is_retryable(&error) || error.code == SqlState::SERIALIZATION_FAILURE;
+            if tries == 0 || !is_conflict {
+                return Err(error);
+            }
+            self.fail().await;
+        }
     }
 
     /// Runs TRUNCATE as a DELETE in the open transaction.
@@ -121,7 +155,7 @@ impl Session {
         truncate: &ast::Truncate,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
-        let result = self.truncate_rows(truncate, cancel).await?;
+        // The restarts lock the sequences, so no row gets an old value after the deletion.
         let Targets { catalog, tables, .. } = self.truncate_targets(truncate).await?;
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
@@ -129,6 +163,7 @@ impl Session {
             self.info.node.restart_sequence(&self.info, sequence, sequence.start).await?;
             self.info.effects.sequences.record_set(sequence.id, None);
         }
-        Ok(result)
+        self.open_transaction()?.reclaim_kv();
+        self.truncate_rows(truncate, cancel).await
     }
 }

@@ -130,6 +130,24 @@ fn a_counter_is_not_behind_a_row_that_commits_below_its_increment() {
 }
 
 #[test]
+fn a_counter_that_is_deleted_during_a_backup_keeps_its_last_value() {
+    for change in ["ALTER SEQUENCE s RESTART", "DROP SEQUENCE s"] {
+        let (cluster, spec) = (small_tasks(), spec(BackupMode::Full));
+        sql(&cluster, "CREATE SEQUENCE s");
+        let (id, span) =
+            (start(&cluster, &spec).unwrap(), layout::table_span(id_of(&cluster, "s")));
+        cluster.advance(Duration::from_secs(1));
+        sql(&cluster, "SELECT nextval('s'); SELECT nextval('s')");
+        let last = stored(&cluster, span.clone(), None);
+        sql(&cluster, change);
+        assert_eq!(stored(&cluster, span.clone(), None), []);
+        finish(&cluster, id);
+        let backup = latest(&spec);
+        assert_eq!(backed_up(&backup, &span, backup.1.last().end), last, "{change}");
+    }
+}
+
+#[test]
 fn a_backup_includes_a_write_from_a_clock_that_is_ahead() {
     let (cluster, spec) = (small_tasks(), spec(BackupMode::Full));
     let began = cluster.local.clock().now();

@@ -1,0 +1,156 @@
+//! Restarts of sequences beside statements that draw from them, and with a gateway that dies.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::FutureExt as _;
+
+use crate::harness::{Cluster, block_on, interleave, poll_for, rows, run, yield_now};
+
+const TABLE: &str =
+    "CREATE TABLE t (id INT GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v INT, INDEX i (v));
+    SELECT setval('t_id_seq', 1000); INSERT INTO t (v) VALUES (0)";
+const TRUNCATE: &str = "TRUNCATE t RESTART IDENTITY";
+
+fn cluster(script: &str) -> Arc<Cluster> {
+    let cluster = Cluster::new(2).upgraded();
+    sql(&cluster, script);
+    cluster
+}
+
+fn sql(cluster: &Cluster, script: &str) -> Vec<String> {
+    block_on(rows(&mut cluster.session(1), script))
+}
+
+/// Runs `change` while another gateway runs `other` repeatedly from `delay` polls on. Returns the
+/// rows of the latter.
+fn race(cluster: &Cluster, delay: u64, change: &str, (other, times): (&str, usize)) -> Vec<String> {
+    let mut found = Vec::new();
+    let change = async { drop(rows(&mut cluster.session(0), change).await) };
+    let repeat = async {
+        for _ in 0..delay {
+            yield_now().await;
+        }
+        for _ in 0..times {
+            found.extend(rows(&mut cluster.session(1), other).await);
+        }
+    };
+    interleave(crdb_testkit::seed().wrapping_add(delay), vec![change.boxed(), repeat.boxed()]);
+    found
+}
+
+#[test]
+fn truncate_leaves_no_row_ahead_of_its_sequence() {
+    // The zone makes TRUNCATE delete the rows.
+    let placed = format!("{TABLE}; ALTER INDEX t@i CONFIGURE ZONE USING gc.ttlseconds = 5000");
+    let in_transaction = format!(
+        "SET autocommit_before_ddl = off; BEGIN ISOLATION LEVEL READ COMMITTED; {TRUNCATE}; COMMIT"
+    );
+    for (table, truncate) in [(TABLE, TRUNCATE), (&placed, TRUNCATE), (TABLE, &in_transaction)] {
+        for delay in 0..6 {
+            let cluster = cluster(table);
+            race(&cluster, delay, truncate, ("INSERT INTO t (v) VALUES (1)", 20));
+            assert_eq!(sql(&cluster, "SELECT id FROM t WHERE id > 1000"), [""; 0], "{truncate}");
+        }
+    }
+}
+
+#[test]
+fn an_interrupted_restart_takes_effect_whole_or_not_at_all() {
+    for (change, query, outcomes) in [
+        (TRUNCATE, "SELECT count(*), nextval('t_id_seq') FROM t", ["1 1002", "0 1"]),
+        (
+            "ALTER SEQUENCE t_id_seq INCREMENT 5 RESTART 7",
+            "SELECT nextval('t_id_seq'), nextval('t_id_seq')",
+            ["1002 1003", "7 12"],
+        ),
+    ] {
+        for polls in (0..).step_by(2) {
+            let cluster = cluster(TABLE);
+            let done = poll_for(&mut run(&mut cluster.session(0), change).boxed(), polls);
+            cluster.advance(Duration::from_secs(30));
+            block_on(cluster.heartbeat());
+            block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
+            let found = sql(&cluster, query).concat();
+            assert!(outcomes.contains(&found.as_str()), "{change} after {polls} polls: {found}");
+            if done.is_some() {
+                assert_eq!(found, outcomes[1]);
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_new_increment_of_an_unused_sequence_repeats_no_value() {
+    for draw in ["SELECT nextval('s')", "SELECT nextval(name) FROM (VALUES ('s')) v (name)"] {
+        for delay in (0..90).step_by(3) {
+            let cluster = cluster("CREATE SEQUENCE s");
+            let mut values = race(&cluster, delay, "ALTER SEQUENCE s INCREMENT 2", (draw, 2));
+            values.extend(sql(&cluster, "SELECT nextval('s') FROM generate_series(1, 4)"));
+            assert_eq!(BTreeSet::from_iter(&values).len(), 6, "{draw}: {values:?}");
+            assert_eq!(values.first().unwrap(), "1");
+        }
+    }
+}
+
+#[test]
+fn a_restart_ignores_the_counter_of_one_that_was_rolled_back() {
+    let cluster = cluster(
+        "CREATE SEQUENCE s; SET autocommit_before_ddl = off;
+        BEGIN; ALTER SEQUENCE s RESTART 50; SELECT nextval('s'); ROLLBACK",
+    );
+    assert_eq!(sql(&cluster, "ALTER SEQUENCE s RESTART 3; TABLE s"), ["3 0 f"]);
+}
+
+#[test]
+fn a_running_statement_keeps_the_old_counter() {
+    let cluster = cluster("CREATE SEQUENCE s");
+    let draws = "SELECT nextval(name) FROM (VALUES ('s')) v (name), generate_series(1, 100)";
+    let values = race(&cluster, 0, "ALTER SEQUENCE s RESTART 1000", (draws, 1));
+    assert_eq!(BTreeSet::from_iter(values).len(), 100);
+}
+
+#[test]
+fn a_replay_draws_no_value_from_before_a_restart() {
+    let cluster = cluster(TABLE);
+    let mut session = cluster.session(0);
+    block_on(rows(&mut session, "BEGIN; INSERT INTO t (v) SELECT v FROM t"));
+    sql(&cluster, "UPDATE t SET v = 1 WHERE id = 1001; ALTER SEQUENCE t_id_seq RESTART; TABLE t");
+    assert_eq!(block_on(rows(&mut session, "COMMIT; TABLE t")), ["1 1", "1001 1"]);
+}
+
+#[test]
+fn truncate_gives_way_to_a_transaction_that_locks_its_sequence() {
+    let cluster = cluster(TABLE);
+    let [mut reader, mut holder, mut session] = [1, 1, 0].map(|it| cluster.session(it));
+    block_on(rows(&mut reader, "BEGIN; TABLE t"));
+    let mut truncate = rows(&mut session, TRUNCATE).map(drop).boxed();
+    assert!(poll_for(&mut truncate, 60).is_none());
+    let hold = async {
+        rows(
+            &mut holder,
+            "SET autocommit_before_ddl = off; BEGIN; ALTER SEQUENCE t_id_seq CACHE 2",
+        )
+        .await;
+        rows(&mut reader, "COMMIT").await;
+        assert_eq!(rows(&mut holder, "TABLE t").await, ["1001 0"]);
+        rows(&mut holder, "COMMIT").await;
+    };
+    interleave(crdb_testkit::seed(), vec![truncate, hold.boxed()]);
+    assert_eq!(sql(&cluster, "INSERT INTO t (v) VALUES (2); TABLE t"), ["1 2"]);
+}
+
+#[test]
+fn a_restarted_sequence_is_restored_with_its_counter() {
+    let cluster = cluster(&format!("{TABLE}; BACKUP DATABASE defaultdb INTO 'memory://restarts'"));
+    for (name, change, next) in [("a", TRUNCATE, "1"), ("b", "INSERT INTO t (v) VALUES (1)", "2")] {
+        let script = format!(
+            "{change}; BACKUP DATABASE defaultdb INTO LATEST IN 'memory://restarts';
+            RESTORE DATABASE defaultdb FROM LATEST IN 'memory://restarts' WITH new_db_name = '{name}';
+            USE {name}; INSERT INTO t (v) VALUES (2) RETURNING id"
+        );
+        assert_eq!(sql(&cluster, &script), [next]);
+    }
+}
