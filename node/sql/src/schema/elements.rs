@@ -13,6 +13,9 @@
 //!    an entry never runs beside one that would not delete it.
 //! 2. Before the first step of a drop, no transaction even reads it at an older version.
 //! 3. A backfill or validation starts only when all writers maintain the new element.
+//! 4. An element advances only after its own work. The placement of indexes advances no other.
+//! 5. A row that gets a new primary key may evade the job's scan. So its writer treats it as a new
+//!    row for every pending element.
 
 use std::sync::Arc;
 
@@ -21,10 +24,30 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::auto_zones::Placement;
 use super::change::{Change, Decision, mark_table};
 use super::wait::{CatalogWait, waiting_error};
-use crate::catalog::elements::{ForeignKey, IndexState, SecondaryIndex, Validity};
+use crate::catalog::elements::{Elements, ForeignKey, IndexState, SecondaryIndex, Validity};
 use crate::catalog::{CatalogData, DescState, Retained, Snapshot, TableDesc};
 use crate::jobs::{ClaimedJob, JobStatus};
 use crate::node::SqlNode;
+
+/// The work that a job has done in the current state of its table, which decides what may advance.
+#[derive(Clone, Copy)]
+enum StepWork {
+    /// The ranges of the planned indexes are in place. No writer was waited for, and no row read.
+    Placed,
+    /// All writers know the state, and the rows have been processed for every pending element.
+    Complete,
+    /// None, because the job removes what it has added.
+    Reverted,
+}
+
+/// Makes the planned indexes and the planned layout of a table delete-only.
+fn step_planned(elements: &mut Elements) {
+    let indexes = elements.indexes.iter_mut().map(|it| &mut it.state);
+    let states = indexes.chain(elements.rewrite.iter_mut().map(|it| &mut it.state));
+    for state in states.filter(|it| **it == i32::from(IndexState::Planned)) {
+        *state = IndexState::DeleteOnly.into();
+    }
+}
 
 impl IndexState {
     /// Returns the state after a step, or `None` if the step removes the index.
@@ -93,6 +116,22 @@ impl Change {
     }
 }
 
+impl CatalogWait {
+    /// Creates the wait that precedes the next step of a table's job.
+    pub(super) fn for_step(table: &TableDesc) -> Self {
+        let work = table.elements.alteration.as_deref();
+        let is_new = |key: &&ForeignKey| {
+            key.validity().is_pending() || work.is_some_and(|it| it.added_keys.contains(&key.oid))
+        };
+        let keys = table.elements.foreign_keys.iter().filter(is_new);
+        let has_readers = table.elements.states().any(|it| it == IndexState::DropWriteOnly)
+            || work.is_some_and(|it| it.waits_for_readers());
+        Self::new(table.modified)
+            .writers_of(keys.map(|key| key.parent).chain([table.id]))
+            .users_of(has_readers.then_some(table.id))
+    }
+}
+
 impl SqlNode {
     /// Does the work of a schema change's current state, and publishes the next state.
     pub(super) async fn step_schema_change(
@@ -113,9 +152,10 @@ impl SqlNode {
             return job.save().await;
         };
         let reverts = job.record.status() == JobStatus::Reverting && table.elements.has_additions();
-        if !reverts {
-            self.do_step_work(job, &catalog, table).await?;
-        }
+        let work = match reverts {
+            true => StepWork::Reverted,
+            false => self.do_step_work(job, &catalog, table).await?,
+        };
         let switches = !reverts
             && table
                 .elements
@@ -132,12 +172,14 @@ impl SqlNode {
                 };
                 let (mut change, mut record) = (Change::new(snapshot), job.record.clone());
                 let mut new = mark_table(table, table.state, snapshot, now);
-                record.notices.extend(change.step_table(
-                    snapshot,
-                    &mut new,
-                    reverts,
-                    placement.as_ref(),
-                )?);
+                match work {
+                    StepWork::Placed => step_planned(&mut new.elements),
+                    StepWork::Complete | StepWork::Reverted => {
+                        let notices =
+                            change.step_table(snapshot, &mut new, reverts, placement.as_ref());
+                        record.notices.extend(notices?);
+                    }
+                }
                 (record.modified_nanos, record.catalog_version) = (now, new.modified);
                 record.is_revertible &= new.elements.has_additions();
                 (record.next_key, record.passes) = Default::default();
@@ -162,26 +204,15 @@ impl SqlNode {
         job: &mut ClaimedJob<'_>,
         catalog: &CatalogData,
         table: &Arc<TableDesc>,
-    ) -> Result<()> {
-        let has_state = |state| table.elements.states().any(|it| it == state);
-        if has_state(IndexState::Planned) {
-            return self.place_new_indexes(job, catalog, table).await;
+    ) -> Result<StepWork> {
+        if table.elements.states().any(|it| it == IndexState::Planned) {
+            return self.place_new_indexes(job, catalog, table).await.map(|()| StepWork::Placed);
         }
-        let work = table.elements.alteration.as_deref();
-        let is_new = |key: &&ForeignKey| {
-            key.validity().is_pending() || work.is_some_and(|it| it.added_keys.contains(&key.oid))
-        };
-        let keys = table.elements.foreign_keys.iter().filter(is_new);
-        let has_readers =
-            has_state(IndexState::DropWriteOnly) || work.is_some_and(|it| it.waits_for_readers());
-        let wait = CatalogWait::new(table.modified)
-            .writers_of(keys.map(|key| key.parent).chain([table.id]))
-            .users_of(has_readers.then_some(table.id));
-        self.wait_in_job(job, wait).await?;
+        self.wait_in_job(job, CatalogWait::for_step(table)).await?;
         if table.elements.needs_row_pass() {
             self.process_rows(job, table).await?;
         }
-        Ok(())
+        Ok(StepWork::Complete)
     }
 
     /// Waits for transactions without a time limit, other than the statement's `lock_timeout`. The
