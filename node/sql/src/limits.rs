@@ -150,6 +150,8 @@ crdb_settings::limits! {
         /// The number of rows that one transaction of an index backfill or a validation reads.
         /// After a conflict it reads fewer.
         pub backfill_rows: u64 = 1000, min 1;
+        /// The size of the problems that an INSPECT lists. Further ones are counted.
+        pub inspect_result_bytes: usize = 4 << 20, min 16 << 10;
         /// The time that a transaction of a job waits for a lock before it starts again.
         pub job_lock_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// The interval at which a running job stores its progress and notices PAUSE and CANCEL.

@@ -70,7 +70,7 @@ pub(crate) use needs::{
     Caller, grant_objects, resolve_schema, schema_database, show_needs, target_schema,
 };
 pub(crate) use partition::apply_partitioning;
-pub(crate) use rules::{is_immutable_check, job_rules};
+pub(crate) use rules::{job_rules, verified_rules};
 pub(crate) use sequence::{apply_options, new_sequence};
 pub(crate) use table::{new_table, with_primary_key};
 pub(crate) use utility::{parameter_types, zone_field_type};

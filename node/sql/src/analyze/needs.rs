@@ -415,7 +415,7 @@ impl Names<'_> {
                 _ => Vec::new(),
             },
             // These check each role, object, job or session when they have found it.
-            S::Access(_) | S::ControlJobs(_) | S::Cancel(_) => Vec::new(),
+            S::Access(_) | S::ControlJobs(_) | S::Cancel(_) | S::Inspect(_) => Vec::new(),
             // Their plans list the needs.
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain(_) => Vec::new(),
             // The statements that they run check their own needs.

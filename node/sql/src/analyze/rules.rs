@@ -11,7 +11,7 @@ use super::index::parse_stored;
 use super::mutability::is_mutable;
 use crate::catalog::alteration::{Alteration, Stage};
 use crate::catalog::columns::reads_column;
-use crate::catalog::elements::{Check, ForeignKey, IndexState, KeyAction};
+use crate::catalog::elements::{Check, Elements, ForeignKey, IndexState, KeyAction, Validity};
 use crate::catalog::{CatalogData, TableDesc, TableUse};
 use crate::context::SessionInfo;
 use crate::expr::{CmpOp, Expr};
@@ -55,6 +55,15 @@ impl Changes {
         columns.iter().any(|id| self.columns.contains(id))
     }
 
+    /// Whether rows of `table` may have to be checked against its foreign key. During the
+    /// validation of the key, those that get a new primary key are too.
+    fn needs_check(&self, table: &TableDesc, key: &ForeignKey) -> bool {
+        let is_key = |id: &u32| table.column_by_id(*id).is_some_and(|at| table.is_key_column(at));
+        self.inserts
+            || self.updates(&key.columns)
+            || key.validity().is_pending() && self.columns.iter().any(is_key)
+    }
+
     fn on_delete(&self, key: &ForeignKey) -> KeyAction {
         if self.truncates { KeyAction::Cascade } else { key.on_delete() }
     }
@@ -82,9 +91,34 @@ pub(crate) fn job_rules(
     Ok((rules, analyzer.uses.into_iter().collect()))
 }
 
+/// Plans the rules that all stored rows of a table must satisfy. Also returns a notice for each
+/// constraint that this leaves out.
+pub(crate) fn verified_rules(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &TableDesc,
+) -> Result<(TableRules, Vec<String>)> {
+    let (settled, mut notices) = (Arc::new(table.settled()), Vec::new());
+    let mut skip = |kind: &str, name: &str, why: &str| {
+        notices.push(format!("{kind} {name} of {} is not verified: {why}", table.described()));
+    };
+    let mut verified = TableDesc::clone(&settled);
+    let Elements { checks, foreign_keys, .. } = &mut verified.elements;
+    for check in checks.extract_if(.., |it| it.validity() != Validity::Valid) {
+        skip("check constraint", &check.name, "it is NOT VALID");
+    }
+    for check in checks.extract_if(.., |it| !is_immutable_check(info, catalog, &settled, it)) {
+        skip("check constraint", &check.name, "it depends on more than the row");
+    }
+    for key in foreign_keys.extract_if(.., |it| it.validity() != Validity::Valid) {
+        skip("foreign key", &key.name, "it is NOT VALID");
+    }
+    job_rules(info, catalog, &Arc::new(verified)).map(|(rules, _)| (rules, notices))
+}
+
 /// Whether a CHECK constraint reads nothing but its row and the objects of `catalog`, so that a row
 /// which has satisfied it always will.
-pub(crate) fn is_immutable_check(
+fn is_immutable_check(
     info: &SessionInfo,
     catalog: &CatalogData,
     table: &Arc<TableDesc>,
@@ -154,11 +188,7 @@ impl Analyzer<'_> {
             self.plan_alteration(&mut rules)?;
         }
         self.plan_second_layout(&mut rules)?;
-        for key in elements
-            .foreign_keys
-            .iter()
-            .filter(|key| changes.inserts || changes.updates(&key.columns))
-        {
+        for key in elements.foreign_keys.iter().filter(|key| changes.needs_check(table, key)) {
             if let Some(parent) = catalog.table_by_id(key.parent) {
                 rules.foreign_keys.push(self.foreign_key_plan(table, parent, key)?);
             }

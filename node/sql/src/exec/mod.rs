@@ -47,6 +47,7 @@ pub(crate) use pending_keys::DeferredChecks;
 pub(crate) use txn::{StatementTxn, commit};
 pub(crate) use txn_slot::RowBatch;
 pub(crate) use write::{
-    WriteOutcome, backfill_indexes, check_deferred, commit_statement, fill_rows, finish_statement,
-    run_delete, run_insert, run_staged, run_update, validate_rows, verify_rows,
+    Problem, ProblemKind, Verifier, WriteOutcome, backfill_indexes, check_deferred,
+    commit_statement, fill_rows, finish_statement, run_delete, run_insert, run_staged, run_update,
+    validate_rows,
 };

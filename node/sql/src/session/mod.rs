@@ -26,6 +26,7 @@ mod ddl;
 mod declare;
 mod dump;
 mod execute;
+mod inspect;
 mod jobs;
 mod modes;
 mod open_result;

@@ -59,6 +59,7 @@ impl Display for Statement {
                 f.write_str(if tables.is_empty() { "ANALYZE" } else { "ANALYZE " })?;
                 list(f, tables)
             }
+            Statement::Inspect(inspect) => inspect.fmt(f),
             Statement::Comment(comment) => comment.fmt(f),
             Statement::CreateExtension(create) => create.fmt(f),
             Statement::DropExtension(drop) => drop.fmt(f),

@@ -69,6 +69,8 @@ pub enum Statement {
     Backup(Box<super::BackupStatement>),
     /// `ANALYZE [table, ...]`; without tables, all those of the current database.
     Analyze(Vec<ObjectName>),
+    /// INSPECT.
+    Inspect(Box<super::Inspect>),
     /// COMMENT ON.
     Comment(Box<super::Comment>),
     /// CREATE EXTENSION.

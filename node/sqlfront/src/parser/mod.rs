@@ -18,6 +18,7 @@ mod grant;
 mod grouping;
 mod index;
 mod insert;
+mod inspect;
 mod library_error;
 mod lock;
 mod partition;
@@ -185,6 +186,7 @@ fn parse_statement(cursor: &mut Cursor<'_>) -> Result<Statement> {
         Some("DROP") => drop_object(cursor)?,
         Some("GRANT" | "REVOKE") => grant::grant(cursor)?,
         Some("REASSIGN") => role::reassign_owned(cursor)?,
+        Some("INSPECT") => inspect::inspect(cursor)?,
         Some("LOCK") => lock::lock_table(cursor)?,
         Some("TRUNCATE") => truncate(cursor)?,
         Some("EXPLAIN") => return explain(cursor),

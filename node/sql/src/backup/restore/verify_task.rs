@@ -11,11 +11,10 @@ use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
 use crate::activity::{CancelFlag, WriteFlag};
-use crate::analyze::{is_immutable_check, job_rules};
+use crate::analyze::verified_rules;
 use crate::catalog::{CatalogData, TableDesc};
 use crate::context::SessionInfo;
-use crate::encoding::RowDecoder;
-use crate::exec::{ExecCtx, StatementTxn, verify_rows};
+use crate::exec::{ExecCtx, StatementTxn, Verifier};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
@@ -61,7 +60,7 @@ pub(super) fn inconsistent_error(catalog: &CatalogData, table: &TableDesc, why: 
     let message = format!("table {database}.{schema}.{name} is inconsistent in the backup: {why}");
     SqlError::new(SqlState::DATA_CORRUPTED, message).with_hint(
         "Restore an earlier time or another chain. To repair the table instead, restore it \
-         without the option verify.",
+         without the option verify, and run INSPECT.",
     )
 }
 
@@ -114,32 +113,20 @@ impl SqlNode {
         verified: &mut Verified,
     ) -> Result<()> {
         let info = SessionInfo::of_job(self, Arc::clone(catalog));
-        let mut checked = TableDesc::clone(table);
-        let checks = &mut checked.elements.checks;
-        for check in checks.extract_if(.., |it| !is_immutable_check(&info, catalog, table, it)) {
-            verified.notices.push(format!(
-                "check constraint {} of {} is not verified: it depends on more than the row",
-                check.name,
-                table.described()
-            ));
-        }
-        let (rules, _) = job_rules(&info, catalog, &Arc::new(checked))?;
-        let wanted = vec![true; table.columns.len()];
-        let decoder = RowDecoder::new(&rules.table, &wanted);
+        let (rules, notices) = verified_rules(&info, catalog, table)?;
+        verified.notices.extend(notices);
         let (cancel, write_flag) = (CancelFlag::new(), WriteFlag::default());
-        let (mut spans, mut sums) = (vec![span], vec![0; rules.indexes.len()]);
-        while let Some(span) = spans.pop() {
+        let (mut spans, mut verifier) = (vec![span], Verifier::new(&rules));
+        while !spans.is_empty() {
             let mut kv = self.txns.begin(TxnOptions { read_only: true, ..TxnOptions::default() });
             let txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);
             let mut ctx = ExecCtx::new(&info, &[], &cancel, &write_flag, txn);
-            let mut batch = Batch::new();
-            batch.scan(&span, self.limits.backfill_rows, self.limits.scan_bytes, false);
-            let pairs = ctx.txn.read(batch).await?.page(0)?.into_rows(&mut spans);
-            let rows = pairs.iter().map(|it| decoder.decode(&it.key, &it.value));
-            let rows = rows.collect::<Result<Vec<_>>>()?;
-            let counts = Box::pin(verify_rows(&mut ctx, &rules, &rows)).await?;
-            sums.iter_mut().zip(counts).for_each(|(sum, count)| *sum += count);
+            Box::pin(verifier.verify_rows(&mut ctx, &mut spans)).await?;
+            if let Some(problem) = verifier.problems.first() {
+                return Err(SqlError::new(SqlState::DATA_CORRUPTED, problem.summary()));
+            }
         }
+        let sums = verifier.entries;
         verified.counts.extend(rules.indexes.iter().zip(sums).filter_map(|(writer, expected)| {
             let index = writer.index.as_ref()?.layout.desc.id;
             Some(EntryCount { table: table.id, index, expected, found: 0 })

@@ -30,13 +30,18 @@ pub(super) struct RowChange<'a> {
 }
 
 impl RowChange<'_> {
+    /// Whether the row's key in the primary index changes.
+    pub(super) fn moves(&self, rules: &TableRules) -> bool {
+        let key = |row: Option<&[Datum]>| row.map(|row| encode_row_key(&rules.table, row));
+        key(self.old) != key(self.new)
+    }
+
     /// Whether the row moves to a key that the backfill of a second layout may have passed. Its
     /// entries there are then written even if they do not change.
     fn may_evade(&self, rules: &TableRules, index: &IndexWriter) -> bool {
-        let key = |row: Option<&[Datum]>| row.map(|row| encode_row_key(&rules.table, row));
         index.state.is_building()
             && index.layout.primary.id != rules.table.primary.id
-            && key(self.old) != key(self.new)
+            && self.moves(rules)
     }
 }
 

@@ -32,7 +32,7 @@ impl KeyProbe {
         columns.map(|(at, padding)| padding.strip(row.get(*at).unwrap_or(&Datum::Null))).collect()
     }
 
-    fn format(&self, ctx: &ExecCtx<'_>, value: &[Datum]) -> String {
+    pub(super) fn format(&self, ctx: &ExecCtx<'_>, value: &[Datum]) -> String {
         let columns = self.columns.iter().map(|at| self.scan.table.columns.get(*at));
         let parts = columns.zip(value).zip(&self.padding).map(|((column, value), padding)| {
             (
@@ -215,7 +215,9 @@ pub(super) async fn queue_key_work(
         ctx.yield_budget.spend().await?;
         for key in &rules.foreign_keys {
             let Some(new) = change.new else { break };
-            if change.old.is_none_or(|old| key.child.value(old) != key.child.value(new))
+            let is_new = change.old.is_none_or(|old| key.child.value(old) != key.child.value(new));
+            // The row may move to a key that the validation has passed, or will not reach.
+            if (is_new || key.desc.validity().is_pending() && change.moves(rules))
                 && let Some(value) = referencing_value(ctx, key, new)?
             {
                 ctx.foreign_keys.add_check(key, KeyEvent::Referenced, value);

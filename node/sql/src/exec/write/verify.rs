@@ -1,136 +1,339 @@
-//! The verification of a chunk of stored rows against the indexes and constraints of their table.
+//! The verification of stored rows against the indexes and constraints of their table, for INSPECT
+//! and RESTORE. It holds one chunk of rows at a time.
 //!
-//! It proves that each row has its entries. Two rows with one unique key cannot both have theirs,
-//! because an entry holds the primary key. The caller counts the entries to find those of no row.
-//! No error quotes a row, which may have to stay in its region.
+//! A pass over the rows looks up the entries of each. Two rows with one unique key cannot both have
+//! theirs, because an entry holds the primary key. An index with more entries than that pass has
+//! found has *dangling* ones, which a pass over the index names.
 
 use bytes::Bytes;
-use crdb_keys::Key;
-use crdb_value::{Result, Row, SqlError, SqlState};
+use crdb_keys::{Key, Span};
+use crdb_proto::kv::KeyValue;
+use crdb_value::names::{quote_ident, quote_literal};
+use crdb_value::{Datum, Result, Row, RowSet};
 
 use super::foreign_key::{referencing_value, retain_orphans};
+use super::problem::{Problem, ProblemKind};
 use crate::catalog::TableDesc;
-use crate::encoding::{encode_declared_key, encode_row_key};
+use crate::encoding::{
+    IndexEntry, RowDecoder, encode_declared_key, encode_row_key, format_declared_key,
+};
 use crate::exec::ExecCtx;
+use crate::exec::context::LookupSizer;
+use crate::exec::txn::LookupResult;
 use crate::kv::Batch;
-use crate::plan::{IndexWriter, TableRules};
+use crate::plan::{ForeignKeyPlan, IndexWriter, TableRules};
 
-fn inconsistency(message: String) -> SqlError {
-    SqlError::new(SqlState::DATA_CORRUPTED, message)
+/// The verification of one table.
+pub(crate) struct Verifier<'a> {
+    rules: &'a TableRules,
+    /// A flag for each column, all set, with which rows are decoded whole.
+    wanted: Vec<bool>,
+    /// For each index of `rules`, the number of correct entries that were found so far.
+    pub(crate) entries: Vec<u64>,
+    /// The problems that were found. The caller takes them after each chunk.
+    pub(crate) problems: Vec<Problem>,
 }
 
-/// Fails with XX001 unless `rows` satisfy all of `rules`. Returns the number of their entries in
-/// each of its indexes.
-pub(crate) async fn verify_rows(
-    ctx: &mut ExecCtx<'_>,
-    rules: &TableRules,
-    rows: &[Row],
-) -> Result<Vec<u64>> {
-    for row in rows {
-        ctx.yield_budget.spend().await?;
-        let mut values = rules.table.columns.iter().zip(row);
-        if let Some((column, _)) = values.find(|(it, value)| value.is_null() && !it.nullable) {
-            return Err(inconsistency(format!("NOT NULL column \"{}\" has a NULL", column.name)));
+/// A stored entry at a key where the verification of `row` expected another or none.
+struct Mismatch<'r> {
+    row: &'r Row,
+    /// Whether the row's own entry belongs at that key.
+    is_own_key: bool,
+}
+
+/// The row that a stored entry points to.
+#[derive(Default)]
+struct EntryOwner {
+    /// The columns that the entry has, unless it cannot be decoded.
+    columns: Option<Row>,
+    /// Whether the row exists, and its entry belongs at that key.
+    is_live: bool,
+}
+
+impl<'a> Verifier<'a> {
+    pub(crate) fn new(rules: &'a TableRules) -> Self {
+        let wanted = vec![true; rules.table.columns.len()];
+        Self { rules, wanted, entries: vec![0; rules.indexes.len()], problems: Vec::new() }
+    }
+
+    /// Verifies the next chunk of rows in `spans`, and leaves the rest there.
+    pub(crate) async fn verify_rows(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        spans: &mut Vec<Span>,
+    ) -> Result<()> {
+        let (rules, mut rows) = (self.rules, Vec::new());
+        let decoder = RowDecoder::new(&rules.table, &self.wanted);
+        for pair in next_chunk(ctx, spans).await? {
+            rows.push(decoder.decode(&pair.key, &pair.value)?);
         }
-        for (name, condition) in &rules.checks {
-            if !condition.eval(&ctx.eval(), row).is_ok_and(|it| it.as_bool() != Some(false)) {
-                return Err(inconsistency(format!("a row violates check constraint \"{name}\"")));
+        for row in &rows {
+            ctx.yield_budget.spend().await?;
+            self.verify_values(ctx, row);
+        }
+        if rules.table.has_listed_prefixes() {
+            self.verify_declared_key(ctx, &rows).await?;
+        }
+        for (at, index) in rules.indexes.iter().enumerate() {
+            let is_unique = index.index.as_ref().is_some_and(|it| it.layout.desc.unique);
+            let keys_per_row = if is_unique { index.prefixes.len().max(1) } else { 1 };
+            for rows in rows.chunks(ctx.limits.lookup_keys.div_ceil(keys_per_row)) {
+                let found = self.verify_entries(ctx, index, rows).await?;
+                self.entries.get_mut(at).into_iter().for_each(|sum| *sum += found);
             }
         }
+        for key in &rules.foreign_keys {
+            self.verify_foreign_key(ctx, key, &rows).await?;
+        }
+        Ok(())
     }
-    if rules.table.has_listed_prefixes() {
-        verify_declared_key(ctx, &rules.table, rows).await?;
+
+    /// Finds the dangling entries in the next chunk of `spans`, and leaves the rest there.
+    pub(crate) async fn find_dangling(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        index: &IndexWriter,
+        spans: &mut Vec<Span>,
+    ) -> Result<()> {
+        let pairs = next_chunk(ctx, spans).await?;
+        let stored: Vec<_> = pairs.into_iter().map(|it| (it.key, it.value)).collect();
+        let (table, owners) = (&self.rules.table, self.owners(ctx, index, &stored).await?);
+        self.problems.extend(owners.into_iter().filter(|it| !it.is_live).map(|owner| Problem {
+            kind: ProblemKind::DanglingEntry,
+            object: index.name().to_owned(),
+            row: owner.columns.map(|it| key_condition(ctx, table, &it)),
+            values: String::new(),
+        }));
+        Ok(())
     }
-    let mut counts = Vec::new();
-    for index in &rules.indexes {
-        counts.push(verify_entries(ctx, index, rows).await?);
+
+    fn report(
+        &mut self,
+        ctx: &ExecCtx<'_>,
+        kind: ProblemKind,
+        object: &str,
+        row: &[Datum],
+        values: String,
+    ) {
+        let row = Some(key_condition(ctx, &self.rules.table, row));
+        self.problems.push(Problem { kind, object: object.to_owned(), row, values });
     }
-    for key in &rules.foreign_keys {
-        let violated =
-            || inconsistency(format!("a row violates foreign key \"{}\"", key.desc.name));
-        let values = rows.iter().filter_map(|row| referencing_value(ctx, key, row).transpose());
-        let mut values: Vec<Row> = values.collect::<Result<_>>().map_err(|_| violated())?;
-        retain_orphans(ctx, key, &mut values).await?;
-        if !values.is_empty() {
-            return Err(violated());
+
+    /// Verifies the rules that read nothing but the row.
+    fn verify_values(&mut self, ctx: &ExecCtx<'_>, row: &[Datum]) {
+        let TableRules { table, checks, generated, .. } = self.rules;
+        let values = table.columns.iter().zip(row).enumerate();
+        for (at, (column, _)) in values.filter(|(_, (_, value))| value.is_null()) {
+            // Other values are not compared, because old expressions may depend on enum labels.
+            let computed = generated.iter().find(|(it, _)| *it == at);
+            let computed = computed.map(|(_, e)| e.eval(&ctx.neutral_eval(), row));
+            let kind = match computed {
+                Some(Ok(Datum::Null)) | None if column.nullable => continue,
+                Some(Ok(Datum::Null)) | None => ProblemKind::Null,
+                Some(_) => ProblemKind::MissingGeneratedValue,
+            };
+            self.report(ctx, kind, &column.name, row, String::new());
+        }
+        for (name, condition) in checks {
+            let failure = match condition.eval(&ctx.eval(), row) {
+                Ok(value) if value.as_bool() != Some(false) => continue,
+                Ok(_) => String::new(),
+                Err(error) => error.message.clone(),
+            };
+            self.report(ctx, ProblemKind::Check, name, row, failure);
+        }
+        if !table.accepts(row) {
+            self.report(ctx, ProblemKind::NoPartition, &table.primary.name, row, String::new());
         }
     }
-    Ok(counts)
+
+    /// Reports the rows whose declared primary key another partition has too.
+    async fn verify_declared_key(&mut self, ctx: &mut ExecCtx<'_>, rows: &[Row]) -> Result<()> {
+        let table = &self.rules.table;
+        let prefixes = table.declared_key_prefixes();
+        for rows in rows.chunks(ctx.limits.lookup_keys.div_ceil(prefixes.len().max(1))) {
+            let mut rivals = Vec::new();
+            for row in rows {
+                let (own, declared) = (encode_row_key(table, row), encode_declared_key(table, row));
+                let keys = prefixes.iter().map(|it| Key::from([it.as_slice(), &declared].concat()));
+                rivals.extend(keys.filter(|key| *key != own).map(|key| (key, row)));
+            }
+            look_up(ctx, table, rivals, |ctx, _, row, found| {
+                if found.is_some() {
+                    let key = format_declared_key(table, row, &ctx.info.env.format);
+                    self.report(
+                        ctx,
+                        ProblemKind::DuplicatePrimaryKey,
+                        &table.primary.name,
+                        row,
+                        key,
+                    );
+                }
+                Ok(())
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    /// Verifies that an index has the entries of `rows`, and no others with their unique keys.
+    /// Returns the number of correct entries.
+    async fn verify_entries(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        index: &IndexWriter,
+        rows: &[Row],
+    ) -> Result<u64> {
+        let (table, name, mut expected) = (&self.rules.table, index.name(), Vec::new());
+        for row in rows {
+            ctx.yield_budget.spend().await?;
+            match index.entry(ctx, row) {
+                Ok(None) => {}
+                Ok(Some(entry)) => {
+                    let rivals = index.rival_keys(&entry).filter(|key| *key != entry.key);
+                    expected.extend(rivals.map(|key| (key, (row, None))));
+                    expected.push((entry.key, (row, Some(entry.value))));
+                }
+                Err(error) => {
+                    self.report(ctx, ProblemKind::UnindexableRow, name, row, error.message.clone());
+                }
+            }
+        }
+        let (mut correct, mut mismatches, mut stored) = (0, Vec::new(), Vec::new());
+        look_up(ctx, table, expected, |ctx, key, (row, value), found| {
+            match found {
+                found if found == value => correct += u64::from(found.is_some()),
+                None => {
+                    self.report(
+                        ctx,
+                        ProblemKind::MissingEntry,
+                        name,
+                        row,
+                        index.format_key(ctx, row),
+                    );
+                }
+                Some(found) => {
+                    mismatches.push(Mismatch { row, is_own_key: value.is_some() });
+                    stored.push((key, found));
+                }
+            }
+            Ok(())
+        })
+        .await?;
+        let owners = self.owners(ctx, index, &stored).await?;
+        for (Mismatch { row, is_own_key }, owner) in mismatches.into_iter().zip(owners) {
+            let key = index.format_key(ctx, row);
+            let (kind, values) = match owner.columns.filter(|_| owner.is_live) {
+                Some(other) if encode_row_key(table, &other) != encode_row_key(table, row) => {
+                    let other = key_condition(ctx, table, &other);
+                    (ProblemKind::DuplicateKey, format!("{key}, also in the row with {other}"))
+                }
+                Some(_) => (ProblemKind::WrongEntry, key),
+                None if is_own_key => (ProblemKind::MissingEntry, key),
+                // The entry is dangling, and the row is not at fault.
+                None => continue,
+            };
+            self.report(ctx, kind, name, row, values);
+        }
+        Ok(correct)
+    }
+
+    /// Looks up the row of each stored entry of an index.
+    async fn owners(
+        &self,
+        ctx: &mut ExecCtx<'_>,
+        index: &IndexWriter,
+        stored: &[(Key, Bytes)],
+    ) -> Result<Vec<EntryOwner>> {
+        let table = &self.rules.table;
+        let decoder =
+            index.index.as_ref().map(|it| RowDecoder::of_index(table, &it.layout, &self.wanted));
+        let (mut owners, mut keys) = (Vec::new(), Vec::new());
+        owners.resize_with(stored.len(), EntryOwner::default);
+        for ((key, value), EntryOwner { columns, is_live }) in stored.iter().zip(&mut owners) {
+            *columns = decoder.as_ref().and_then(|it| it.decode(key, value).ok());
+            keys.extend(columns.as_ref().map(|it| (encode_row_key(table, it), (key, is_live))));
+        }
+        let decoder = RowDecoder::new(table, &self.wanted);
+        look_up(ctx, table, keys, |ctx, row_key, (entry_key, is_live), found| {
+            if let Some(value) = found {
+                let entry = index.entry(ctx, &decoder.decode(&row_key, &value)?);
+                *is_live = matches!(entry, Ok(Some(IndexEntry { key, .. })) if key == *entry_key);
+            }
+            Ok(())
+        })
+        .await?;
+        Ok(owners)
+    }
+
+    async fn verify_foreign_key(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+        key: &ForeignKeyPlan,
+        rows: &[Row],
+    ) -> Result<()> {
+        let mut values: Vec<Row> =
+            rows.iter().filter_map(|row| referencing_value(ctx, key, row).ok()?).collect();
+        retain_orphans(ctx, key, &mut values).await?;
+        let orphans: RowSet = values.into_iter().collect();
+        for row in rows {
+            let is_violated = match referencing_value(ctx, key, row) {
+                Ok(value) => value.is_some_and(|it| orphans.contains(&it)),
+                // MATCH FULL forbids its mix of NULL and other values.
+                Err(_) => true,
+            };
+            if is_violated {
+                let values = key.child.format(ctx, &key.child.value(row));
+                self.report(ctx, ProblemKind::ForeignKey, &key.desc.name, row, values);
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Fails if another partition has the declared primary key of one of `rows`.
-async fn verify_declared_key(ctx: &mut ExecCtx<'_>, table: &TableDesc, rows: &[Row]) -> Result<()> {
-    let prefixes = table.declared_key_prefixes();
-    for rows in rows.chunks(ctx.limits.lookup_keys.div_ceil(prefixes.len().max(1))) {
-        let mut expected = Vec::new();
-        for row in rows {
-            let (own, declared) = (encode_row_key(table, row), encode_declared_key(table, row));
-            let rivals = prefixes.iter().map(|it| Key::from([it.as_slice(), &declared].concat()));
-            expected.extend(rivals.filter(|key| *key != own).map(|key| (key, None)));
+/// Formats the primary key of a row as `a = '1' AND b = 'x'`.
+fn key_condition(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> String {
+    let parts = table.primary.key.iter().filter_map(|part| {
+        let (column, value) = (table.columns.get(part.column)?, row.get(part.column)?);
+        let name = quote_ident(&column.name);
+        if value.is_null() {
+            return Some(format!("{name} IS NULL"));
         }
-        if first_difference(ctx, &expected).await?.is_some() {
-            let name = &table.primary.name;
-            return Err(inconsistency(format!("primary key \"{name}\" has a duplicate")));
+        let text = value.to_text(column.spec.ty, &ctx.info.env.format);
+        Some(format!("{name} = {}", quote_literal(&text)))
+    });
+    parts.collect::<Vec<_>>().join(" AND ")
+}
+
+/// Reads the first keys of `spans`, and leaves the rest there.
+async fn next_chunk(ctx: &mut ExecCtx<'_>, spans: &mut Vec<Span>) -> Result<Vec<KeyValue>> {
+    let Some(span) = spans.pop() else { return Ok(Vec::new()) };
+    let mut batch = Batch::new();
+    batch.scan(&span, ctx.limits.backfill_rows, ctx.limits.scan_bytes, false);
+    Ok(ctx.txn.read(batch).await?.page(0)?.into_rows(spans))
+}
+
+/// Reads keys in batches of bounded size, and calls `visit` with each key, its tag and its value.
+async fn look_up<T>(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    keys: Vec<(Key, T)>,
+    mut visit: impl FnMut(&ExecCtx<'_>, Key, T, Option<Bytes>) -> Result<()>,
+) -> Result<()> {
+    let (mut keys, budget) = (keys.into_iter(), LookupSizer::budget(&ctx.limits));
+    while !keys.as_slice().is_empty() {
+        let (mut batch, count) = (Batch::new(), ctx.next_lookup());
+        keys.as_slice().iter().take(count).for_each(|(key, _)| batch.get(key.clone()));
+        match ctx.txn.look_up(batch, None, table, budget).await? {
+            LookupResult::OverBudget(largest) => ctx.lookups.record_row_size(largest),
+            LookupResult::Found(mut reply) => {
+                for (at, (key, tag)) in keys.by_ref().take(count).enumerate() {
+                    let value = reply.value(at)?;
+                    ctx.lookups.record_row_size(value.as_ref().map_or(0, Bytes::len));
+                    visit(ctx, key, tag, value)?;
+                }
+            }
         }
     }
     Ok(())
-}
-
-/// Fails unless an index has the entries of `rows`, and no others with their unique keys. Returns
-/// their number.
-async fn verify_entries(ctx: &mut ExecCtx<'_>, index: &IndexWriter, rows: &[Row]) -> Result<u64> {
-    let failure = |what: &str| inconsistency(format!("index \"{}\" {what}", index.name()));
-    let is_unique = index.index.as_ref().is_some_and(|it| it.layout.desc.unique);
-    let keys_per_row = if is_unique { index.prefixes.len().max(1) } else { 1 };
-    let mut count = 0;
-    for rows in rows.chunks(ctx.limits.lookup_keys.div_ceil(keys_per_row)) {
-        let mut expected = Vec::new();
-        for row in rows {
-            ctx.yield_budget.spend().await?;
-            let entry = index.entry(ctx, row).map_err(|_| failure("cannot hold a row"))?;
-            let Some(entry) = entry else { continue };
-            let rivals = index.rival_keys(&entry).filter(|key| *key != entry.key);
-            expected.extend(rivals.map(|key| (key, None)));
-            expected.push((entry.key, Some(entry.value)));
-            count += 1;
-        }
-        match first_difference(ctx, &expected).await? {
-            None => {}
-            Some(Difference::Missing) => return Err(failure("lacks the entry of a row")),
-            Some(Difference::OtherValue) if is_unique => {
-                return Err(failure("has a duplicate key, or an entry that differs from its row"));
-            }
-            Some(Difference::OtherValue) => {
-                return Err(failure("has an entry that differs from its row"));
-            }
-        }
-    }
-    Ok(count)
-}
-
-/// The way in which a key is not as expected.
-enum Difference {
-    Missing,
-    OtherValue,
-}
-
-/// Compares keys with their expected values, where `None` means absent.
-async fn first_difference(
-    ctx: &mut ExecCtx<'_>,
-    expected: &[(Key, Option<Bytes>)],
-) -> Result<Option<Difference>> {
-    if expected.is_empty() {
-        return Ok(None);
-    }
-    let mut batch = Batch::new();
-    expected.iter().for_each(|(key, _)| batch.get(key.clone()));
-    let mut reply = ctx.txn.read(batch).await?;
-    for (at, (_, value)) in expected.iter().enumerate() {
-        match reply.value(at)? {
-            found if found == *value => {}
-            None => return Ok(Some(Difference::Missing)),
-            Some(_) => return Ok(Some(Difference::OtherValue)),
-        }
-    }
-    Ok(None)
 }

@@ -213,7 +213,7 @@ pub(super) fn dump(cluster: &Cluster, database: &str) -> Vec<String> {
     dump_at(cluster, database, None).unwrap()
 }
 
-pub(super) fn scan(cluster: &Cluster, Span { start, end }: Span) -> Vec<kv::KeyValue> {
+pub(crate) fn scan(cluster: &Cluster, Span { start, end }: Span) -> Vec<kv::KeyValue> {
     let scan = kv::ScanRequest { start, end, ..kv::ScanRequest::default() };
     let requests = vec![kv::Request { kind: Some(kv::request::Kind::Scan(scan)) }];
     let mut reply = cluster.local.execute(&kv::BatchRequest { header: None, requests }).unwrap();

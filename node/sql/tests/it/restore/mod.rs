@@ -9,3 +9,5 @@ mod objects;
 mod placement;
 mod runbooks;
 mod verification;
+
+pub(crate) use fixture::scan;
