@@ -474,6 +474,12 @@ pub fn index_span(table: u64, index: u64) -> Span {
     prefix_span(&index_prefix(table, index))
 }
 
+/// Returns the id of the table that `key` belongs to.
+#[must_use]
+pub fn table_of(key: &[u8]) -> Option<u64> {
+    encoding::decode_uvarint(&mut key.strip_prefix(&[TABLE_PREFIX])?).ok()
+}
+
 /// Parses a row key into its table id, index id and encoded columns.
 #[must_use]
 pub fn parse_table_key(key: &[u8]) -> Option<(u64, u64, &[u8])> {

@@ -124,6 +124,7 @@ impl BatchSplitter {
                 | Kind::Split(_)
                 | Kind::Unsplit(_)
                 | Kind::Merge(_)
+                | Kind::Fence(_)
                 | Kind::TransferLease(_)
                 | Kind::Enqueue(_)
                 | Kind::RangeStatus(_),

@@ -36,6 +36,12 @@ pub enum SendError {
         /// The timestamp that the batch would have needed.
         would_be: Timestamp,
     },
+    /// The batch's catalog version is below the fence of a table: plan it again.
+    #[error("{message}")]
+    CatalogOutdated {
+        /// The table and the versions.
+        message: String,
+    },
     /// The batch may or may not have been applied (SQLSTATE 40003): report, never retry.
     #[error("result is ambiguous: {message}")]
     Ambiguous {
@@ -166,6 +172,7 @@ impl SendError {
             Some(Kind::TooLarge(e)) => {
                 Self::TooLarge { key: e.key.into(), bytes: e.bytes, limit: e.limit }
             }
+            Some(Kind::CatalogOutdated(_)) => Self::CatalogOutdated { message },
             Some(Kind::Ambiguous(_)) => Self::Ambiguous { message },
             Some(Kind::Invalid(_)) => Self::Invalid { message },
             Some(Kind::NotLeaseholder(_) | Kind::RangeMismatch(_) | Kind::Unavailable(_))

@@ -18,6 +18,7 @@ mod budget;
 pub mod contention;
 mod dist_sender;
 mod error;
+mod fence;
 mod limits;
 pub mod local;
 mod meta;
@@ -43,6 +44,7 @@ use crdb_proto::kv::{BatchRequest, BatchResponse};
 pub use crdb_storage::evaluate::{ProcessedRow, ScanInterpreter, ScanProgram};
 pub use dist_sender::{DistSender, DistSenderConfig};
 pub use error::SendError;
+pub use fence::raise_fence;
 use futures::future::BoxFuture;
 pub use limits::Limits;
 pub use meta::{fetch_descriptor, update_meta};
@@ -53,9 +55,9 @@ pub use resume_span::ResumeSpan;
 pub use short_path::try_serve;
 pub use transport::{LastKeepalive, SendTicket, Transport, TransportError};
 pub use txn::{
-    AsOf, CommitInfo, CommitKind, CommitOutcome, PendingReleases, ReadOptions, RetryCause,
-    SavepointId, Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnDeadline, TxnError,
-    TxnOptions,
+    AsOf, CatalogVersions, CommitInfo, CommitKind, CommitOutcome, PendingReleases, ReadOptions,
+    RetryCause, SavepointId, Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnDeadline,
+    TxnError, TxnOptions,
 };
 
 /// Executes batches on whichever range holds their keys.

@@ -116,6 +116,7 @@ impl CheckKnown for kv::Response {
             Some(Kind::RecoverTxn(response)) => response.record.check_known(),
             Some(Kind::Gc(response)) => response.abandoned.check_known(),
             Some(Kind::QueryLocks(response)) => response.locks.check_known(),
+            Some(Kind::Fence(response)) => response.outdated.check_known(),
             Some(Kind::Split(response)) => response.right.check_known(),
             Some(Kind::RangeStatus(response)) => response.descriptor.check_known(),
             Some(_) => Ok(()),

@@ -3,10 +3,10 @@
 //! Routing, latching, admission and the simulator all read this one table. A new kind of request
 //! needs a line here and an evaluator.
 
-use crdb_keys::Key;
+use crdb_keys::{Key, layout};
 
 use crate::kv::request::Kind;
-use crate::kv::{BatchRequest, EndTxnAction, Span, TxnMeta};
+use crate::kv::{BatchHeader, BatchRequest, EndTxnAction, Span, TxnMeta};
 
 /// The effect of a request on its range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub enum Effect {
     WritesTxn,
     /// Reads the range's status, or adds the range to a queue.
     ReadsRange,
-    /// Changes the range's bounds or lease, or collects its garbage.
+    /// Changes the range's bounds, lease or fence, or collects its garbage.
     WritesRange,
 }
 
@@ -76,6 +76,7 @@ impl Kind {
             Self::Split(r) => (WritesRange, RoutingKeys::Point(&r.key)),
             Self::Unsplit(r) => (WritesRange, RoutingKeys::Point(&r.key)),
             Self::Merge(r) => (WritesRange, RoutingKeys::Point(&r.key)),
+            Self::Fence(r) => (WritesRange, RoutingKeys::Point(&r.key)),
             Self::TransferLease(r) => (WritesRange, RoutingKeys::Point(&r.key)),
         }
     }
@@ -98,6 +99,19 @@ impl Kind {
             Self::EndTxn(end) => end.action != EndTxnAction::EndAbort as i32,
             _ => matches!(self.effect(), Effect::ReadsRows | Effect::WritesRows),
         }
+    }
+}
+
+impl BatchHeader {
+    /// Returns the catalog version under which the batch uses `key`, or 0 if it has none.
+    #[inline]
+    pub fn catalog_version_of(&self, key: &[u8]) -> u64 {
+        let older = &self.older_tables;
+        if older.is_empty() {
+            return self.catalog_version;
+        }
+        let find = |table| older.get(older.binary_search_by_key(&table, |it| it.table).ok()?);
+        layout::table_of(key).and_then(find).map_or(self.catalog_version, |it| it.version)
     }
 }
 

@@ -1,27 +1,31 @@
-//! Evaluation of admin requests: split, unsplit, merge, lease transfer, enqueue and range status.
+//! Evaluation of admin requests: split, unsplit, merge, fence, lease transfer, enqueue and status.
 //!
 //! An admin request is alone in its batch and is evaluated like any other request, under the lease
 //! and its latches. A split or unsplit latches the whole range, so nothing is served between the
 //! timestamp T that it chooses and its application; requests that waited for the latch then check
-//! the range's bounds again. The other admin requests take no latches.
+//! the range's bounds again. A fence request latches its tables, and the others take no latches.
 //!
 //! Invariants:
 //! 1. Admin requests are idempotent: one that asks for the current state proposes no command.
 //! 2. A command that changes the descriptor names the generation it is based on, and has no effect
 //!    on any other generation.
 
+use std::ops::ControlFlow;
+
 use crdb_concurrency::{LatchGuard, Latches};
 use crdb_keys::pretty::Pretty;
-use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, Timestamp, layout, nanos};
+use crdb_keys::{Access, Key, NodeId, RangeId, Span, StoreId, Timestamp, layout, nanos};
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::response::Kind as Response;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, ReplicaType};
 use crdb_storage::evaluate::kv_error;
-use crdb_storage::{Engine, SpanCount};
+use crdb_storage::mvcc::Direction;
+use crdb_storage::{Engine, Reader, SpanCount, lock};
 
 use crate::command::{Kind as CommandKind, Split};
 use crate::config::{Mono, PlantedBug};
+use crate::fence::CatalogFence;
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::limits::Limits;
 use crate::proposal::{Effect, EnqueueOptions, MergeSides};
@@ -47,6 +51,7 @@ pub(crate) fn of(batch: &BatchRequest) -> Option<&Kind> {
             Kind::Split(_)
                 | Kind::Unsplit(_)
                 | Kind::Merge(_)
+                | Kind::Fence(_)
                 | Kind::TransferLease(_)
                 | Kind::Enqueue(_)
                 | Kind::RangeStatus(_)
@@ -58,6 +63,10 @@ pub(crate) fn of(batch: &BatchRequest) -> Option<&Kind> {
 pub(crate) fn latch(request: &Kind, latches: &std::sync::Arc<Latches>) -> LatchGuard {
     match request {
         Kind::Split(_) | Kind::Unsplit(_) => latches.acquire_all(),
+        Kind::Fence(request) => match fenced_span(request) {
+            Some(span) => latches.acquire(&[(span, Access::Write)]),
+            None => latches.acquire(&[]),
+        },
         _ => latches.acquire(&[]),
     }
 }
@@ -85,6 +94,7 @@ pub(crate) fn evaluate<E: Engine>(
         Kind::Split(request) => split(store, replica, snapshot, request, (at, now)),
         Kind::Unsplit(request) => unsplit(&descriptor, request),
         Kind::Merge(request) => merge(store, &descriptor, request),
+        Kind::Fence(request) => fence(replica, snapshot, request, &store.config().limits),
         Kind::TransferLease(request) => transfer(store, &descriptor, request),
         Kind::Enqueue(request) => {
             let nodes = |it: kv::ReplicaMove| (NodeId(it.from_node), NodeId(it.to_node));
@@ -229,6 +239,54 @@ fn merge<E: Engine>(
     };
     let sides = Box::new(MergeSides { left: (*left).clone(), right: right.clone() });
     AdminOutcome::Propose(Effect::Freeze(sides), Box::new(Response::Merge(kv::MergeResponse {})))
+}
+
+/// Returns the span from the first table of `request` to its last, or `None` if it is malformed.
+fn fenced_span(request: &kv::FenceRequest) -> Option<Span> {
+    let (first, last) = (*request.tables.first()?, *request.tables.last()?);
+    let span = Span::new(layout::table_span(first).start, layout::table_span(last).end);
+    (request.tables.is_sorted() && span.contains_key(&request.key)).then_some(span)
+}
+
+/// Raises the catalog version fence, and reports the transactions that wrote before it.
+fn fence(
+    replica: &ReplicaHandle,
+    snapshot: &impl Reader,
+    request: &kv::FenceRequest,
+    limits: &Limits,
+) -> AdminOutcome {
+    let Some(span) = fenced_span(request) else {
+        return AdminOutcome::Reply(Err(invalid("a fence needs ascending tables around its key")));
+    };
+    let range = replica.descriptor();
+    let span = Span::new(request.key.clone(), span.end.min(range.end_key.clone()));
+    let mut found = kv::FenceResponse { end: span.end.clone(), outdated: Vec::new() };
+    let mut examined = 0;
+    let scan = lock::scan_intents(snapshot, &span, Direction::Forward, &mut |key, intent| {
+        if examined >= limits.fence_intents_max || found.outdated.len() >= limits.fence_txns_max {
+            found.end = key;
+            return ControlFlow::Break(());
+        }
+        examined += 1;
+        if (1..request.version).contains(&intent.catalog_version)
+            && layout::table_of(&key).is_some_and(|it| request.tables.binary_search(&it).is_ok())
+            && let Some(txn) = intent.txn.filter(|txn| txn.id != request.exempt_txn)
+            && found.outdated.iter().all(|known| known.id != txn.id)
+        {
+            found.outdated.push(txn);
+        }
+        ControlFlow::Continue(())
+    });
+    if let Err(error) = scan {
+        replica.health.record_error(replica.range_id, &error);
+        return AdminOutcome::Reply(Err(unavailable(error.to_string())));
+    }
+    let raise = CatalogFence::of(request, &range, limits.fence_tables_max);
+    let (current, response) = (replica.fence.get(), Box::new(Response::Fence(found)));
+    if current.joined(&raise) == current {
+        return AdminOutcome::Reply(Ok(response));
+    }
+    AdminOutcome::Propose(command(CommandKind::Fence(raise)), response)
 }
 
 fn transfer<E: Engine>(

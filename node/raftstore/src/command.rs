@@ -6,6 +6,7 @@ use crdb_proto::{CheckKnown, UnknownValue, kv};
 use crdb_storage::MvccStats;
 use prost::Message;
 
+use crate::fence::CatalogFence;
 use crate::handover::Handover;
 use crate::lease::Bound;
 use crate::merge::{Freeze, Merge};
@@ -24,7 +25,7 @@ pub(crate) struct Command {
     pub(crate) lease_sequence: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) lease_index: u64,
-    #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7, 8, 9, 11, 13, 14, 15, 16, 17, 18")]
+    #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7, 8, 9, 11, 13, 14, 15, 16, 17, 18, 19")]
     pub(crate) kind: Option<Kind>,
     /// The closed timestamp: no later command writes at or below it.
     #[prost(message, optional, tag = "10")]
@@ -84,6 +85,9 @@ pub(crate) enum Kind {
     /// [`Version::SCALE`](crdb_settings::Version).
     #[prost(message, tag = "18")]
     Thaw(kv::RangeDescriptor),
+    /// Raises the catalog version fence; since [`Version::V0_2`](crdb_settings::Version).
+    #[prost(message, tag = "19")]
+    Fence(CatalogFence),
 }
 
 impl CheckKnown for Command {
@@ -115,6 +119,7 @@ impl CheckKnown for Command {
                 | Kind::Gc(_)
                 | Kind::Recount(_)
                 | Kind::Checksum(_)
+                | Kind::Fence(_)
                 | Kind::Verdict(_),
             )
             | None => Ok(()),

@@ -44,6 +44,9 @@ pub(crate) fn read<E: Engine>(
     let checked =
         if config.has(PlantedBug::FollowerReadAboveClosed) { Timestamp::ZERO } else { limit };
     let token = replica.closed_timestamps.token_for(checked)?;
+    if let Some(error) = replica.fence.check(request) {
+        return Some((read, Err(error)));
+    }
     let snapshot = store.engine().snapshot();
     let args = EvalArgs {
         certain_above: Timestamp::MAX,

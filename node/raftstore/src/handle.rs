@@ -29,6 +29,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::byte_counter::ByteCounter;
 use crate::closed::ClosedTimestamps;
 use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::fence::FenceCell;
 use crate::handover::{Handover, ReceivedHandover};
 use crate::health::ReplicaHealth;
 use crate::lease::{ActiveLease, LeaseCell};
@@ -73,6 +74,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) observed_timestamps: ObservedTimestamps,
     /// The closed timestamp and the GC threshold.
     pub(crate) closed_timestamps: ClosedTimestamps,
+    pub(crate) fence: FenceCell,
     pub(crate) health: ReplicaHealth,
     /// The load of the batches whose evaluation began under a lease of this replica.
     pub(crate) served: AtomicU64,
@@ -106,6 +108,7 @@ impl ReplicaHandle {
             newest_version: Mutex::default(),
             observed_timestamps: ObservedTimestamps::default(),
             closed_timestamps: ClosedTimestamps::default(),
+            fence: FenceCell::default(),
             health: ReplicaHealth::default(),
             served: AtomicU64::new(0),
             served_locally: AtomicU64::new(0),

@@ -47,6 +47,7 @@ mod completion;
 mod config;
 mod error;
 mod evaluate;
+mod fence;
 mod follower;
 mod gc;
 mod guards;

@@ -151,6 +151,13 @@ crdb_settings::limits! {
         /// Maximum entries counted on each side of a split while the range is latched. If both
         /// sides have more, the statistics are estimated and recounted later.
         pub split_counted_max: u64 = 20_000, min 1;
+        /// Maximum tables with their own catalog version fence in a range. Beyond it, the oldest
+        /// fences apply to the writes of all its tables.
+        pub fence_tables_max: u64 = 4_096, min 1;
+        /// Intents that a fence request examines. The sender continues with the rest.
+        pub fence_intents_max: usize = 10_000, min 1;
+        /// Outdated transactions that a fence request reports. The sender continues with the rest.
+        pub fence_txns_max: usize = 16, min 1;
         /// Maximum concurrent recounts per store. Each pins an engine snapshot.
         pub counts_max: usize = 2, min 1;
         /// Entries that a recount reads per page.

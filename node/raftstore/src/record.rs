@@ -20,6 +20,7 @@ use crdb_storage::{Family, Reader, WriteBatch};
 use prost::Message;
 use raft::eraftpb;
 
+use crate::fence::CatalogFence;
 use crate::handover::Handover;
 use crate::lease::Lease;
 use crate::merge::Freeze;
@@ -79,7 +80,7 @@ pub(crate) struct ConfState {
     pub(crate) auto_leave: bool,
 }
 
-/// The replicated state of a range, except for its data and its descriptor.
+/// The replicated state of a range, except for its data, its descriptor and its fence.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AppliedState {
     #[prost(uint64, tag = "1")]
@@ -133,6 +134,9 @@ impl AppliedState {
 pub(crate) struct SnapshotState {
     #[prost(message, required, tag = "1")]
     pub(crate) applied: AppliedState,
+    /// The catalog version fence; since [`Version::V0_2`](crdb_settings::Version).
+    #[prost(message, optional, tag = "2")]
+    pub(crate) fence: Option<CatalogFence>,
 }
 
 /// The id of the files from which a replica has yet to ingest the data of an accepted snapshot.
@@ -248,6 +252,7 @@ fn family(what: RangeLocal) -> Family {
         | RangeLocal::Descriptor
         | RangeLocal::Replica
         | RangeLocal::Tombstone
+        | RangeLocal::CatalogFence
         | RangeLocal::Applying => Family::Local,
     }
 }
@@ -274,6 +279,21 @@ pub(crate) fn write(
     record: &impl Message,
 ) {
     batch.put(family(what), range_local_key(range, what), record.encode_to_vec());
+}
+
+/// Reads the catalog version fence of `range`.
+pub(crate) fn read_fence(
+    reader: &impl Reader,
+    range: RangeId,
+) -> Result<CatalogFence, RecordError> {
+    Ok(read(reader, range, RangeLocal::CatalogFence)?.unwrap_or_default())
+}
+
+/// Writes the catalog version fence of `range`, unless it was never raised.
+pub(crate) fn write_fence(batch: &mut WriteBatch, range: RangeId, fence: CatalogFence) {
+    if let Some(fence) = fence.if_raised() {
+        write(batch, range, RangeLocal::CatalogFence, &fence);
+    }
 }
 
 /// Removes the record `what` of `range`.

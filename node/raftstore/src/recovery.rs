@@ -269,6 +269,8 @@ impl<E: Engine> ReplicaRewriter<E> {
             applied.stats.get_or_insert_default().merge(&frozen.stats.unwrap_or_default());
             let mut batch = WriteBatch::new();
             record::write(&mut batch, range, RangeLocal::AppliedState, &applied);
+            let fence = record::read_fence(engine, range)?.joined(&record::read_fence(engine, id)?);
+            record::write_fence(&mut batch, range, fence);
             let merged = merged_descriptor(&left, &right);
             record::write(&mut batch, range, RangeLocal::Descriptor, &merged);
             record::replace_by_tombstone(&mut batch, id, self.replica_id.saturating_add(1));
@@ -344,11 +346,13 @@ impl<E: Engine> ReplicaRewriter<E> {
             batch.delete_range(family, local.start.clone(), local.end.clone());
         }
         if let Some((old, applied)) = read_state(self.engine(), range)? {
+            let fence = record::read_fence(self.engine(), range)?;
             let mut from = &old.start_key;
             for next in successors {
                 clear_between(&mut batch, from, &next.start_key);
                 let is_whole = next.start_key == old.start_key && next.end_key == old.end_key;
                 self.write_sole_voter(&mut batch, next, &applied, is_whole);
+                record::write_fence(&mut batch, RangeId(next.range_id), fence.within(next));
                 from = &next.end_key;
             }
             clear_between(&mut batch, from, &old.end_key);

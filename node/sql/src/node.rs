@@ -14,7 +14,7 @@ use crdb_settings::{Settings, Version};
 use parking_lot::Mutex;
 
 use crate::activity::{CancelTarget, Registry, SqlPeers};
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, LateWrites};
 use crate::expr::{Env, NodeEnv, RandomState, Vars};
 use crate::kv::Kv;
 use crate::limits::Limits;
@@ -124,6 +124,7 @@ impl SqlNode {
                 clock.clone(),
                 Arc::clone(&config.timer),
                 config.limits,
+                LateWrites::new(config.txns.clone(), Arc::clone(&config.settings)),
             ),
             statement_stats: StatementStats::new(
                 clock.clone(),

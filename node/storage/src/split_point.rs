@@ -186,7 +186,7 @@ mod tests {
         for id in intents {
             let (txn, value) = (Some(kv::TxnMeta::default()), Some(vec![7; 1_000].into()));
             let key = [&row(*id)[..], &[0]].concat();
-            lock::put_intent(&mut batch, &key, &kv::Intent { txn, value, history: Vec::new() });
+            lock::put_intent(&mut batch, &key, &kv::Intent { txn, value, ..<_>::default() });
             lock::put_record(&mut batch, &key, &[1; 16], &kv::TxnRecord::default());
         }
         for (id, versions) in (0..).zip(versions) {

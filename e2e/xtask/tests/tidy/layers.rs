@@ -34,6 +34,7 @@ const RAFTSTORE: Layers = &[
         "campaign_queue",
         "closed",
         "completion",
+        "fence",
         "health",
         "lease_ack",
         "limits",

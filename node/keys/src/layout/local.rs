@@ -25,6 +25,8 @@ pub enum RangeLocal {
     Tombstone,
     /// The marker that a snapshot is being applied over the replica's state.
     Applying,
+    /// The oldest catalog versions that may use the range's tables; since `Version::V0_2`.
+    CatalogFence,
 }
 
 impl RangeLocal {
@@ -40,6 +42,7 @@ impl RangeLocal {
             Self::Replica => 0x06,
             Self::Tombstone => 0x07,
             Self::Applying => 0x08,
+            Self::CatalogFence => 0x09,
         }
     }
 
@@ -55,6 +58,7 @@ impl RangeLocal {
             Self::Replica,
             Self::Tombstone,
             Self::Applying,
+            Self::CatalogFence,
         ];
         all.into_iter().find(|kind| kind.tag() == tag && suffix.is_empty())
     }
@@ -138,6 +142,7 @@ mod tests {
             RangeLocal::Replica,
             RangeLocal::Tombstone,
             RangeLocal::Applying,
+            RangeLocal::CatalogFence,
         ] {
             let key = range_local_key(range, what);
             assert_eq!(parse_range_local_key(&key), Some((range, what)));

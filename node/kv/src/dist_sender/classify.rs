@@ -89,6 +89,7 @@ impl DistSender {
                 | Kind::TxnRetry(_)
                 | Kind::TxnAborted(_)
                 | Kind::TooLarge(_)
+                | Kind::CatalogOutdated(_)
                 | Kind::ReadBelowThreshold(_)
                 | Kind::ReadConflict(_)
                 | Kind::ConditionFailed(_)

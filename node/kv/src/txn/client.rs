@@ -7,9 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Timestamp};
-use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::kv::{BatchRequest, BatchResponse, TableVersion};
 
 use super::background::Background;
+use super::catalog_versions::UnknownCommits;
 use super::metrics::{TxnCounts, TxnMetrics};
 use super::open_reads::{OpenRead, OpenReads};
 use crate::{Limits, SendError, Sender};
@@ -46,6 +47,7 @@ pub(super) struct ClientState {
     background: Background,
     metrics: TxnMetrics,
     open_reads: OpenReads,
+    pub(super) unknown_commits: UnknownCommits,
     /// The size at which a write buffer must be flushed.
     buffer_bytes: AtomicUsize,
     #[cfg(feature = "planted-bugs")]
@@ -61,6 +63,7 @@ impl ClientState {
             begun: AtomicU64::new(0),
             metrics: TxnMetrics::default(),
             open_reads: OpenReads::default(),
+            unknown_commits: UnknownCommits::default(),
             #[cfg(feature = "planted-bugs")]
             planted: None,
         }
@@ -154,6 +157,13 @@ impl TxnClient {
     #[must_use]
     pub fn oldest_read(&self, now: Timestamp) -> Timestamp {
         self.shared.open_reads.oldest().map_or(now, |oldest| oldest.min(now))
+    }
+
+    /// Lists the writes of the commits whose outcome is unknown, and whose deadline has not yet
+    /// passed on every clock.
+    #[must_use]
+    pub fn unknown_commits(&self) -> Vec<TableVersion> {
+        self.shared.unknown_commits.list(Timestamp::new(self.clock().wall_nanos(), 0))
     }
 
     /// Registers a transaction that may read at or above `from`.

@@ -14,7 +14,7 @@ use prost::Message as _;
 
 use super::buffer::IntentBatch;
 use super::committer::{CommitEvent, CommitStep, Committer};
-use super::coordinator::{Txn, TxnState, after};
+use super::coordinator::{CommitGuard, Txn, TxnState, after};
 use super::error::{TxnError, aborted};
 use super::footprint::in_flight_writes;
 use super::metrics::add;
@@ -148,6 +148,8 @@ impl Txn {
             deadline: self.deadline().map(Into::into),
             txn: Some(txn),
             lock_timeout_ms: self.lock_timeout_ms(),
+            catalog_version: self.catalog.newest(),
+            older_tables: self.catalog.older_tables(self.buffer.keys()),
             ..BatchHeader::default()
         }
     }
@@ -238,7 +240,10 @@ impl Txn {
             self.refresher.begin_statement();
         }
         let outcome = if self.has_writes() {
-            Box::pin(self.commit_writes()).await
+            let mut guard = CommitGuard { txn: self, is_known: false };
+            let outcome = Box::pin(guard.txn.commit_writes()).await;
+            guard.is_known = !matches!(outcome, Err(TxnError::Ambiguous { .. }));
+            outcome
         } else {
             let timestamp = self.read_timestamp;
             let info = CommitInfo { timestamp, kind: CommitKind::ReadOnly, rounds: 0 };

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 
 use super::background::HeartbeatState;
 use super::buffer::{WriteBuffer, detach};
+use super::catalog_versions::CatalogVersions;
 use super::client::TxnClient;
 use super::deadline::{TxnDeadline, TxnDeadlines};
 use super::error::{RetryCause, TxnError};
@@ -56,6 +57,7 @@ pub struct Txn {
     lock_timeout: Duration,
     /// Deadlines that their owners may extend while the transaction runs.
     deadlines: TxnDeadlines,
+    pub(super) catalog: CatalogVersions,
     /// The sequence number of the latest write.
     pub(super) sequence: u32,
     /// Whether nothing has been read at `read_timestamp` yet.
@@ -129,6 +131,7 @@ impl Txn {
             deadline: None,
             lock_timeout: Duration::ZERO,
             deadlines: TxnDeadlines::default(),
+            catalog: CatalogVersions::default(),
             sequence: 0,
             unread: true,
             prefetches: Vec::new(),
@@ -202,6 +205,11 @@ impl Txn {
     /// long as the deadline keeps being extended, and waits for an extension if necessary.
     pub fn bind_deadline(&mut self, deadline: Arc<dyn TxnDeadline>) {
         self.deadlines.bind(deadline);
+    }
+
+    /// The catalog versions that the transaction's batches carry.
+    pub fn catalog_versions(&mut self) -> &mut CatalogVersions {
+        &mut self.catalog
     }
 
     /// Returns the earliest of the transaction's current deadlines.
@@ -359,6 +367,27 @@ impl Txn {
     /// of [`Txn::savepoint`], and do not roll back to the savepoint afterwards.
     pub fn release(&mut self, savepoint: SavepointId) {
         self.buffer.release(savepoint.sequence);
+    }
+}
+
+/// A running commit. If it is dropped without a known outcome, it is recorded among the node's
+/// unknown commits, before the caller can release its catalog version.
+pub(super) struct CommitGuard<'a> {
+    pub(super) txn: &'a mut Txn,
+    pub(super) is_known: bool,
+}
+
+impl Drop for CommitGuard<'_> {
+    fn drop(&mut self) {
+        if !self.is_known
+            && let Some(deadline) = self.txn.deadline()
+        {
+            let client = &self.txn.client;
+            let now = Timestamp::new(client.clock().wall_nanos(), 0);
+            // An expired deadline may have been reset since the batch was sent.
+            let until = after(deadline.max(now), client.max_offset());
+            client.shared.unknown_commits.record(&self.txn.catalog, now, until);
+        }
     }
 }
 

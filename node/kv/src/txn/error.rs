@@ -74,6 +74,13 @@ pub enum TxnError {
         /// Timestamp it would have needed.
         would_be: Timestamp,
     },
+    /// The transaction's catalog version is below a fence, or its snapshot below the GC threshold.
+    /// Run it again as a new one (SQLSTATE 40001).
+    #[error("{message}")]
+    Outdated {
+        /// The range's reason.
+        message: String,
+    },
     /// The transaction may or may not be committed (SQLSTATE 40003): report, never retry.
     #[error("result is ambiguous: {message}")]
     Ambiguous {
@@ -93,7 +100,7 @@ pub enum TxnError {
         /// A description of the cancelled request.
         what: &'static str,
     },
-    /// The read timestamp is below the GC threshold.
+    /// The timestamp of a historical read is below the GC threshold.
     #[error("the read timestamp is below the GC threshold {threshold}")]
     ReadBelowThreshold {
         /// The GC threshold. Reads at or above it are served.
@@ -166,7 +173,9 @@ impl From<SendError> for TxnError {
             }
             SendError::Ambiguous { message } => Self::Ambiguous { message },
             SendError::Unavailable { message } => Self::Unavailable { message },
-            SendError::ReadBelowThreshold { threshold } => Self::ReadBelowThreshold { threshold },
+            error @ (SendError::ReadBelowThreshold { .. } | SendError::CatalogOutdated { .. }) => {
+                Self::Outdated { message: error.to_string() }
+            }
             SendError::TooLarge { key, bytes, limit } => {
                 Self::TooLarge { key: key.into(), bytes, limit }
             }

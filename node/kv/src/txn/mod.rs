@@ -54,6 +54,7 @@
 
 mod background;
 pub(crate) mod buffer;
+mod catalog_versions;
 mod cleanup;
 mod client;
 mod commit;
@@ -74,6 +75,7 @@ mod releases;
 #[cfg(test)]
 mod tests;
 
+pub use catalog_versions::CatalogVersions;
 pub use client::{TxnClient, TxnClientConfig};
 pub use coordinator::Txn;
 pub use deadline::TxnDeadline;

@@ -256,6 +256,10 @@ impl Txn {
                 }
                 SendError::ReadUncertain { existing, .. }
                 | SendError::WriteTooOld { existing, .. } => *existing,
+                // A retry would read at the same timestamp.
+                SendError::ReadBelowThreshold { threshold } if self.options.as_of.is_some() => {
+                    return Err(TxnError::ReadBelowThreshold { threshold: *threshold });
+                }
                 _ => return Err(error.into()),
             };
             let cause = TxnError::from(error);
@@ -297,6 +301,7 @@ impl Txn {
             routing: if nearest { Routing::Nearest } else { Routing::Leaseholder }.into(),
             lock_timeout_ms: millis(options.lock_timeout),
             budget_bytes: options.budget_bytes,
+            catalog_version: if historical.is_some() { 0 } else { self.catalog.newest() },
             ..BatchHeader::default()
         }
     }

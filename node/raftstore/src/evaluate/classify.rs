@@ -106,6 +106,7 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
             | Kind::Split(_)
             | Kind::Unsplit(_)
             | Kind::Merge(_)
+            | Kind::Fence(_)
             | Kind::TransferLease(_)
             | Kind::RangeStatus(_)
             | Kind::Enqueue(_)

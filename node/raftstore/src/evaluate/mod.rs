@@ -389,7 +389,8 @@ impl<E: Engine> Evaluation<E> {
             let outcome = admin::evaluate(&self.store, &replica, snapshot, request, at, now);
             return self.run_admin(guards, chosen, outcome);
         }
-        if let Some(error) = gc::check(&replica, &self.request) {
+        let outdated = replica.fence.check(&self.request);
+        if let Some(error) = outdated.or_else(|| gc::check(&replica, &self.request)) {
             return self.reply_later(guards, chosen, Err(error), LockChanges::default());
         }
         let limits = &self.store.shared.config.limits;

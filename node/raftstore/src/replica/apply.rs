@@ -23,6 +23,7 @@ use super::{Ctx, Replica};
 use crate::command::{Command, Kind};
 use crate::completion::ProposalResult;
 use crate::error::{StoreError, fatal};
+use crate::fence::CatalogFence;
 use crate::handover::{Handover, ReceivedHandover};
 use crate::merge::Merge;
 use crate::output::DescriptorChange;
@@ -201,6 +202,9 @@ impl<E: Engine> Replica<E> {
                 batch.append(WriteBatch::decode(effect)?);
             }
             Some(Kind::Recount(recount)) => stats.recount(&recount, entry.index),
+            Some(Kind::Fence(raise)) => {
+                self.set_fence(self.handle.fence.get().joined(&raise), batch)
+            }
             Some(Kind::Checksum(id)) => effects.checksum = Some(id),
             Some(Kind::Verdict(verdict)) => effects.has_verdict |= self.apply_verdict(&verdict),
             Some(Kind::EndLease(end)) => {
@@ -238,6 +242,13 @@ impl<E: Engine> Replica<E> {
             }
         }
         Ok(ProposalResult::Applied)
+    }
+
+    /// Replaces the catalog version fence. It may take effect before `batch` is written, because
+    /// its command is committed.
+    pub(super) fn set_fence(&self, fence: CatalogFence, batch: &mut WriteBatch) {
+        record::write_fence(batch, self.range_id, fence.clone());
+        self.handle.fence.set(fence);
     }
 
     fn apply_conf_change(

@@ -46,18 +46,22 @@ impl<E: Engine> Replica<E> {
         let Some(descriptor) = &self.descriptor else { return };
         let (applied, limits) = (&self.applied, &ctx.config.limits);
         let threshold = applied.gc_threshold();
+        let mut state = vec![
+            applied.term,
+            applied.lease_index,
+            applied.lease.sequence,
+            threshold.wall_nanos,
+            threshold.logical.into(),
+        ];
+        if let Some(fence) = self.handle.fence.get().if_raised() {
+            state.extend(fence.into_numbers());
+        }
         ctx.handle.shared.pinned.insert(limits.checksums_max, |permit| PinnedRange {
             id,
             replica_id: self.replica_id,
             index: applied.index,
             descriptor: descriptor.clone(),
-            state: vec![
-                applied.term,
-                applied.lease_index,
-                applied.lease.sequence,
-                threshold.wall_nanos,
-                threshold.logical.into(),
-            ],
+            state,
             inconsistency: self.inconsistency().unwrap_or_default(),
             snapshot: ctx.handle.engine().uncached_snapshot(),
             expires: ctx.now.after(limits.checksum_claim_timeout),

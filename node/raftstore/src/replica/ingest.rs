@@ -58,6 +58,7 @@ impl<E: Engine> Replica<E> {
         let applied = &incoming.applied;
         self.handle.closed_timestamps.suspend();
         self.handle.closed_timestamps.raise_threshold(applied.gc_threshold());
+        self.handle.fence.set(incoming.fence.clone());
         // If the snapshot skips a split, the keys of the right side no longer belong to this
         // replica.
         if let Some(old) = &self.descriptor

@@ -148,6 +148,9 @@ impl<E: Engine> Replica<E> {
             let detail = format!("it is not frozen here, although {} merges it", self.range_id);
             return Err(RecordError::corrupt(format!("{right}"), detail));
         }
+        // The right range is frozen, so all stores have the same fence for it.
+        let fence = record::read_fence(self.raw.store().engine(), right)?;
+        self.set_fence(self.handle.fence.get().joined(&fence), batch);
         let applied = &mut self.applied;
         applied.stats.get_or_insert_default().merge(&merge.stats);
         applied.gc_threshold = max_timestamp(applied.gc_threshold, merge.gc_threshold);

@@ -248,6 +248,7 @@ impl<E: Engine> Replica<E> {
         if let Some(descriptor) = descriptor {
             replica.set_descriptor(descriptor);
             replica.handle.closed_timestamps.raise_threshold(replica.applied.gc_threshold());
+            replica.handle.fence.set(record::read_fence(&shared.engine, range_id).map_err(fail)?);
             if replica.is_ingesting() {
                 replica.raw.mut_store().hold_snapshots();
             }

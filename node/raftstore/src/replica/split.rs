@@ -74,6 +74,7 @@ impl<E: Engine> Replica<E> {
             );
             snapshot::clear_data(batch, &split.right);
         }
+        self.set_fence(self.handle.fence.get().within(&split.left), batch);
         self.replace_descriptor(split.left, batch, effects);
         Ok(ProposalResult::Applied)
     }
@@ -151,6 +152,7 @@ impl<E: Engine> Replica<E> {
         let voted: Option<HardState> =
             record::read(self.raw.store().engine(), range, RangeLocal::HardState)?;
         record::write_initial(batch, &split.right, self.replica_id.get(), &applied, voted);
+        record::write_fence(batch, range, self.handle.fence.get().within(&split.right));
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use protobuf::Message as _;
 use raft::eraftpb;
 
 use super::{SnapshotError, checksum, data_family, data_spans};
+use crate::fence::CatalogFence;
 use crate::handle::StoreHandle;
 use crate::merge::proves_merged;
 use crate::record::{self, AppliedState, ReplicaRecord, SnapshotFiles, SnapshotState};
@@ -95,6 +96,7 @@ pub(crate) struct IncomingSnapshot {
     pub(crate) message: eraftpb::Message,
     pub(crate) descriptor: RangeDescriptor,
     pub(crate) applied: AppliedState,
+    pub(crate) fence: CatalogFence,
     /// The id of the files with the snapshot's data.
     pub(crate) files: u64,
 }
@@ -120,7 +122,8 @@ impl IncomingSnapshot {
         if !same {
             return Err("its header contradicts itself".into());
         }
-        Ok(Self { message, descriptor, applied: state.applied, files: 0 })
+        let fence = state.fence.unwrap_or_default();
+        Ok(Self { message, descriptor, applied: state.applied, fence, files: 0 })
     }
 
     /// Adds the snapshot's applied state and descriptor, and the id of its files, to `batch`. The
@@ -130,6 +133,7 @@ impl IncomingSnapshot {
         let files = SnapshotFiles { id: self.files };
         record::write(batch, range, RangeLocal::Applying, &files);
         record::write(batch, range, RangeLocal::AppliedState, &self.applied);
+        record::write_fence(batch, range, self.fence.clone());
         record::write(batch, range, RangeLocal::Descriptor, &self.descriptor);
         let replica = ReplicaRecord { replica_id: replica_id.get() };
         record::write(batch, range, RangeLocal::Replica, &replica);

@@ -235,13 +235,14 @@ impl<E: Engine> StoreHandle<E> {
         hold.index.store(applied.index, SeqCst);
         let mut rest = data_spans(&descriptor);
         rest.reverse();
+        let fence = record::read_fence(&snapshot, range)?.if_raised();
         let header = SnapshotHeader {
             range_id: range.get(),
             from_replica,
             to_replica,
             descriptor: Some(descriptor),
             message: encoded.into(),
-            range_state: SnapshotState { applied }.encode_to_vec().into(),
+            range_state: SnapshotState { applied, fence }.encode_to_vec().into(),
             sequence: 0,
             incarnation: 0,
             sent_at: None,

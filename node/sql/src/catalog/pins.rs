@@ -47,10 +47,10 @@ impl VersionPins {
             let mut held = self.held.lock();
             held.last_id += 1;
             let id = held.last_id;
-            held.by_id.insert(id, (session, tables));
+            held.by_id.insert(id, (session, Arc::clone(&tables)));
             id
         });
-        TablePin { pins: Arc::clone(self), id }
+        TablePin { pins: Arc::clone(self), id, tables }
     }
 
     /// Lists the sessions whose pins match a query.
@@ -71,6 +71,7 @@ pub(crate) struct TablePin {
     pins: Arc<VersionPins>,
     /// `None` for a pin without tables, which is not registered.
     id: Option<u64>,
+    tables: Arc<[TableUse]>,
 }
 
 impl TablePin {
@@ -78,9 +79,12 @@ impl TablePin {
         self.pins.version
     }
 
-    /// Returns the source of the pin's deadline, which advances with each liveness heartbeat.
-    pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
-        Arc::<CatalogLease>::clone(&self.pins.lease)
+    /// Gives a transaction the pin's version, and its deadline, which advances with each liveness
+    /// heartbeat.
+    pub(crate) fn bind(&self, kv: &mut crdb_kv::Txn) {
+        kv.bind_deadline(Arc::<CatalogLease>::clone(&self.pins.lease));
+        let written = self.tables.iter().filter(|it| it.writes).map(|it| it.table);
+        kv.catalog_versions().bind(self.pins.version, written);
     }
 
     pub(crate) fn has_same_lease(&self, other: &Self) -> bool {

@@ -68,10 +68,12 @@ impl VersionRecord {
         Self { version: self.version + 1, next_id, recent, log }
     }
 
-    /// Returns the record that follows this one and only skips the ids below `next_id`.
+    /// Returns the record that follows this one and only skips the versions below `version` and
+    /// the ids below `next_id`.
     #[must_use]
-    pub fn skipping_ids_below(&self, next_id: u64) -> Self {
-        self.successor(0, next_id.max(self.next_id), ChangedKeys::default())
+    pub fn skipping_to(&self, version: u64, next_id: u64) -> Self {
+        let next = self.successor(0, next_id.max(self.next_id), ChangedKeys::default());
+        Self { version: version.max(next.version), log: Vec::new(), ..next }
     }
 
     /// Returns the keys that changed after `version`, or `None` if the log does not reach back that

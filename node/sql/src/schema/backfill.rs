@@ -314,7 +314,7 @@ impl SqlNode {
         let priority = if insists { TxnPriority::PriorityNormal } else { TxnPriority::PriorityLow };
         let mut kv =
             self.txns.begin(TxnOptions { priority, implicit: true, ..TxnOptions::default() });
-        kv.bind_deadline(pin.lease());
+        pin.bind(&mut kv);
         kv.set_lock_timeout(self.limits.job_lock_timeout);
         let (cancel, write_flag) = (CancelFlag::new(), WriteFlag::default());
         let mut txn = StatementTxn::new(&mut kv, true, self.limits.job_lock_timeout);

@@ -4,12 +4,19 @@
 //! A node is cleared if its liveness record shows no older version in use, if the record has
 //! expired, or if the node reports no such user. A node that cannot be asked, because it is
 //! unreachable or runs an old binary, is judged by its record alone.
+//!
+//! A statement that has ended may have left a batch in flight. So when all nodes are cleared, the
+//! wait raises the catalog version fence in the ranges of the tables, which refuse such a batch.
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use crdb_keys::{NodeId, layout};
-use crdb_liveness::LivenessRecord;
+use crdb_kv::{SendError, Txn};
+use crdb_liveness::{LivenessRecord, RECORD_VALIDITY};
+use crdb_proto::kv::FenceRequest;
 use crdb_proto::peer::CatalogUsersQuery;
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::join_all;
 
@@ -21,6 +28,8 @@ use crate::node::SqlNode;
 pub(crate) struct CatalogWait {
     query: CatalogUsersQuery,
     cleared: BTreeSet<NodeId>,
+    /// A version below which no live node uses any table, as of the last check.
+    floor: u64,
 }
 
 impl CatalogWait {
@@ -29,6 +38,7 @@ impl CatalogWait {
         Self {
             query: CatalogUsersQuery { version, ..Default::default() },
             cleared: BTreeSet::new(),
+            floor: 0,
         }
     }
 
@@ -51,9 +61,58 @@ impl CatalogWait {
         self
     }
 
-    /// Checks once, and describes those that the wait is still for.
+    /// Checks once, and describes those that the wait is still for. If there are none, it raises
+    /// the fence.
     pub(super) async fn blockers(&mut self, node: &SqlNode) -> Result<Vec<String>> {
-        let mut behind = node.nodes_behind(self.query.version).await?;
+        let blockers = self.users(node).await?;
+        if blockers.is_empty() {
+            Box::pin(self.raise_fence(node, Bytes::new())).await?;
+        }
+        Ok(blockers)
+    }
+
+    /// Raises the fence for a table lock of `kv`, once the wait for other users is over.
+    pub(super) async fn fence_lock(node: &SqlNode, lock: &SchemaLock, kv: &mut Txn) -> Result<()> {
+        let (_, floor) = node.nodes_behind(lock.version).await?;
+        kv.catalog_versions().pass_fence(lock.object, lock.version);
+        let (wait, own) = (Self { floor, ..Self::for_lock(lock) }, kv.meta().id.clone());
+        Box::pin(wait.raise_fence(node, own)).await
+    }
+
+    /// Makes sure that no older write to the tables commits any more, except by `exempt_txn`.
+    async fn raise_fence(&self, node: &SqlNode, exempt_txn: Bytes) -> Result<()> {
+        let used: BTreeSet<u64> = self.query.used_tables.iter().copied().collect();
+        let written = self.query.written_tables.iter().copied().filter(|it| !used.contains(it));
+        let written: BTreeSet<u64> = written.collect();
+        if (used.is_empty() && written.is_empty()) || !node.has_fences().await? {
+            return Ok(());
+        }
+        let started = node.clock.wall_nanos();
+        let (version, floor) = (self.query.version, self.floor);
+        let mut fence = FenceRequest { version, floor, exempt_txn, ..FenceRequest::default() };
+        for (tables, covers_reads) in [(used, true), (written, false)] {
+            (fence.tables, fence.covers_reads) = (tables.into_iter().collect(), covers_reads);
+            let (sender, limits) = (&**node.txns.sender(), node.txns.limits());
+            while let Err(error) = crdb_kv::raise_fence(sender, &fence, limits).await {
+                if !matches!(error, SendError::Unavailable { .. } | SendError::Ambiguous { .. }) {
+                    return sql(Err(error));
+                }
+                // An unavailable range must not prevent DROP or TRUNCATE of its table.
+                let deadlines = RECORD_VALIDITY + 2 * node.clock.max_offset();
+                if node.catalog().elapsed_since(started) > deadlines {
+                    tracing::warn!(%error, "cannot fence a range; older writes have timed out");
+                    return Ok(());
+                }
+                node.catalog().pause(started).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Like [`Self::blockers`], but never raises the fence.
+    pub(super) async fn users(&mut self, node: &SqlNode) -> Result<Vec<String>> {
+        let (mut behind, floor) = node.nodes_behind(self.query.version).await?;
+        self.floor = floor;
         behind.retain(|id| !self.cleared.contains(id));
         let query = &self.query;
         let ask = async |id: NodeId| match node.peers() {
@@ -73,13 +132,13 @@ impl CatalogWait {
         Ok(blockers)
     }
 
-    /// Like [`Self::blockers`], without the session whose id is `own`.
+    /// Like [`Self::users`], without the session whose id is `own`.
     pub(super) async fn blockers_except(
         &mut self,
         node: &SqlNode,
         own: &str,
     ) -> Result<Vec<String>> {
-        let mut blockers = self.blockers(node).await?;
+        let mut blockers = self.users(node).await?;
         blockers.retain(|blocker| !blocker.contains(own));
         Ok(blockers)
     }
@@ -110,14 +169,28 @@ pub(super) fn waiting_error(blockers: &[String]) -> SqlError {
 }
 
 impl SqlNode {
-    /// Lists the nodes whose liveness records show a version before `version` in use. A node is
-    /// ignored once its record has been expired for longer than the maximum clock offset.
-    async fn nodes_behind(&self, version: u64) -> Result<Vec<NodeId>> {
+    /// Whether the cluster version has the fence. Another node may have learned that first, and
+    /// rely on it, so only the stored version can deny it.
+    async fn has_fences(&self) -> Result<bool> {
+        if self.settings.get(CLUSTER_VERSION) >= Version::V0_2 {
+            return Ok(true);
+        }
+        let mut batch = Batch::new();
+        batch.get(layout::setting_key("version"));
+        let stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
+        let stored = stored.and_then(|it| std::str::from_utf8(&it).ok()?.parse::<Version>().ok());
+        Ok(stored >= Some(Version::V0_2))
+    }
+
+    /// Lists the nodes whose liveness records show a version before `version` in use, and returns
+    /// the oldest of these versions. A node is ignored once its record has been expired for longer
+    /// than the maximum clock offset.
+    async fn nodes_behind(&self, version: u64) -> Result<(Vec<NodeId>, u64)> {
         let mut batch = Batch::new();
         batch.scan(&layout::liveness_record_span(), 0, 0, false);
         let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
         let (now, offset) = (self.clock.now(), crdb_keys::nanos(self.clock.max_offset()));
-        let mut behind = Vec::new();
+        let (mut behind, mut floor) = (Vec::new(), version);
         for row in rows {
             let record = LivenessRecord::decode(&row.value)
                 .map_err(|error| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, error.to_string()))?;
@@ -125,9 +198,10 @@ impl SqlNode {
                 && record.min_catalog_version_in_use < version
             {
                 behind.push(record.node);
+                floor = floor.min(record.min_catalog_version_in_use);
             }
         }
-        Ok(behind)
+        Ok((behind, floor))
     }
 
     /// Makes all nodes apply the zone configurations of `version` without waiting for their poll.

@@ -305,7 +305,7 @@ impl OpenTxn {
         self.reclaim_kv();
         let options = self.modes.options(!self.explicit);
         let kv = self.kv.get_or_insert_with(|| client.begin(options));
-        self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
+        self.pins.iter().for_each(|pin| pin.bind(kv));
         kv
     }
 
@@ -313,7 +313,7 @@ impl OpenTxn {
     pub(super) fn txn_if_begun(&mut self) -> Option<&mut crdb_kv::Txn> {
         self.reclaim_kv();
         let kv = self.kv.as_mut()?;
-        self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
+        self.pins.iter().for_each(|pin| pin.bind(kv));
         Some(kv)
     }
 

@@ -209,6 +209,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             | Request::Split(_)
             | Request::Unsplit(_)
             | Request::Merge(_)
+            | Request::Fence(_)
             | Request::TransferLease(_)
             | Request::RangeStatus(_)
             | Request::Enqueue(_)

@@ -78,6 +78,7 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
             Kind::Split(split) => spans.push((Span::point(split.key.clone()), Access::Write)),
             Kind::Unsplit(unsplit) => spans.push((Span::point(unsplit.key.clone()), Access::Write)),
             Kind::Merge(merge) => spans.push((Span::point(merge.key.clone()), Access::Write)),
+            Kind::Fence(fence) => spans.push((Span::point(fence.key.clone()), Access::Write)),
             Kind::TransferLease(transfer) => {
                 spans.push((Span::point(transfer.key.clone()), Access::Read));
             }

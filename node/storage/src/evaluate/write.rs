@@ -285,9 +285,10 @@ impl<R: Reader> Evaluation<'_, R> {
                 (WriteMode::Intents(txn), Some(pending_intent)) => {
                     let own = pending_intent.own.as_ref();
                     let before = own.map(|own| MvccStats::of_intent(key.len(), own));
-                    if let Some(intent) =
+                    if let Some(mut intent) =
                         next_intent(&key, txn, self.savepoints(), *pending_intent, value)?
                     {
+                        intent.catalog_version = self.header.catalog_version_of(&key);
                         let after = MvccStats::of_intent(key.len(), &intent);
                         self.out.stats += after - before.unwrap_or_default();
                         lock::put_intent(&mut self.out.batch, &key, &intent);
@@ -384,7 +385,7 @@ fn next_intent(
         history.push(kv::SequencedValue { sequence: latest, value: own.value });
     }
     let txn = kv::TxnMeta { write_timestamp: Some(timestamp.into()), ..txn.clone() };
-    Ok(Some(kv::Intent { txn: Some(txn), value, history }))
+    Ok(Some(kv::Intent { txn: Some(txn), value, history, catalog_version: 0 }))
 }
 
 /// Removes the writes before `latest` that no savepoint can roll back to.

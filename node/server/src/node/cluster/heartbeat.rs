@@ -8,7 +8,7 @@ use crdb_keys::hlc::Clock;
 use crdb_keys::layout;
 use crdb_kv::{DistSender, SendError};
 use crdb_liveness::{HEARTBEAT_INTERVAL, HeartbeatError, LivenessRecord, ProcessState, heartbeat};
-use crdb_settings::{RECOMMISSION_WINDOW, Settings};
+use crdb_settings::{RECOMMISSION_WINDOW, Settings, Version};
 use crdb_sql::SqlNode;
 use tokio::sync::Notify;
 use tokio::time::timeout;
@@ -129,6 +129,12 @@ impl Heartbeater {
         }
         let current = state.stored.as_deref().map(LivenessRecord::decode).transpose();
         let current = current.map_err(|error| HeartbeatFailure::Retryable(error.to_string()))?;
+        if let Some(record) =
+            current.as_ref().filter(|it| it.incarnation != self.identity.incarnation)
+            && !self.identity.version.has(Version::V0_2)
+        {
+            self.sql.catalog().inherit_versions(record);
+        }
         let now = self.clock.now();
         let version = self.sql.catalog().min_version_in_use();
         let process = ProcessState {

@@ -149,7 +149,7 @@ mod tests {
         for (key, id, began) in [("a", 1, 10), ("b", 2, 20), ("c", 3, 90), ("d", 1, 10)] {
             let min_timestamp = Some(Timestamp::new(began, 0).into());
             let txn = Some(TxnMeta { id: vec![id].into(), min_timestamp, ..TxnMeta::default() });
-            let intent = kv::Intent { txn, value: Some(vec![0; 100].into()), history: Vec::new() };
+            let intent = kv::Intent { txn, value: Some(vec![0; 100].into()), ..<_>::default() };
             lock::put_intent(&mut batch, key.as_bytes(), &intent);
         }
         lock::put_record(&mut batch, b"a", &[1], &kv::TxnRecord::default());

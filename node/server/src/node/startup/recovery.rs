@@ -93,7 +93,7 @@ impl Repair<'_> {
         self.raise_counter(layout::node_id_counter(), reserved.node.into()).await?;
         self.remove_if(node_ids::reservation_span(), |row| node_ids::is_unclaimed(&row.value))
             .await?;
-        self.skip_descriptor_ids().await?;
+        self.advance_catalog().await?;
         self.record_event(own).await
     }
 
@@ -165,14 +165,18 @@ impl Repair<'_> {
         self.put_if(key, floor.to_string().into(), stored).await
     }
 
-    async fn skip_descriptor_ids(&self) -> Result<(), SendError> {
+    /// Skips the descriptor ids and the versions that lost changes may have used. The ranges'
+    /// fences would refuse all statements of a catalog whose version went back. The plan's time in
+    /// milliseconds is above every version, also after an earlier recovery.
+    async fn advance_catalog(&self) -> Result<(), SendError> {
         let (key, floor) = (layout::catalog_version_key(), self.plan.reserved.descriptor);
         let stored = self.get(&key).await?.ok_or_else(|| invalid("there is no catalog"))?;
         let record = VersionRecord::decode(&stored).map_err(invalid)?;
-        if record.next_id >= floor {
+        let version = self.plan.created_at_nanos / 1_000_000;
+        if record.next_id >= floor && record.version >= version {
             return Ok(());
         }
-        self.put_if(key, record.skipping_ids_below(floor).encode(), Some(stored)).await
+        self.put_if(key, record.skipping_to(version, floor).encode(), Some(stored)).await
     }
 
     /// Writes the event, under a key that is the same for all survivors.
@@ -223,7 +227,8 @@ mod tests {
 
     #[tokio::test]
     async fn stale_system_keys_are_repaired_once() {
-        let (plan, sender) = (plan_of_one_survivor(), LocalSender::new(hybrid(Duration::ZERO)));
+        let (mut plan, sender) = (plan_of_one_survivor(), LocalSender::new(hybrid(Duration::ZERO)));
+        plan.created_at_nanos = 1_700_000_000_000_000_000;
         let split_at = Bytes::from(layout::table_prefix(104));
         let mut lost_split = RangeDescriptor { end_key: split_at, ..RangeDescriptor::default() };
         crdb_kv::update_meta(&sender, &lost_split).await.unwrap();
@@ -247,7 +252,9 @@ mod tests {
         let records = records.map(|row| LivenessRecord::decode(&row.value).unwrap());
         assert!(records.map(|it| (it.node.get(), it.fenced)).eq([(2, true), (3, true)]));
         let catalog = repair.get(&layout::catalog_version_key()).await.unwrap().unwrap();
-        assert_eq!(VersionRecord::decode(&catalog).unwrap().next_id, plan.reserved.descriptor);
+        let catalog = VersionRecord::decode(&catalog).unwrap();
+        assert_eq!(catalog.next_id, plan.reserved.descriptor);
+        assert_eq!(catalog.version, plan.created_at_nanos / 1_000_000);
 
         // A survivor that starts late undoes nothing, not even a new split at the same key.
         lost_split.generation = plan.reserved.generation + 1;

@@ -75,7 +75,8 @@ fn keys() -> Vec<Form> {
 
 fn local_keys() -> Vec<Form> {
     use RangeLocal::{
-        AppliedState, Applying, Descriptor, HardState, RaftLog, Replica, Tombstone, TruncatedState,
+        AppliedState, Applying, CatalogFence, Descriptor, HardState, RaftLog, Replica, Tombstone,
+        TruncatedState,
     };
     let all = [
         RaftLog(7),
@@ -86,6 +87,7 @@ fn local_keys() -> Vec<Form> {
         Replica,
         Tombstone,
         Applying,
+        CatalogFence,
     ];
     let form = |what| {
         let name = match what {
@@ -97,8 +99,10 @@ fn local_keys() -> Vec<Form> {
             Replica => "key replica",
             Tombstone => "key tombstone",
             Applying => "key applying",
+            CatalogFence => "key catalog fence",
         };
-        Form::bytes(name, layout::range_local_key(RangeId(0x0102), what))
+        let comment = if what == CatalogFence { "Version::V0_2" } else { "" }.to_owned();
+        Form { comment, ..Form::bytes(name, layout::range_local_key(RangeId(0x0102), what)) }
     };
     all.map(form).into()
 }

@@ -144,7 +144,7 @@ fn with_copies(cluster: Arc<Cluster>, script: &str, count: u64) -> Arc<Cluster> 
             put(&cluster.local, key.into(), row.value.clone());
         }
     }
-    let mut record: VersionRecord = catalog.record.skipping_ids_below(20_000 + count);
+    let mut record: VersionRecord = catalog.record.skipping_to(0, 20_000 + count);
     // The log of changes does not reach back this far, so the nodes read the whole catalog.
     record.version += 1000;
     put(&cluster.local, layout::catalog_version_key(), record.encode());
