@@ -349,10 +349,10 @@ impl LockTable {
         self.committed.get(txn_id).copied()
     }
 
-    /// Adds an intent that a request discovered. The request must hold the latch on `key`, so that
-    /// the intent still exists. A committed intent can be resolved concurrently with a read, so
-    /// reads do not add it. Evicts other transactions' locks on the key, and returns the requests
-    /// that are unblocked.
+    /// Adds an intent that a request discovered. The request must hold the latch on `key`. A read
+    /// latch does not exclude the resolution of a committed intent, so its holder must then check
+    /// that the intent still exists. Evicts other transactions' locks on the key, and returns the
+    /// requests that are unblocked.
     pub fn add_intent(
         &mut self,
         key: &Key,

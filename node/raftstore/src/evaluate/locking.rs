@@ -4,9 +4,9 @@ use std::task::Waker;
 use std::time::Duration;
 
 use crdb_concurrency::{LatchGuard, LockGuard, LockRequest, Sequenced};
-use crdb_keys::Key;
+use crdb_keys::{Access, Key, Span};
 use crdb_proto::kv::{BatchHeader, TxnMeta, WaitPolicy};
-use crdb_storage::Engine;
+use crdb_storage::{Engine, lock};
 
 use super::{EvalStage, Evaluation, Progress, YieldPoint, classify, done};
 use crate::config::Mono;
@@ -119,10 +119,22 @@ impl<E: Engine> Evaluation<E> {
     ) -> Progress {
         if self.wait_policy() == WaitPolicy::WaitError {
             let (key, holder) = intents.into_iter().next().unwrap_or_default();
+            if self.is_resolved(&key, &holder) {
+                self.stage = EvalStage::Latched(guards.latch);
+                return Progress::Yield(YieldPoint::AfterLatch);
+            }
             return done(self.lock_conflict(key, holder, false));
         }
         let lock_guard = self.lock_guard.take();
-        match replica.locks.discover(&self.lock_request(), lock_guard, &intents, now.0) {
+        let sequenced = replica.locks.discover(&self.lock_request(), lock_guard, &intents, now.0);
+        // A read latch does not exclude resolutions. One that is in the engine may have updated the
+        // lock table already; any other will do so later.
+        if self.spans.iter().any(|(_, access)| *access == Access::Read) {
+            for (key, holder) in intents.iter().filter(|(key, txn)| self.is_resolved(key, txn)) {
+                replica.locks.release(&holder.id, Some(&Span::point(key.clone())));
+            }
+        }
+        match sequenced {
             Sequenced::Queued(lock_guard) => {
                 drop(guards);
                 self.queue(lock_guard, now, waker)
@@ -134,6 +146,12 @@ impl<E: Engine> Evaluation<E> {
             Sequenced::QueueFull => done(self.lock_queue_full()),
             Sequenced::TxnEnded => done(self.txn_ended_error()),
         }
+    }
+
+    /// Whether the engine shows that the intent of `holder` at `key` is gone by now.
+    fn is_resolved(&self, key: &Key, holder: &TxnMeta) -> bool {
+        lock::get_intent(&self.store.shared.engine, key)
+            .is_ok_and(|intent| intent.and_then(|it| it.txn).is_none_or(|txn| txn.id != holder.id))
     }
 
     /// Acquires the locks of a locking read. If another transaction took one first, the request
