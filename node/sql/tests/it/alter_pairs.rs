@@ -73,7 +73,7 @@ const MOVES: &[&str] = &[
     "UPDATE c SET id = id + 1 WHERE tag = 100",
     "UPDATE c SET id = -id WHERE tag = 100",
     "UPDATE c SET region = CASE region WHEN 'us' THEN 'eu' ELSE 'us' END WHERE tag = 100",
-    "INSERT INTO c (id, tag, new_key, plain) VALUES (0, 100, 0, 0)
+    "INSERT INTO c (id, tag, new_key, plain, former) VALUES (0, 100, 0, 0, 0)
         ON CONFLICT (tag) DO UPDATE SET id = c.id + 1",
     "WITH moved AS (UPDATE c SET id = id + 1 WHERE tag = 100) DELETE FROM p WHERE id = 0",
     CASCADE,
