@@ -1,6 +1,7 @@
 //! The node's Prometheus metrics, under the names that tools for CockroachDB expect.
 
 mod encoders;
+mod faults;
 mod queues;
 #[cfg(test)]
 mod reference;
@@ -18,6 +19,7 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
 use self::encoders::{CriticalLocalities, LockWaits, StatementLatencies};
+use self::faults::FaultGauges;
 pub(crate) use self::queues::QueueCounters;
 pub use self::values::{CertificateMetrics, ConsistencyCounts, MetricValues};
 use crate::backup_gauges::BackupGauges;
@@ -53,6 +55,7 @@ pub struct Metrics {
     pub(crate) logins_failed: Counter,
     pub(crate) backups: BackupGauges,
     pub(crate) queues: QueueCounters,
+    pub(crate) faults: FaultGauges,
 }
 
 impl Default for Metrics {
@@ -71,6 +74,7 @@ impl Default for Metrics {
             logins_failed: Counter::default(),
             backups: BackupGauges::default(),
             queues: QueueCounters::default(),
+            faults: FaultGauges::default(),
         };
         metrics.registry.register_collector(Box::new(metrics.backups.clone()));
         let sent = metrics.batches_sent.clone();
@@ -95,6 +99,7 @@ impl Default for Metrics {
             metrics.clock_deviation.clone(),
         );
         metrics.add_activity();
+        metrics.faults.register(&mut metrics.registry);
         metrics.add_ranges();
         metrics.queues.register(&mut metrics.registry);
         metrics.add_consistency();

@@ -1,6 +1,8 @@
 //! Generates `docs/reference/metrics.md`, apart from the operator's section at its end.
 
+use crdb_keys::NodeId;
 use crdb_proto::kv::CriticalLocality;
+use crdb_proto::peer::StoreStats;
 use crdb_sql::BackupHealth;
 use crdb_testkit::reference::{Manual, metric_table, notice};
 
@@ -26,6 +28,7 @@ appear a moment after its start.
 fn the_reference_of_the_metrics_is_current() {
     let metrics = Metrics::default();
     metrics.backups.set(BackupHealth::default());
+    metrics.faults.set(&StoreStats::default(), [NodeId(1)]);
     metrics.batches_sent.get_or_create(&Destination { node: 1, kind: "rows" }).inc();
     let locality = "region=a".to_owned();
     metrics.set_critical_localities(vec![CriticalLocality { locality, ranges: 1 }]);

@@ -46,6 +46,8 @@ impl HttpSource for NodeHttpSource {
         if let Some(member) = self.slot.member() {
             let stats = member.stats.read();
             values = member_metrics(member, &stats);
+            let peers = process.view.peers(member.node_id(), process.clock.now(), elapsed());
+            process.metrics.faults.set(&stats, peers);
             process.metrics.set_critical_localities(stats.critical_localities);
         }
         let live = process.view.live_nodes(process.clock.now(), elapsed());
