@@ -52,6 +52,41 @@ groups:
             {{ $labels.crdb_cluster }} are live.
           runbook_url: docs/operate/troubleshooting.md#crdbnodenotscraped
 
+      # The ranges bridge the scrapes that a slow node misses, and the pauses of a recurring fault.
+      - alert: CrdbSlowNode
+        expr: |-
+          max_over_time(node_slow_delay_seconds{job="crdb-node"}[2m])
+          and max_over_time(node_slow{job="crdb-node"}[2m]) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} of {{ $labels.crdb_cluster }} is much slower than its peers:
+            {{ $labels.cause }}{{ if $value }}, {{ $value | humanizeDuration }}{{ end }}.
+          runbook_url: docs/operate/troubleshooting.md#crdbslownode
+
+      - alert: CrdbLinkBroken
+        expr: |-
+          link_relay_node{job="crdb-node"}
+          and max_over_time(link_broken{job="crdb-node"}[2m]) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The link from {{ $labels.instance }} of {{ $labels.crdb_cluster }} to n{{ $labels.peer }} is broken, and
+            {{ if $value }}n{{ $value }}{{ else }}no node{{ end }} relays its traffic.
+          runbook_url: docs/operate/troubleshooting.md#crdblinkbroken
+
+      - alert: CrdbLinkSlow
+        expr: max_over_time(link_delay_seconds{job="crdb-node"}[2m]) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The link from {{ $labels.instance }} of {{ $labels.crdb_cluster }} to n{{ $labels.peer }} adds
+            {{ $value | humanizeDuration }} to a round trip.
+          runbook_url: docs/operate/troubleshooting.md#crdblinkslow
+
       - alert: CrdbDecommissionStalled
         expr: |-
           replicas{job="crdb-node"} > 0

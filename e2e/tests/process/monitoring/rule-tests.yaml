@@ -89,6 +89,63 @@ tests:
               summary: "Prometheus cannot scrape n1, although all nodes of a are live."
               runbook_url: docs/operate/troubleshooting.md#crdbnodenotscraped
 
+  - name: a slow node is reported despite a missed scrape, and a brief delay is not
+    interval: 1m
+    input_series:
+      - {series: 'node_slow{job="crdb-node", crdb_cluster="a", instance="n1", cause="disk_sync"}', values: 1 1 stale 1x3}
+      - {series: 'node_slow_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n1", cause="disk_sync"}', values: 0.3 0.3 stale 0.3x3}
+      - {series: 'node_slow{job="crdb-node", crdb_cluster="a", instance="n2", cause="unreachable"}', values: 1x6}
+      - {series: 'node_slow_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n2", cause="unreachable"}', values: 0x6}
+      - {series: 'node_slow{job="crdb-node", crdb_cluster="a", instance="n3", cause="scheduling"}', values: 1 1 0x4}
+      - {series: 'node_slow_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n3", cause="scheduling"}', values: 0.4 0.4 0x4}
+    alert_rule_test:
+      - {alertname: CrdbSlowNode, eval_time: 4m, exp_alerts: []}
+      - alertname: CrdbSlowNode
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, crdb_cluster: a, job: crdb-node, instance: n1, cause: disk_sync}
+            exp_annotations:
+              summary: "n1 of a is much slower than its peers: disk_sync, 300ms."
+              runbook_url: docs/operate/troubleshooting.md#crdbslownode
+          - exp_labels: {severity: warning, crdb_cluster: a, job: crdb-node, instance: n2, cause: unreachable}
+            exp_annotations:
+              summary: "n2 of a is much slower than its peers: unreachable."
+              runbook_url: docs/operate/troubleshooting.md#crdbslownode
+
+  - name: a faulty link is reported with its relay or its delay
+    interval: 1m
+    input_series:
+      - {series: 'link_broken{job="crdb-node", crdb_cluster="a", instance="n1", peer="2"}', values: 1x15}
+      - {series: 'link_relay_node{job="crdb-node", crdb_cluster="a", instance="n1", peer="2"}', values: 3x15}
+      - {series: 'link_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n1", peer="2"}', values: 0x15}
+      - {series: 'link_broken{job="crdb-node", crdb_cluster="a", instance="n1", peer="4"}', values: 1x15}
+      - {series: 'link_relay_node{job="crdb-node", crdb_cluster="a", instance="n1", peer="4"}', values: 0x15}
+      - {series: 'link_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n1", peer="4"}', values: 0x15}
+      - {series: 'link_broken{job="crdb-node", crdb_cluster="a", instance="n1", peer="5"}', values: 0x15}
+      - {series: 'link_relay_node{job="crdb-node", crdb_cluster="a", instance="n1", peer="5"}', values: 3x15}
+      - {series: 'link_delay_seconds{job="crdb-node", crdb_cluster="a", instance="n1", peer="5"}', values: 0.15x15}
+    alert_rule_test:
+      - {alertname: CrdbLinkBroken, eval_time: 4m, exp_alerts: []}
+      - alertname: CrdbLinkBroken
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, crdb_cluster: a, job: crdb-node, instance: n1, peer: "2"}
+            exp_annotations:
+              summary: "The link from n1 of a to n2 is broken, and n3 relays its traffic."
+              runbook_url: docs/operate/troubleshooting.md#crdblinkbroken
+          - exp_labels: {severity: warning, crdb_cluster: a, job: crdb-node, instance: n1, peer: "4"}
+            exp_annotations:
+              summary: "The link from n1 of a to n4 is broken, and no node relays its traffic."
+              runbook_url: docs/operate/troubleshooting.md#crdblinkbroken
+      - {alertname: CrdbLinkSlow, eval_time: 14m, exp_alerts: []}
+      - alertname: CrdbLinkSlow
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, crdb_cluster: a, job: crdb-node, instance: n1, peer: "5"}
+            exp_annotations:
+              summary: "The link from n1 of a to n5 adds 150ms to a round trip."
+              runbook_url: docs/operate/troubleshooting.md#crdblinkslow
+
   - name: a decommission stalls unless it moves replicas or has none left
     interval: 1m
     input_series:
