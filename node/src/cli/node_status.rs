@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use clap::Args;
 use crdb_proto::admin::{ClusterStatusResponse, Liveness, Membership, NodeStatus};
+use crdb_proto::faults::{LINK_ADVICE, describe_link, faulty_links};
 use crdb_server::Version;
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
@@ -58,6 +59,9 @@ pub(crate) struct StatusArgs {
     /// Also show the cluster version of each node, and the versions that its binary supports
     #[arg(long)]
     versions: bool,
+    /// Also show whether each node is slow, its delay beside its peers', and its faulty links
+    #[arg(long)]
+    faults: bool,
     /// Show the columns of --ranges, --stats and --decommission
     #[arg(long)]
     all: bool,
@@ -92,6 +96,7 @@ pub(super) async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
         let selection =
             StatusSelection::of(args, node.map(|node| node.resolve(&cluster)).transpose()?);
         print_error(&damage_warnings(&cluster));
+        print_error(&fault_warnings(&cluster));
         print(&table(format, &cluster, &selection, wall_clock())?)
     })
     .await
@@ -113,6 +118,18 @@ fn damage_warnings(cluster: &ClusterStatusResponse) -> String {
     damaged.map(id).map(warning).collect()
 }
 
+/// Returns a line for each slow node and each faulty link.
+fn fault_warnings(cluster: &ClusterStatusResponse) -> String {
+    let slow = cluster
+        .nodes
+        .iter()
+        .filter_map(|node| Some(format!("n{} {}", id(node), node.describe_slowness()?)));
+    let links = faulty_links(&cluster.nodes);
+    let links =
+        links.iter().map(|(from, it)| format!("{}: {LINK_ADVICE}", describe_link(*from, it)));
+    slow.chain(links).map(|text| format!("WARNING: {text}\n")).collect()
+}
+
 /// The rows and columns that the flags of `node status` select.
 #[derive(Debug, Clone, Copy, Default)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
@@ -122,6 +139,7 @@ struct StatusSelection {
     stats: bool,
     decommission: bool,
     versions: bool,
+    faults: bool,
 }
 
 impl StatusSelection {
@@ -132,6 +150,7 @@ impl StatusSelection {
             stats: args.stats || args.all,
             decommission: args.decommission || args.all,
             versions: args.versions,
+            faults: args.faults,
         }
     }
 }
@@ -197,6 +216,11 @@ fn table(
     if selection.versions {
         columns.extend(["cluster_version", "oldest_version", "newest_version"].map(Column::text));
     }
+    if selection.faults {
+        columns.push(Column::text("slow_cause"));
+        columns.extend(["delay_ms", "peer_delay_ms"].map(Column::number));
+        columns.extend(["is_shedding", "link_faults"].map(Column::text));
+    }
     let rows = nodes.into_iter().map(|node| row(node, selection, now)).collect();
     Ok(render(format, columns, rows))
 }
@@ -249,7 +273,21 @@ fn row(node: &NodeStatus, selection: &StatusSelection, now: SystemTime) -> Vec<C
         let supported = [descriptor.oldest_version, descriptor.newest_version];
         cells.extend(supported.map(|bits| Some(Version::from_wire(bits).to_string())));
     }
+    if selection.faults {
+        cells.extend(fault_cells(node));
+    }
     cells
+}
+
+fn fault_cells(node: &NodeStatus) -> [Cell; 5] {
+    let links: Vec<_> = node.link_faults.iter().map(|it| describe_link(id(node), it)).collect();
+    [
+        node.slowness.map(|it| it.cause().label().to_owned()),
+        node.slowness.map(|it| it.own_millis.to_string()),
+        node.slowness.map(|it| it.peers_millis.to_string()),
+        Some(node.slowness.is_some_and(|it| it.sheds).to_string()),
+        Some(links.join(";")),
+    ]
 }
 
 /// The name of a membership in table output.
@@ -286,6 +324,7 @@ fn time(nanos: u64) -> Cell {
 
 #[cfg(test)]
 mod tests {
+    use crdb_proto::admin::{LinkFault, SlowCause, Slowness};
     use crdb_proto::kv::{CriticalLocality, NodeDescriptor, Tier};
     use expect_test::expect;
 
@@ -361,6 +400,7 @@ mod tests {
             stats: true,
             decommission: true,
             versions: false,
+            faults: false,
             node: Some(2),
         };
         expect![[r#"
@@ -414,6 +454,35 @@ mod tests {
         cluster.nodes.push(NodeStatus { expires_at_nanos: 0, ..new });
         assert!(awaits_liveness_record(&cluster, now()));
         assert!(!awaits_liveness_record(&cluster, now() + Duration::from_secs(1)));
+    }
+
+    #[test]
+    fn faults_are_warnings_and_change_the_table_only_on_request() {
+        let mut cluster = cluster();
+        assert_eq!(fault_warnings(&cluster), "");
+        let cause = SlowCause::DiskSync.into();
+        cluster.nodes[1].slowness = Some(Slowness {
+            cause,
+            own_millis: 300,
+            peers_millis: 2,
+            recovering: false,
+            sheds: true,
+        });
+        cluster.nodes[1].link_faults = vec![
+            LinkFault { peer: 2, broken: false, delay_millis: 150, relay: 5 },
+            LinkFault { peer: 3, broken: true, delay_millis: 0, relay: 0 },
+            LinkFault { peer: 4, broken: true, delay_millis: 0, relay: 0 },
+        ];
+        expect![[r#"
+            WARNING: n1 is slow, with disk syncs of 300 ms (peers: 2 ms), so it sheds its leases: check its disk, or replace it
+            WARNING: the link from n1 to n4 is broken, and no node can relay its traffic: check the network and the firewalls between the nodes
+            WARNING: the link from n1 to n2 adds 150 ms to a round trip, so n5 relays its traffic: check the network and the firewalls between the nodes
+        "#]].assert_eq(&fault_warnings(&cluster));
+        let plain = StatusSelection::default();
+        assert_eq!(table(Format::Table, &cluster, &plain, now()).unwrap(), text(&plain));
+        let wide = StatusSelection { faults: true, ..plain };
+        let wide = table(Format::Tsv, &cluster, &wide, now()).unwrap();
+        assert!(wide.contains("\tdisk_sync\t300\t2\ttrue\tthe link from n1 to n2 adds"), "{wide}");
     }
 
     #[test]
