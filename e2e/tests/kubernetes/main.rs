@@ -24,6 +24,7 @@ mod decommission;
 mod durability;
 mod fixture;
 mod gitea;
+mod gray_failures;
 mod identity;
 mod install;
 mod installation;
