@@ -267,7 +267,7 @@ crdb_settings::limits! {
         /// The maximum number of adopted SQL jobs that a node runs at once.
         pub adopted_jobs: usize = 8, min 2;
         /// Connections that a node relays between its peers. Further ones are refused.
-        pub tunnels_max: usize = 256, min 64;
+        pub tunnels_max: usize = 4_096, min 64;
         /// Duration of a log sync after which the store is stepped without waiting for it.
         pub sync_wait_max: Duration = Duration::from_millis(20), min Duration::ZERO;
         /// Interval of the check for such a sync. After a slow one, the next is not waited for.

@@ -41,6 +41,8 @@ pub(super) struct Link {
     pub(super) answered: Option<Duration>,
     /// The rounds since the last pong. Unlike a time, they exclude a pause of this node.
     pub(super) silent_rounds: u32,
+    /// The time that a new connection needs for its handshakes, which is not silence.
+    pub(super) reconnect_time: Duration,
     /// The arrival of the peer's newest ping.
     pub(super) pinged: Option<Duration>,
     pub(super) report: HealthReport,
@@ -63,6 +65,7 @@ impl Link {
         let round_trip = now.saturating_sub(sent);
         (self.answered, self.silent_rounds) = (self.answered.max(Some(sent)), 0);
         (self.unreachable_since, self.was_down) = (None, false);
+        self.reconnect_time = Duration::ZERO;
         self.longest = self.longest.max(Some(round_trip));
         let (shortest, seen) = self.shortest.unwrap_or((round_trip, now));
         if round_trip < shortest + limits.slow_delay_min / 2 {
@@ -91,7 +94,8 @@ impl Link {
 
     /// The time for which a pong has been overdue.
     pub(super) fn silence(&self) -> Duration {
-        PING_INTERVAL.saturating_mul(self.silent_rounds.saturating_sub(1))
+        let overdue = PING_INTERVAL.saturating_mul(self.silent_rounds.saturating_sub(1));
+        overdue.saturating_sub(self.reconnect_time)
     }
 
     pub(super) fn is_silent(&self, limits: &Limits) -> bool {

@@ -152,6 +152,14 @@ impl HealthMonitor {
         }
     }
 
+    /// Records that the connection for pings was closed. A new one has its first pong after four
+    /// round trips.
+    pub fn on_disconnect(&mut self, peer: NodeId) {
+        if let Some(link) = self.links.get_mut(&peer).filter(|it| !it.is_silent(&self.limits)) {
+            link.reconnect_time = link.usual_round_trip(&self.limits) * 4;
+        }
+    }
+
     /// Runs a round. It is due every [`PING_INTERVAL`], and missed ones are not made up for.
     pub fn round(&mut self, now: Duration, measured: Measurements, around: Surroundings) -> Round {
         let Surroundings { peers, serves, may_shed, may_leave_region } = around;
@@ -219,9 +227,14 @@ impl HealthMonitor {
         let cut_off = peers.iter().filter(|it| it.link_faults.iter().any(is_cut)).count();
         let unreachable = (cut_off * 2 > peers.len())
             .then(|| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
-        let slowness = unreachable.or(self.delays.judge(now, &peers, &self.limits))?;
-        let slow = 1 + peers.iter().filter(|it| it.slowness.is_some()).count();
-        let serving = peers.iter().filter(|it| it.serves && it.slowness.is_none()).count();
+        let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
+        let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));
+        let slowness = unreachable.or(self.delays.judge(now, [&peers, &regional], &self.limits))?;
+        // A peer that only waits out its recovery period takes work back from a node that is slow.
+        let is_slow =
+            |it: &HealthReport| it.slowness.is_some_and(|it| slowness.recovering || !it.recovering);
+        let slow = 1 + peers.iter().filter(|it| is_slow(it)).count();
+        let serving = peers.iter().filter(|it| it.serves && !is_slow(it)).count();
         Some(Slowness { sheds: may_shed && serving >= slow, ..slowness })
     }
 }

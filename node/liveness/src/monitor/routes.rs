@@ -36,8 +36,9 @@ struct Candidate {
     /// The round trip over both hops.
     round_trip: Duration,
     is_in_third_region: bool,
-    /// Whether it is neither slow nor about to stop.
-    is_healthy: bool,
+    /// Whether it is ready, and so not about to stop.
+    serves: bool,
+    is_slow: bool,
 }
 
 impl Router<'_> {
@@ -48,8 +49,18 @@ impl Router<'_> {
         let candidates = self.candidates(self.links.get(&peer)?);
         let link = self.links.get_mut(&peer)?;
         let old = link.relay();
-        let best = candidates.iter().min_by_key(|it| {
-            (it.is_in_third_region, !it.is_healthy, Some(it.node) != old, it.round_trip)
+        let best = candidates.iter().filter(|it| it.serves || is_broken).min_by_key(|it| {
+            // Relays at about the same distance share the peers among them.
+            let distance = (it.round_trip * 4).as_nanos() / limits.slow_delay_min.as_nanos();
+            let is_new = Some(it.node) != old;
+            (
+                !it.serves,
+                it.is_in_third_region,
+                it.is_slow,
+                is_new,
+                distance,
+                it.node.get() ^ peer.get(),
+            )
         });
         let direct = match link.fault {
             Some(_) => link.round_trips.recurring(),
@@ -69,7 +80,10 @@ impl Router<'_> {
             recovering.map(|it| LinkFault { relay, ..it })
         };
         let closes = match old {
-            Some(old) => candidates.iter().all(|it| it.node != old),
+            Some(old) => {
+                (relay != 0 || link.silence().is_zero())
+                    && candidates.iter().all(|it| it.node != old)
+            }
             None => is_broken,
         };
         (link.relay() != old).then(|| Reroute { peer, relay: link.relay(), closes })
@@ -89,7 +103,8 @@ impl Router<'_> {
                 node: *node,
                 round_trip,
                 is_in_third_region: hop.region != PeerRegion::Same && hop.region != link.region,
-                is_healthy: hop.report.serves && hop.report.slowness.is_none(),
+                serves: hop.report.serves,
+                is_slow: hop.report.slowness.is_some(),
             })
         });
         candidates.filter(|it| self.may_leave_region || !it.is_in_third_region).collect()

@@ -1,11 +1,12 @@
 //! The comparison of a node's delays with those of its peers.
 
+use std::cmp::Reverse;
 use std::time::Duration;
 
 use crdb_proto::admin::{SlowCause, Slowness};
 use crdb_proto::peer::HealthReport;
 
-use super::window::{Hysteresis, Window, from_millis, median, to_millis};
+use super::window::{Hysteresis, WINDOW_SECONDS, Window, from_millis, median, to_millis};
 use crate::Limits;
 
 /// The measures, in the order of a report. Scheduling is first, because it delays the others too.
@@ -29,6 +30,7 @@ pub(super) struct Delays {
     /// The measurements of the current second.
     second: Vec<Measurements>,
     windows: [Window; 4],
+    seconds: usize,
     verdict: Option<Slowness>,
     hysteresis: Hysteresis,
 }
@@ -58,25 +60,30 @@ impl Delays {
             window.push(value.unwrap_or_default());
         }
         self.second.clear();
+        self.seconds = WINDOW_SECONDS.min(self.seconds + 1);
     }
 
-    /// Returns the delays for a report.
+    /// Returns the delays for a report. A new process has none, or it would make others look slow.
     pub(super) fn reported(&self) -> Vec<u32> {
-        self.windows.iter().map(|it| to_millis(it.recurring())).collect()
+        let full = self.windows.iter().filter(|_| self.seconds == WINDOW_SECONDS);
+        full.map(|it| to_millis(it.recurring())).collect()
     }
 
-    /// Compares the delays with those of the `peers` that are not slow themselves.
+    /// Compares the delays with those of each group of peers: all, and those in the region, which
+    /// may share a load that the others lack.
     pub(super) fn judge(
         &mut self,
         now: Duration,
-        peers: &[&HealthReport],
+        groups: [&[&HealthReport]; 2],
         limits: &Limits,
     ) -> Option<Slowness> {
         let mut measures = CAUSES.into_iter().zip(self.windows).enumerate();
         let found = measures.find_map(|(at, (cause, window))| {
-            let others = peers.iter().filter(|it| it.slowness.is_none());
-            let others =
-                median(others.filter_map(|it| Some(from_millis(*it.delays_millis.get(at)?))))?;
+            let upper_median = |peers: &[&HealthReport]| {
+                let fast = peers.iter().filter(|it| it.slowness.is_none_or(|it| it.recovering));
+                Some(*median(fast.filter_map(|it| it.delays_millis.get(at)).map(Reverse))?.0)
+            };
+            let others = from_millis(groups.into_iter().filter_map(upper_median).max()?);
             let limit = threshold(cause, limits).max(others.saturating_mul(limits.slow_factor));
             // A node near the limit must not cross it back and forth.
             let is_known = self.verdict.is_some_and(|it| it.cause() == cause);

@@ -281,3 +281,43 @@ fn the_last_node_of_a_region_keeps_its_clients() {
         assert_eq!(monitor.sheds_clients(), has_neighbour);
     }
 }
+
+#[test]
+fn a_busy_region_and_a_restarted_peer_make_no_node_slow() {
+    let mut cluster = Cluster::settled("aabbcc");
+    for id in [1, 2] {
+        cluster.node(id).measured.sync = ms(80);
+    }
+    cluster.run(10_000);
+    assert!(cluster.ever_slow.is_empty());
+    let mut cluster = Cluster::new("aa");
+    cluster.nodes.values_mut().for_each(|it| it.measured.sync = ms(80));
+    cluster.run(10_000);
+    cluster.node(2).monitor = HealthMonitor::new(NodeId(2), Limits::default());
+    cluster.run(10_000);
+    assert!(cluster.ever_slow.is_empty());
+}
+
+#[test]
+fn a_recovering_node_relieves_a_slow_one() {
+    let mut cluster = Cluster::settled("aaa");
+    for id in [1, 2] {
+        cluster.node(id).measured.sync = ms(300);
+        cluster.run(8_000);
+        cluster.node(id).measured.sync = ms(1);
+    }
+    assert_eq!([1, 2].map(|id| cluster.slowness(id).unwrap().sheds), [false, true]);
+}
+
+#[test]
+fn a_reconnect_over_a_long_distance_breaks_no_link() {
+    let mut cluster = Cluster::new("abb");
+    cluster.link(&[1], &[2, 3], Some(150));
+    cluster.run(5_000);
+    cluster.node(1).monitor.on_disconnect(NodeId(2));
+    cluster.delays.insert((1, 2), None);
+    cluster.run(3 * 300 + 200);
+    cluster.link(&[1], &[2], Some(150));
+    cluster.run(5_000);
+    assert_eq!(cluster.reroutes, []);
+}

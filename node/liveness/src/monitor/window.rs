@@ -4,9 +4,12 @@ use std::time::Duration;
 
 use crate::Limits;
 
-/// One value of a delay for each of the last five seconds.
+/// The length of a [`Window`].
+pub(super) const WINDOW_SECONDS: usize = 5;
+
+/// One value of a delay for each of the last seconds.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Window([Duration; 5]);
+pub(super) struct Window([Duration; WINDOW_SECONDS]);
 
 impl Window {
     pub(super) fn push(&mut self, value: Duration) {
@@ -53,7 +56,7 @@ impl Hysteresis {
 }
 
 /// Returns the lower median.
-pub(super) fn median(values: impl Iterator<Item = Duration>) -> Option<Duration> {
+pub(super) fn median<T: Copy + Ord>(values: impl Iterator<Item = T>) -> Option<T> {
     let mut values = Vec::from_iter(values);
     values.sort_unstable();
     values.get(values.len().checked_sub(1)? / 2).copied()

@@ -4,13 +4,16 @@ use std::io;
 use std::sync::Arc;
 
 use crdb_keys::NodeId;
-use crdb_proto::peer::{Ping, Pong, StreamKind};
+use crdb_liveness::HealthMonitor;
+use crdb_proto::peer::{Ping, StreamKind};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::debug;
 
 use super::dial::{PeerDialer, open_stream};
 use super::framing::{FrameWriter, WriteMode};
 use super::{AddressBook, Identity};
+use crate::clock::elapsed;
 use crate::net::stream::NetStream;
 
 /// The bytes of pings that may be queued for a connection. Further ones are dropped.
@@ -26,7 +29,11 @@ pub(crate) struct PingLink {
 
 impl PingLink {
     /// Sends each new value of `pings`, until their sender is dropped.
-    pub(crate) async fn run(self, mut pings: watch::Receiver<Ping>, on_pong: impl Fn(Pong) + Sync) {
+    pub(crate) async fn run(
+        self,
+        mut pings: watch::Receiver<Ping>,
+        monitor: Arc<Mutex<HealthMonitor>>,
+    ) {
         let Self { peer, own, book, dialer } = &self;
         while pings.changed().await.is_ok() {
             let Ok(stream) = open_stream(*peer, StreamKind::Ping, own, &**book, dialer).await
@@ -35,9 +42,10 @@ impl PingLink {
             };
             // An older ping would count the handshake as its round trip.
             pings.mark_unchanged();
-            if let Err(error) = self.pump(stream, &mut pings, &on_pong).await {
+            if let Err(error) = self.pump(stream, &mut pings, &monitor).await {
                 debug!(%peer, %error, "ping stream closed");
             }
+            monitor.lock().on_disconnect(*peer);
         }
     }
 
@@ -45,7 +53,7 @@ impl PingLink {
         &self,
         stream: NetStream,
         pings: &mut watch::Receiver<Ping>,
-        on_pong: &impl Fn(Pong),
+        monitor: &Mutex<HealthMonitor>,
     ) -> io::Result<()> {
         let writer = FrameWriter::new(QUEUED_BYTES_MAX);
         let mut reader = writer.connect(stream, self.dialer.limits());
@@ -53,7 +61,7 @@ impl PingLink {
         let generation = self.dialer.certificate_generation();
         while generation == self.dialer.certificate_generation() {
             tokio::select! {
-                pong = reader.next() => on_pong(pong?),
+                pong = reader.next() => monitor.lock().on_pong(elapsed(), self.peer, pong?),
                 changed = pings.changed() => {
                     changed.map_err(io::Error::other)?;
                     if writer.has_room() {

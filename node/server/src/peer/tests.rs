@@ -15,8 +15,8 @@ use crdb_proto::kv::{
 };
 use crdb_proto::peer::{
     CatalogUsersQuery, GossipMessage, InspectQuery, Inspection, JoinRequest, JoinResponse,
-    ListReplicasResponse, PromiseRequest, PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer,
-    SnapshotQueue, SnapshotResult, SqlSession,
+    ListReplicasResponse, Ping, Pong, PromiseRequest, PromiseResponse, RaftBatch, SnapshotFrame,
+    SnapshotOffer, SnapshotQueue, SnapshotResult, SqlSession,
 };
 use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::CancelTarget;
@@ -31,6 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
+use super::Relay;
 use super::{
     AddressBook, Identity, KvStreams, PeerAddress, PeerDialer, PeerHandler, PeerLinks, PeerService,
 };

@@ -84,8 +84,7 @@ impl HealthLoop {
 
     fn spawn_pinger(&self, peer: NodeId, pings: watch::Receiver<Ping>) -> AbortOnDropHandle<()> {
         let monitor = Arc::clone(&self.monitor);
-        let on_pong = move |pong| monitor.lock().on_pong(elapsed(), peer, pong);
-        AbortOnDropHandle::new(self.tracker.spawn(self.links.ping_link(peer).run(pings, on_pong)))
+        AbortOnDropHandle::new(self.tracker.spawn(self.links.ping_link(peer).run(pings, monitor)))
     }
 }
 
