@@ -212,9 +212,9 @@ impl DistSender {
                     return Ok(Routed::Answered(range, response));
                 }
                 // The range is available, and only a slice of the lock timeout has passed.
-                Some(NextAction::Fail(SendError::LockConflict { timed_out: true, key }))
-                    if locks.may_keep_waiting(&key) =>
-                {
+                Some(NextAction::Fail(SendError::LockConflict {
+                    timed_out: true, key, ..
+                })) if locks.may_keep_waiting(&key) => {
                     round.fail_at = self.transport.elapsed() + self.config.timeout;
                     round.tried.clear();
                 }
@@ -311,7 +311,7 @@ impl DistSender {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         flight.push(Box::pin(async move { (node, answer.await) }));
         let withdrawn = || Err(TransportError::withdrawn());
-        let mut probes: InFlight<'_> = FuturesUnordered::new();
+        let (mut probes, mut probed) = (InFlight::new(), vec![]);
         let mut timer = None;
         let mut moved_to = None;
         // The deadline for the silent node's response, once another node serves the range.
@@ -324,6 +324,7 @@ impl DistSender {
                     return Some(self.classify(node, answer, range, round, true));
                 }
                 WriteEvent::Probe(other, answer) => {
+                    probed.retain(|it| *it != other);
                     if matches!(&answer, Ok(response) if response.error.is_none()) {
                         let start = &range.descriptor.start_key;
                         self.cache.set_leaseholder(range.descriptor.range_id, start, Some(other));
@@ -366,16 +367,13 @@ impl DistSender {
                         return Some(self.classify(node, withdrawn(), range, round, true));
                     }
                     // The election is near its end by the time that a node counts as silent.
-                    let is_urgent = probes.is_empty() && self.transport.is_silent(node);
+                    let is_urgent = self.transport.is_silent(node);
                     timer = is_urgent.then(|| self.transport.sleep(self.config.probe_after / 3));
-                    probes = FuturesUnordered::new();
                     for other in range.descriptor.replicas.iter().map(|r| NodeId(r.node_id)) {
-                        if other != node {
-                            probes.push(self.send_to(
-                                other,
-                                probe(batch, range),
-                                LastKeepalive::default(),
-                            ));
+                        if other != node && !probed.contains(&other) {
+                            probed.push(other);
+                            let probe = probe(batch, range);
+                            probes.push(self.send_to(other, probe, LastKeepalive::default()));
                         }
                     }
                 }
