@@ -118,7 +118,7 @@ impl<'a> Rebalancer<'a> {
         if old.store_id == self.state.leaseholder {
             let others = self.voters.iter().filter(|voter| voter.store_id != old.store_id);
             let successor = others.filter(|voter| self.may_lead(voter));
-            let successor = successor.min_by_key(|voter| (voter.leases, voter.store_id));
+            let successor = successor.min_by_key(|it| (it.slow, it.leases, it.store_id));
             let successor = successor.map(|successor| Action::TransferLease(successor.store_id));
             return successor.unwrap_or(Action::Wait(WaitReason::NoLeaseTarget));
         }

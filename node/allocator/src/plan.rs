@@ -67,7 +67,7 @@ fn voter_action(
             .map(|replica| StoreId(replica.store_id))
     };
     if range.replicas.iter().any(is_joint) {
-        return leave_joint(range, state);
+        return leave_joint(range, state, stores);
     }
     let find = |id: StoreId| stores.iter().find(|store| store.store_id == id);
     let is_bad = |id: &StoreId| {
@@ -130,7 +130,7 @@ fn voter_action(
 
 /// Returns the action that leaves a joint configuration. If the leaseholder is the replica being
 /// demoted, its lease first moves to a remaining voter that is caught up.
-fn leave_joint(range: &RangeDescriptor, state: &RangeState) -> Action {
+fn leave_joint(range: &RangeDescriptor, state: &RangeState, stores: &[StoreInfo]) -> Action {
     let leaves = range.replicas.iter().any(|replica| {
         replica.store_id == state.leaseholder.get()
             && replica.r#type() == ReplicaType::VoterOutgoing
@@ -141,7 +141,7 @@ fn leave_joint(range: &RangeDescriptor, state: &RangeState) -> Action {
     let staying = range.replicas.iter().filter(stays).map(|replica| StoreId(replica.store_id));
     staying
         .filter(|store| leaves && state.caught_up.contains(store))
-        .min()
+        .min_by_key(|store| (stores.iter().any(|it| it.slow && it.store_id == *store), *store))
         .map_or(Action::LeaveJoint, Action::TransferLease)
 }
 
