@@ -34,6 +34,8 @@ struct State {
     /// The batches applied to `current` but not yet to `durable`, each with whether a crash loses
     /// it. An ingestion is never lost, but keeps its position among the writes.
     unsynced: VecDeque<(WriteBatch, bool)>,
+    /// The number of batches applied to `durable`.
+    synced: usize,
     /// The file sets for ingestion, by id; `None` while one is being written.
     files: BTreeMap<u64, Option<Vec<(Family, WriteBatch)>>>,
     crashes: u64,
@@ -56,6 +58,18 @@ impl MemoryEngine {
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.state.lock().unsynced.len()
+    }
+
+    /// The number of batches written so far, for [`Self::sync_up_to`].
+    #[must_use]
+    pub fn position(&self) -> usize {
+        let state = self.state.lock();
+        state.synced + state.unsynced.len()
+    }
+
+    /// Simulates the end of a sync that began at `position`. Later batches stay unsynced.
+    pub fn sync_up_to(&self, position: usize) {
+        self.state.lock().sync_up_to(position);
     }
 
     /// Simulates a machine crash: drops the unsynced batches except for the first `keep`, and
@@ -82,7 +96,14 @@ impl MemoryEngine {
 
 impl State {
     fn sync(&mut self) {
-        for (batch, _) in self.unsynced.drain(..) {
+        self.sync_up_to(usize::MAX);
+    }
+
+    fn sync_up_to(&mut self, position: usize) {
+        while self.synced < position
+            && let Some((batch, _)) = self.unsynced.pop_front()
+        {
+            self.synced += 1;
             self.durable.apply(&batch);
         }
     }
