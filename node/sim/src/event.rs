@@ -4,13 +4,14 @@ use std::cmp::Ordering;
 use std::sync::Weak;
 
 use crdb_proto::kv::BatchRequest;
-use crdb_proto::peer::RaftBatch;
+use crdb_proto::peer::{Ping, Pong, RaftBatch};
 use crdb_raftstore::{
     Input, SnapshotId, SnapshotReceiver, SnapshotRequest, SnapshotStream, SnapshotWork,
 };
 use crdb_storage::MemoryEngine;
 
 use crate::exec::{CallResult, Caller, Slot};
+use crate::network::Connection;
 
 /// An event at one point of simulated time.
 pub(crate) enum Event {
@@ -74,6 +75,14 @@ pub(crate) enum Event {
     Fault,
     /// The next write of the steady load of an outage.
     Load,
+    /// The next request that measures the latency of a gateway.
+    Probe {
+        node: usize,
+    },
+    Health {
+        node: usize,
+        event: Box<HealthEvent>,
+    },
     Restart {
         node: usize,
     },
@@ -92,6 +101,27 @@ pub(crate) enum Event {
         node: usize,
         offset: u64,
     },
+}
+
+impl Event {
+    /// The connection of a message, unless it is a response on one that its receiver has opened.
+    pub(crate) fn connection(&self) -> Option<Connection> {
+        match self {
+            Self::Batch { .. } => Some(Connection::Raft),
+            Self::Call { .. } => Some(Connection::Kv),
+            Self::Health { event, .. } => {
+                matches!(**event, HealthEvent::Ping { .. }).then_some(Connection::Ping)
+            }
+            _ => None,
+        }
+    }
+}
+
+/// An input of a node's health monitor.
+pub(crate) enum HealthEvent {
+    Round { due: u64 },
+    Ping { from: usize, ping: Ping },
+    Pong { from: usize, pong: Pong },
 }
 
 /// An event with its position in the total order: time, seeded tie-breaker, sequence number.

@@ -88,7 +88,7 @@ pub(crate) enum TaskRequest {
     /// Send a batch to the store of `to`.
     Call { from: usize, to: usize, batch: Box<BatchRequest>, reply: Weak<Slot<CallResult>> },
     /// Send the response to a call back to its caller.
-    Response { from: usize, to: usize, response: Box<BatchResponse>, reply: Weak<Slot<CallResult>> },
+    Response { from: usize, response: Box<BatchResponse>, caller: Caller },
     /// Hand an input to the store of a node.
     Input { node: usize, input: Box<Input> },
     /// Run another task on a node.
@@ -217,6 +217,8 @@ impl Wake for TaskWaker {
 pub(crate) struct Caller {
     pub(crate) node: usize,
     pub(crate) reply: Weak<Slot<CallResult>>,
+    /// The relay of the call's connection.
+    pub(crate) relay: Option<usize>,
 }
 
 struct Task {
@@ -293,6 +295,8 @@ impl Tasks {
 pub(crate) enum TaskReport {
     /// The gateway has finished an operation of a non-transactional client.
     OpDone { client: usize, op: u64, result: Box<Result<BatchResponse, SendError>> },
+    /// The request that measures the latency of a gateway has succeeded.
+    Probed { node: usize },
     /// A transaction is about to commit.
     Committing { client: usize, op: u64, gateway: usize },
     /// A transaction that wrote `key` pauses before its commit.

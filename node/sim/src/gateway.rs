@@ -10,6 +10,7 @@ use crdb_kv::{
     DistSender, DistSenderConfig, LastKeepalive, Limits, PlantedTxnBug, RangeCache, Sender as _,
     Sleep, Transport, TransportError, TxnClient, TxnClientConfig, fetch_descriptor, update_meta,
 };
+use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_raftstore::{Input, Lookup, StoreHandle};
 use crdb_storage::MemoryEngine;
@@ -27,6 +28,7 @@ pub(crate) struct SimTransport {
     pub(crate) clock: Clock,
     /// The monotonic clock's reading at time zero.
     pub(crate) mono_origin: u64,
+    pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
 }
 
 impl Transport for SimTransport {
@@ -59,6 +61,14 @@ impl Transport for SimTransport {
             }
             Ok(response)
         })
+    }
+
+    fn is_silent(&self, node: NodeId) -> bool {
+        self.monitor.lock().is_silent(node)
+    }
+
+    fn is_draining(&self, node: NodeId) -> bool {
+        !self.is_silent(node) && self.monitor.lock().sheds(node) == Some(true)
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {

@@ -7,7 +7,7 @@
 //!
 //! ```text
 //! world: event heap by (time, seeded tie)
-//!   ├─ node: Store::begin ─ disk delay ─ Store::finish, evaluations polled at each yield point
+//!   ├─ node: Store::begin ─ log sync ─ Store::finish, evaluations polled at each yield point
 //!   │    └─ gateway: DistSender over the network, as tasks of a small executor
 //!   ├─ network: links with cuts, delays, losses          ├─ nemesis: fault injection
 //!   ├─ clients: put, get, compare-and-set on few keys    └─ checks: history, oracle, txn::check
@@ -32,7 +32,8 @@
 //! 7. The same seed gives the same run.
 //!
 //! Every fourth run has a few long-lasting faults instead (`outage`), and the cluster must serve
-//! and repair itself before they end (`liveness`).
+//! and repair itself before they end (`liveness`). One in 14 has a node or link that half
+//! works, and the healthy gateways must stay fast meanwhile (`gray`).
 
 mod calls;
 mod checks;
@@ -42,6 +43,9 @@ mod client_state;
 mod event;
 mod exec;
 mod gateway;
+mod gray;
+mod gray_state;
+mod health;
 mod history;
 mod ids;
 mod liveness;
@@ -60,12 +64,14 @@ mod rng;
 mod scenario;
 mod serve;
 mod snapshot;
+mod stepping;
 mod time;
 mod txn;
 mod watch;
 mod world;
 mod zones;
 
+pub use gray_state::has_gray_failure;
 pub use outcome::{Outcome, Stats};
 pub use parallel::map_in_order;
 pub use plan::{Bug, Options};

@@ -12,7 +12,7 @@ use std::time::Duration;
 use clap::Parser;
 use crdb_kv::PlantedTxnBug;
 use crdb_raftstore::PlantedBug;
-use crdb_sim::{Bug, Options, Outcome, Stats, has_outage, map_in_order, run};
+use crdb_sim::{Bug, Options, Outcome, Stats, has_gray_failure, has_outage, map_in_order, run};
 
 /// The minimum number of seeds for which the simulator also checks itself: its coverage and its
 /// determinism.
@@ -170,6 +170,9 @@ fn check_coverage(total: &Stats, seeds: u64) -> Vec<String> {
     if total.quiescent_faults == 0 {
         problems.push(format!("no fault met a quiescent replica in {seeds} seeds"));
     }
+    if total.steps_during_syncs == 0 {
+        problems.push(format!("no store was stepped during a sync in {seeds} seeds"));
+    }
     if total.merges == 0 {
         problems.push(format!("no range was merged in {seeds} seeds"));
     }
@@ -229,6 +232,7 @@ fn add(total: &mut Stats, stats: &Stats) {
     total.refused += stats.refused;
     total.faults += stats.faults;
     total.quiescent_faults += stats.quiescent_faults;
+    total.steps_during_syncs += stats.steps_during_syncs;
     total.crashes += stats.crashes;
     total.leases += stats.leases;
     total.snapshots += stats.snapshots;
@@ -277,7 +281,9 @@ fn search(bug: Bug, args: &Args, clock: &Stopwatch) -> (bool, String) {
 /// Returns the seeds to try for `bug`, the known one first and none twice.
 fn candidate_seeds(bug: Bug, args: &Args) -> impl Iterator<Item = u64> {
     let (known, seeds): (_, Box<dyn Iterator<Item = u64>>) = if SHALLOW_BUGS.contains(&bug) {
-        let seeds = (args.from..u64::MAX).filter(|seed| !has_outage(*seed)).take(SHALLOW_BUG_SEEDS);
+        let seeds = (args.from..u64::MAX)
+            .filter(|seed| !has_outage(*seed) && !has_gray_failure(*seed))
+            .take(SHALLOW_BUG_SEEDS);
         let known = known_seed(bug).filter(|known| seeds.clone().any(|seed| seed == *known));
         (known, Box::new(seeds))
     } else {

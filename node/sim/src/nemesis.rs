@@ -6,11 +6,12 @@
 
 use crdb_keys::{Key, RangeId, Timestamp};
 use crdb_proto::kv::{
-    BatchRequest, Request, SplitRequest, TransferLeaseRequest, UnsplitRequest, request,
+    BatchRequest, PutRequest, Request, SplitRequest, TransferLeaseRequest, UnsplitRequest, request,
 };
 
 use crate::event::Event;
 use crate::ids::{index_of, node_id, store_id};
+use crate::network::Connection;
 use crate::node::Disk;
 use crate::plan::FaultProfile;
 use crate::time::{MS, TOLERATED_OFFSET};
@@ -26,6 +27,9 @@ impl World {
         self.stats.quiescent_faults += u64::from(stores.any(|it| it.counts().quiescent > 0));
         if self.is_in_outage() {
             return self.advance_outage();
+        }
+        if let Some(gray) = self.gray {
+            return self.inject_gray_fault(gray);
         }
         let nodes = self.nodes.len();
         let victim = self.rng.index(nodes);
@@ -53,7 +57,7 @@ impl World {
         if usual && self.isolate_leader_with_learner() {
             return self.next_fault(|_| {});
         }
-        match self.rng.index(27) {
+        match self.rng.index(if self.has_stalls { 44 } else { 27 }) {
             0 => self.crash(victim, long),
             1 => self.crash(victim, short / 20),
             2 | 3 => self.crash_all(),
@@ -64,7 +68,7 @@ impl World {
             8 => self.pause(victim, long),
             9 | 10 if !self.plan.steady => self.transfer(other),
             11 => self.jump_clock(victim),
-            12 => self.node(victim).slow_disk_until = until,
+            12 | 36..39 => self.node(victim).slow_disk_until = until,
             13 if !self.plan.steady => self.move_replicas(victim),
             14 if !self.plan.steady => self.drain(victim, short),
             17..20 => self.split_range(),
@@ -73,6 +77,10 @@ impl World {
             23 => self.make_links_lossy(until),
             24 | 25 => self.delay_leader_messages(until),
             26 => self.destroy_disk(victim),
+            27..33 => self.crash_leader_during_sync(),
+            33..36 => self.stall_disk(victim, long),
+            39..42 if !self.plan.steady => self.report_isolation(victim, long),
+            42 | 43 => self.delay_connection(victim, other, until),
             _ => self.scripted_fault(),
         }
         self.next_fault(|_| {});
@@ -114,7 +122,7 @@ impl World {
             let node = self.node(index);
             node.offset = node.offset.min(TOLERATED_OFFSET);
             node.paused_until = now;
-            node.slow_disk_until = now;
+            (node.slow_disk_until, node.stalled_until) = (now, now);
             node.decommissioning = false;
             (node.isolated, node.disk) = (false, Disk::Available);
             let up = node.is_up() || node.lost;
@@ -138,6 +146,55 @@ impl World {
         if let Some((leader, _)) = self.random_leader() {
             self.crash(leader, restart_after);
         }
+    }
+
+    fn stall_disk(&mut self, victim: usize, length: u64) {
+        self.trace(|| format!("the disk of s{} stalls for {} ms", victim + 1, length / MS));
+        self.node(victim).stalled_until = self.now + length;
+    }
+
+    /// Stalls the disk of a leader that reaches only one follower. Then both lose power, and the
+    /// range continues without that follower, which alone has synced the last entries.
+    fn crash_leader_during_sync(&mut self) {
+        let Some((leader, others)) = self.random_leader() else { return };
+        let Some(reached) = self.rng.pick(&others) else { return };
+        let power = self.rng.within(100 * MS..900 * MS);
+        self.stall_disk(leader, power);
+        for other in others.into_iter().filter(|it| *it != reached) {
+            self.cut_both_directions(leader, other, self.now + power);
+        }
+        // Clients may be pausing. None of them uses these keys.
+        for key in ["\x03b", "\x04b", "\x05b"] {
+            self.send_admin_request(request::Kind::Put(PutRequest {
+                key: key.into(),
+                value: "0".into(),
+            }));
+        }
+        self.schedule_after(power, Event::CrashNow { node: leader, restart_after: MS });
+        self.schedule_after(power, Event::CrashNow { node: reached, restart_after: 2_500 * MS });
+    }
+
+    /// Tells a store that it receives nothing, which need not be true.
+    fn report_isolation(&mut self, victim: usize, length: u64) {
+        let victim = self.random_leader().map_or(victim, |(leader, _)| leader);
+        self.trace(|| format!("s{} counts as isolated for {} ms", victim + 1, length / MS));
+        if self.rng.chance(70) {
+            let until = self.now + length;
+            (0..self.nodes.len()).for_each(|from| self.network.cut(from, victim, until));
+        }
+        for (delay, isolated) in [(0, true), (length + 500 * MS, false)] {
+            let input = Box::new(crdb_raftstore::Input::Isolated(isolated));
+            self.schedule_after(delay, Event::Input { to: victim, input });
+        }
+    }
+
+    fn delay_connection(&mut self, from: usize, to: usize, until: u64) {
+        let kind = if self.rng.chance(50) { Connection::Raft } else { Connection::Kv };
+        let late = self.rng.within(1_000 * MS..4_000 * MS);
+        self.trace(|| {
+            format!("{kind:?} from s{} to s{} is {} ms late", from + 1, to + 1, late / MS)
+        });
+        self.network.delay_connection((from, to, kind), late, until);
     }
 
     fn random_range(&mut self) -> Option<RangeId> {
@@ -217,7 +274,7 @@ impl World {
         }
     }
 
-    fn pause(&mut self, victim: usize, length: u64) {
+    pub(crate) fn pause(&mut self, victim: usize, length: u64) {
         let now = self.now;
         self.trace(|| format!("s{} pauses for {} ms", victim + 1, length / MS));
         self.node(victim).paused_until = now + length;

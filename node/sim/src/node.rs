@@ -1,17 +1,22 @@
 //! A simulated node: its store, disk, clocks and gateway.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_kv::DistSender;
+use crdb_liveness::HealthMonitor;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::{Input, Mono, RangeStatus, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
+use parking_lot::Mutex;
 
-use crate::exec::Runtime;
+use crate::exec::{Caller, Runtime};
 use crate::gateway::{Gateway, SimTransport};
+use crate::gray_state::Prober;
 use crate::ids::{node_id, store_id};
 use crate::plan::{Bug, Options, Plan};
 use crate::serve::RequestServer;
@@ -26,6 +31,15 @@ pub(crate) enum Disk {
     /// The store rejects snapshots although it reports free space, as when the range is larger than
     /// that space.
     NearlyFull,
+}
+
+/// A sync of the log that has not ended.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RunningSync {
+    pub(crate) began: u64,
+    pub(crate) ends: u64,
+    /// The engine's position at the start. Later writes are not covered.
+    pub(crate) position: usize,
 }
 
 /// A simulated node. Its index starts at 0, and its store id is the index plus one.
@@ -48,6 +62,19 @@ pub(crate) struct Node {
     pub(crate) wake_at: u64,
     pub(crate) paused_until: u64,
     pub(crate) slow_disk_until: u64,
+    /// The duration of a sync while the disk is slow.
+    pub(crate) slow_sync: Range<u64>,
+    /// The time before which no new sync ends.
+    pub(crate) stalled_until: u64,
+    pub(crate) sync: Option<RunningSync>,
+    /// The duration of the last sync.
+    pub(crate) last_sync: u64,
+    pub(crate) monitor: Arc<Mutex<HealthMonitor>>,
+    /// Whether the monitor has told the store that no peer is heard.
+    pub(crate) reports_isolation: bool,
+    /// The calls on the current connection to each peer.
+    pub(crate) calls: BTreeMap<usize, Vec<Caller>>,
+    pub(crate) prober: Prober,
     pub(crate) down_since: u64,
     pub(crate) decommissioning: bool,
     /// Whether the node runs but is partitioned from all others for so long that it counts as down.
@@ -63,6 +90,7 @@ pub(crate) struct Node {
 
 impl Node {
     pub(crate) fn new(index: usize) -> Self {
+        let monitor = HealthMonitor::new(node_id(index), crdb_liveness::Limits::default());
         Self {
             index,
             engine: MemoryEngine::new(),
@@ -77,6 +105,14 @@ impl Node {
             wake_at: u64::MAX,
             paused_until: 0,
             slow_disk_until: 0,
+            slow_sync: 50 * MS..900 * MS,
+            stalled_until: 0,
+            sync: None,
+            last_sync: 0,
+            monitor: Arc::new(Mutex::new(monitor)),
+            reports_isolation: false,
+            calls: BTreeMap::new(),
+            prober: Prober::default(),
             down_since: 0,
             decommissioning: false,
             isolated: false,
@@ -150,8 +186,13 @@ impl Node {
         let handle = store.handle();
         let (runtime, mono_origin) = (Arc::clone(runtime), self.mono_origin);
         let bug = options.bug.and_then(Bug::of_gateway);
-        let transport =
-            SimTransport { runtime: Arc::clone(&runtime), node: self.index, clock, mono_origin };
+        let transport = SimTransport {
+            runtime: Arc::clone(&runtime),
+            node: self.index,
+            clock,
+            mono_origin,
+            monitor: Arc::clone(&self.monitor),
+        };
         let heard = std::mem::take(&mut self.heard);
         let gateway =
             Gateway::new(transport, &handle, heard, (plan.call_timeout, plan.kv), (bits, bug));
@@ -172,6 +213,26 @@ impl Node {
         Ok(())
     }
 
+    pub(crate) fn slow_down_disk(&mut self, sync: Range<u64>, until: u64) {
+        (self.slow_sync, self.slow_disk_until) = (sync, until);
+    }
+
+    /// Reports the running sync to the store, if it has ended.
+    pub(crate) fn complete_sync(&mut self, now: u64) {
+        if let Some(store) = &mut self.store
+            && let Some(sync) = self.sync.take_if(|it| it.ends <= now)
+        {
+            self.engine.sync_up_to(sync.position);
+            self.last_sync = now - sync.began;
+            store.log_synced();
+        }
+    }
+
+    /// The duration of the last sync, or of the running one if that is longer.
+    pub(crate) fn latest_sync(&self, now: u64) -> u64 {
+        self.last_sync.max(self.sync.map_or(0, |it| now - it.began))
+    }
+
     /// Destroys the disk of a node that is down.
     pub(crate) fn destroy_disk(&mut self) {
         self.lost = true;
@@ -188,6 +249,7 @@ impl Node {
         self.server = None;
         self.handle = None;
         self.store = None;
+        (self.sync, self.last_sync) = (None, 0);
         self.wake_at = u64::MAX;
         self.down_since = now;
         self.engine.crash(keep);

@@ -40,7 +40,7 @@ impl World {
 
     /// Whether random faults are happening.
     pub(crate) fn is_in_chaos(&self) -> bool {
-        self.phase == Phase::Faulty && self.outage.is_none()
+        self.phase == Phase::Faulty && self.outage.is_none() && self.gray.is_none()
     }
 
     /// Draws the steps of the outage, if the run has one, and starts the load.

@@ -40,6 +40,8 @@ pub struct Stats {
     pub follower_reads: u64,
     /// Faults that met a quiescent replica.
     pub quiescent_faults: u64,
+    /// Steps that a store began while a sync of its log was running.
+    pub steps_during_syncs: u64,
     /// Transactions that committed.
     pub txns_committed: u64,
     /// Transactions that definitely had no effect.

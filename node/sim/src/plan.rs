@@ -71,6 +71,8 @@ pub(crate) enum FaultProfile {
     Cancellations,
     /// A few persistent faults, during which the ranges must serve and be repaired; see `outage`.
     Outage,
+    /// One node or link that half works; see `gray`.
+    GrayFailure,
 }
 
 /// The network latency between nodes during the fault phase.
@@ -126,7 +128,7 @@ pub(crate) struct Plan {
     /// The percentage of reads at a timestamp chosen by the client.
     pub(crate) timed_reads: u32,
     /// Whether the run has no lease transfers, so that the oracle can compare the leases'
-    /// intervals.
+    /// intervals. A stalled sync ends that.
     pub(crate) steady: bool,
     /// The percentage of requests for which the gateway's cached leaseholder is set to a random
     /// store.
@@ -243,6 +245,25 @@ impl Plan {
             dead_after: rng.within(3_000 * MS..10_000 * MS),
             offset: self.offset.min(250 * MS),
             limits,
+            ..self.high_contention()
+        }
+    }
+
+    /// Adapts the plan to a gray failure. Nothing else may explain a slow request.
+    pub(crate) fn with_gray_failure(self, rng: &mut Rng) -> Self {
+        Self {
+            profile: FaultProfile::GrayFailure,
+            stores: if rng.chance(60) { 3 } else { 5 },
+            txn_clients: 1,
+            think: 400 * MS,
+            distance: Distance::default(),
+            snapshot_time: 0,
+            offset: self.offset.min(10 * MS),
+            fault_gap: rng.within(1_000 * MS..2_000 * MS),
+            long_pause: 0,
+            stray: 0,
+            call_timeout: 10_000 * MS,
+            limits: Limits::default(),
             ..self.high_contention()
         }
     }
@@ -441,4 +462,9 @@ pub(crate) fn has_zone_configs(seed: u64) -> bool {
 /// Whether the run of `seed` concentrates on quiescence.
 pub(crate) fn has_quiescence(seed: u64) -> bool {
     seed.is_multiple_of(3)
+}
+
+/// Whether the random faults of `seed` include stalled disks, isolated stores and late connections.
+pub(crate) fn has_stalls(seed: u64) -> bool {
+    seed % 7 >= 5
 }

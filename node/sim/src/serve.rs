@@ -75,9 +75,8 @@ impl RequestServer {
                 nearest,
             })));
         }
-        let (from, to) = (server.node, caller.node);
         let response = Box::new(response);
-        server.runtime.submit(TaskRequest::Response { from, to, response, reply: caller.reply });
+        server.runtime.submit(TaskRequest::Response { from: server.node, response, caller });
     }
 }
 

@@ -44,7 +44,7 @@ impl World {
             Ok(Some(received)) => {
                 self.deliver(from, to, received);
                 // If the confirmation is lost, the sender reports a failure.
-                if !self.send(to, from, 0, Event::Input { to: from, input: taken }) {
+                if !self.send(to, from, Event::Input { to: from, input: taken }) {
                     self.schedule_after(300 * MS, Event::Input { to: from, input: lost });
                 }
             }

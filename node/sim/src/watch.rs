@@ -20,18 +20,23 @@ impl World {
     pub(crate) fn watch(&mut self) -> Result<(), String> {
         let stores = self.stores();
         for index in 0..self.nodes.len() {
-            self.queue_input(index, Input::Stores(stores.clone()));
+            let mut stores = stores.clone();
+            for it in &mut stores {
+                it.slow = self.node(index).monitor.lock().sheds(it.node_id).unwrap_or(it.slow);
+            }
+            self.queue_input(index, Input::Stores(stores));
         }
         self.reconfigure();
         self.churn_ranges();
         self.gossip();
-        // Comparing replicas reads all their data, which is expensive under the load of an outage.
-        if !self.is_in_outage() || self.rng.chance(5) {
+        // Comparing replicas reads all their data, which is expensive under a steady load.
+        if self.phase != Phase::Faulty || self.is_in_chaos() || self.rng.chance(5) {
             self.check_replicas()?;
             self.check_checksums()?;
         }
         self.check_records()?;
-        let outage_is_over = self.is_in_outage() && self.check_liveness()?;
+        let has_passed =
+            (self.is_in_outage() && self.check_liveness()?) || self.check_gray_failure()?;
         let elapsed = self.now - self.phase_started;
         match self.phase {
             // Faults begin only once the ranges have the replicas to survive them.
@@ -47,11 +52,10 @@ impl World {
                     self.schedule_after(0, Event::InvokeTxn { client });
                 }
                 self.begin_outage();
+                self.prepare_gray_failure();
                 self.schedule_after(self.plan.fault_gap, Event::Fault);
             }
-            Phase::Faulty
-                if outage_is_over || (self.is_in_chaos() && elapsed > self.plan.faulty) =>
-            {
+            Phase::Faulty if has_passed || (self.is_in_chaos() && elapsed > self.plan.faulty) => {
                 self.heal();
                 self.enter(Phase::Healing);
             }
@@ -121,6 +125,7 @@ impl World {
             StoreInfo {
                 locality: vec![crate::zones::tier(node.index)],
                 status,
+                slow: node.monitor.lock().sheds(node.node_id()) == Some(true),
                 decommissioning: node.decommissioning,
                 replicas: counts.replicas,
                 leases: counts.leases,

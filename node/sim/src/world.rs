@@ -15,6 +15,7 @@ use parking_lot::Mutex;
 use crate::client_state::{Client, CompletedRead, TxnClientState, WriteOutcome};
 use crate::event::{Event, Scheduled};
 use crate::exec::{Caller, Runtime, TaskReport, TaskRequest, Tasks};
+use crate::gray_state::{GrayFailure, has_gray_failure};
 use crate::history::Op;
 use crate::ids::{index_of, store_id};
 use crate::liveness_state::Liveness;
@@ -22,7 +23,7 @@ use crate::network::Network;
 use crate::node::Node;
 use crate::oracle::Oracle;
 use crate::outcome::{Outcome, Stats};
-use crate::plan::{Options, Plan, has_quiescence, has_zone_configs};
+use crate::plan::{Options, Plan, has_quiescence, has_stalls, has_zone_configs};
 use crate::replica_state::ReplicaStates;
 use crate::rng::Rng;
 use crate::scenario::Outage;
@@ -78,6 +79,7 @@ pub(crate) struct World {
     pub(crate) ranges: BTreeSet<RangeId>,
     /// Whether ranges are merged during random faults.
     pub(crate) has_merges: bool,
+    pub(crate) has_stalls: bool,
     /// The last descriptors of the ranges that were merged away, oldest first.
     pub(crate) merged: Vec<RangeDescriptor>,
     pub(crate) network: Network,
@@ -116,6 +118,8 @@ pub(crate) struct World {
     pub(crate) zone: Option<crdb_allocator::SpanConfig>,
     /// The faults of a run that has an outage instead of random ones.
     pub(crate) outage: Option<Outage>,
+    /// The fault of a run that has a gray failure instead.
+    pub(crate) gray: Option<GrayFailure>,
     pub(crate) liveness: Liveness,
     pub(crate) runtime: Arc<Runtime>,
     pub(crate) tasks: Tasks,
@@ -135,10 +139,14 @@ impl World {
         if let Some(outage) = &outage {
             plan = outage.plan(plan, &mut rng);
         }
+        if has_gray_failure(seed) {
+            plan = plan.with_gray_failure(&mut rng);
+        }
+        let gray = has_gray_failure(seed).then(|| GrayFailure::draw(&mut rng, plan.stores));
         if has_quiescence(seed) {
             plan = plan.with_quiescence(&mut rng);
         }
-        let has_merges = seed % 2 == 1;
+        let has_merges = seed % 2 == 1 && gray.is_none();
         if has_merges {
             plan = plan.with_merges(&mut rng);
         }
@@ -152,6 +160,7 @@ impl World {
             options,
             zone,
             outage,
+            gray,
             liveness: Liveness::default(),
             now: 0,
             events: BinaryHeap::new(),
@@ -162,6 +171,7 @@ impl World {
             nodes: (0..plan.stores).map(Node::new).collect(),
             ranges: layout::bootstrap_ranges().map(|(range, _)| range).into(),
             has_merges,
+            has_stalls: has_stalls(seed),
             merged: Vec::new(),
             network: Network::default(),
             clients: (0..plan.clients).map(|_| Client::new()).collect(),
@@ -290,6 +300,8 @@ impl World {
             Event::InvokeTxn { client } => self.invoke_txn(client),
             Event::CancelTxn { client, op } => self.cancel_txn(client, op),
             Event::Fault => self.inject_random_fault(),
+            Event::Probe { node } => self.probe(node),
+            Event::Health { node, event } => self.handle_health(node, event),
             Event::Load => self.write_load(),
             Event::Restart { node } => {
                 if !self.node(node).is_up() && !self.node(node).lost {
@@ -342,15 +354,17 @@ impl World {
                     self.schedule_after(at.saturating_sub(self.now), Event::Timer { slot });
                 }
                 TaskRequest::Call { from, to, batch, reply } => {
-                    let caller = Caller { node: from, reply };
+                    let caller = Caller { node: from, reply, relay: self.network.relay(from, to) };
+                    let calls = self.node(from).calls.entry(to).or_default();
+                    calls.retain(|it| it.reply.strong_count() > 0);
+                    calls.push(caller.clone());
                     let call = Event::Call { to, batch, caller: caller.clone() };
                     self.send_call(from, to, call, caller);
                 }
-                TaskRequest::Response { from, to, response, reply } => {
-                    let caller = Caller { node: to, reply };
+                TaskRequest::Response { from, response, caller } => {
                     let answer = Box::new(Ok(*response));
                     let answer = Event::Response { answer, caller: caller.clone() };
-                    self.send_call(from, to, answer, caller);
+                    self.send_call(from, caller.node, answer, caller);
                 }
                 TaskRequest::Input { node, input } => self.queue_input(node, *input),
                 TaskRequest::Spawn { node, future } => drop(self.spawn(node, None, future)),
@@ -374,6 +388,7 @@ impl World {
             TaskReport::Committing { client, op, gateway } => {
                 self.maybe_interrupt_commit(client, op, gateway)
             }
+            TaskReport::Probed { node } => self.record_probe(node)?,
             TaskReport::CommitDelayed { key } => self.on_commit_delayed(key),
             TaskReport::TxnDone { client, op, committed, violation } => {
                 self.txn_done(client, op, committed, violation)?;
@@ -391,11 +406,12 @@ impl World {
         Ok(())
     }
 
-    /// Sends a call or its response. It arrives at most once; a lost message breaks the connection.
+    /// Sends a call or its response. It arrives at most once. A lost message breaks the connection,
+    /// except in a gray failure, where only the health monitor does.
     fn send_call(&mut self, from: usize, to: usize, event: Event, caller: Caller) {
         if from == to {
             self.schedule_after(0, event);
-        } else if !self.send(from, to, 0, event) {
+        } else if !self.send(from, to, event) && self.gray.is_none() {
             self.break_call(caller, 1_000 * MS, "connection timed out");
         }
     }
@@ -453,86 +469,43 @@ impl World {
             self.queue_input(to, input);
         } else if self.rng.chance(50) {
             let lost = Input::Unreachable(store_id(to));
-            self.send(to, from, 0, Event::Input { to: from, input: Box::new(lost) });
+            self.send(to, from, Event::Input { to: from, input: Box::new(lost) });
         }
     }
 
-    /// Sends `event` over the link from `from` to `to`. Returns false if it is lost.
-    pub(crate) fn send(&mut self, from: usize, to: usize, extra: u64, event: Event) -> bool {
-        let healthy = self.phase != Phase::Faulty;
-        let arrivals =
-            self.network.arrival_times(&mut self.rng, &self.plan, healthy, (from, to), self.now);
+    /// Sends `event` over the route of its connection. Returns false if it is lost.
+    pub(crate) fn send(&mut self, from: usize, to: usize, event: Event) -> bool {
+        let relay = match &event {
+            Event::Health { .. } => None,
+            Event::Response { caller, .. } => caller.relay,
+            _ => self.network.relay(from, to),
+        };
+        let (now, healthy, kind) = (self.now, self.phase != Phase::Faulty, event.connection());
+        let mut cross = |link, at| {
+            self.network.arrival_times(&mut self.rng, &self.plan, healthy, link, kind, at)
+        };
+        let mut arrivals = cross((from, relay.unwrap_or(to)), now);
+        if let (Some(relay), Some(&at)) = (relay, arrivals.first()) {
+            let resumes = self.nodes.get(relay).map_or(0, |it| it.paused_until);
+            arrivals = cross((relay, to), at.max(resumes));
+        }
         let Some((first, more)) = arrivals.split_first() else { return false };
         if let (Event::Batch { batch, .. }, Some(second)) = (&event, more.first()) {
             let batch = batch.clone();
-            self.schedule_after(second - self.now + extra, Event::Batch { from, to, batch });
+            self.schedule_after(second - now, Event::Batch { from, to, batch });
         }
-        self.schedule_after(first - self.now + extra, event);
+        self.schedule_after(first - now, event);
         true
     }
 
-    fn step(&mut self, index: usize) -> Result<(), String> {
-        let now = self.now;
-        let slow = self.node(index).slow_disk_until > now;
-        let sync = self.plan.sync;
-        let disk = if slow { self.rng.within(50 * MS..900 * MS) } else { self.rng.within(0..sync) };
-        let node = self.node(index);
-        // Ignore a step event that a later scheduling has superseded.
-        if node.busy || node.wake_at != now {
-            return Ok(());
-        }
-        if node.paused_until > now {
-            let delay = node.paused_until - now;
-            node.wake_at = node.paused_until;
-            self.schedule_after(delay, Event::Step { node: index });
-            return Ok(());
-        }
-        let mono = node.set_time(now);
-        let Some(store) = &mut node.store else { return Ok(()) };
-        let outputs =
-            store.begin(mono, &mut node.inputs).map_err(|error| format!("step: {error}"))?;
-        node.busy = true;
-        node.wake_at = u64::MAX;
-        let process = node.process;
-        self.dispatch_outputs(index, outputs)?;
-        self.schedule_after(disk, Event::Finish { node: index, process });
-        Ok(())
-    }
-
-    fn finish(&mut self, index: usize, process: u64) -> Result<(), String> {
-        let now = self.now;
-        let node = self.node(index);
-        if node.process != process || !node.busy {
-            return Ok(());
-        }
-        if node.paused_until > now {
-            let delay = node.paused_until - now;
-            self.schedule_after(delay, Event::Finish { node: index, process });
-            return Ok(());
-        }
-        let mono = node.set_time(now);
-        let Some(store) = &mut node.store else { return Ok(()) };
-        let outputs = store.finish(mono).map_err(|error| format!("finish: {error}"))?;
-        node.busy = false;
-        let pause = outputs.next_deadline.since(mono);
-        let pause = crdb_keys::nanos(pause).min(1_000 * MS);
-        let pause = if node.inputs.is_empty() { pause } else { 0 };
-        let delay = pause + self.rng.within(0..MS / 20);
-        self.node(index).wake_at = now + delay;
-        self.schedule_after(delay, Event::Step { node: index });
-        self.dispatch_outputs(index, outputs)?;
-        self.check_merged()?;
-        self.check_leases()
-    }
-
-    fn dispatch_outputs(
+    pub(crate) fn dispatch_outputs(
         &mut self,
         from: usize,
         outputs: Outputs<MemoryEngine>,
     ) -> Result<(), String> {
         for (to, batch) in outputs.messages {
             let to = index_of(to);
-            self.send(from, to, 0, Event::Batch { from, to, batch: Box::new(batch) });
+            self.send(from, to, Event::Batch { from, to, batch: Box::new(batch) });
         }
         for request in outputs.snapshots {
             self.queue_snapshot(from, request);
