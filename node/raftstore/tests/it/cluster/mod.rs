@@ -1,6 +1,7 @@
 //! The test harness: a single-threaded cluster of stores on in-memory engines, with a manual clock.
 
 mod requests;
+mod stalls;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
@@ -44,6 +45,7 @@ pub(crate) struct Node {
     pub(crate) deadline: Mono,
     pub(crate) descriptors: Vec<DescriptorChange>,
     incarnation: u64,
+    stall: Option<stalls::Stall>,
 }
 
 /// A message or a piece of work in flight.
@@ -221,6 +223,7 @@ impl Cluster {
             deadline: Mono(0),
             descriptors: Vec::new(),
             incarnation: 0,
+            stall: None,
         };
         self.nodes.insert(id, node);
         self.members.insert(id);
@@ -248,7 +251,7 @@ impl Cluster {
     /// Simulates a machine crash, in which `keep` unsynced writes survive.
     pub(crate) fn crash(&mut self, id: u32, keep: usize) {
         let node = self.nodes.get_mut(&id).unwrap();
-        node.store = None;
+        (node.store, node.stall) = (None, None);
         node.inputs.clear();
         node.engine.crash(keep);
         self.calls.retain(|_, call| call.node != id);
@@ -404,6 +407,9 @@ impl Cluster {
     fn step(&mut self, id: u32) {
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
+        if node.stall.is_some() {
+            return self.step_stalled(id);
+        }
         let Some(store) = &mut node.store else { return };
         let mut inputs = std::mem::take(&mut node.inputs);
         let outputs = match store.step(now, &mut inputs) {

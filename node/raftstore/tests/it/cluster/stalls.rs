@@ -1,0 +1,46 @@
+//! Disks whose syncs end only when the test says so.
+
+use crdb_raftstore::Mono;
+
+use super::Cluster;
+
+/// The state of a store with a stalled disk.
+#[derive(Default)]
+pub(super) struct Stall {
+    /// The engine's position at the start of the running sync.
+    sync: Option<usize>,
+    /// Whether the second half of a step waits for the disk. Inputs are lost meanwhile.
+    is_blocked: bool,
+}
+
+impl Cluster {
+    pub(crate) fn stall_disk(&mut self, id: u32) {
+        self.nodes.get_mut(&id).unwrap().stall = Some(Stall::default());
+    }
+
+    /// Ends the running sync of a stalled disk. The next one stalls again.
+    pub(crate) fn complete_sync(&mut self, id: u32) {
+        let node = self.nodes.get_mut(&id).unwrap();
+        let position = node.stall.as_mut().unwrap().sync.take().expect("a sync is running");
+        node.engine.sync_up_to(position);
+        node.store.as_mut().unwrap().log_synced();
+        node.deadline = self.now;
+    }
+
+    pub(super) fn step_stalled(&mut self, id: u32) {
+        let node = self.nodes.get_mut(&id).unwrap();
+        let (store, stall) = (node.store.as_mut().unwrap(), node.stall.as_mut().unwrap());
+        if stall.is_blocked {
+            node.deadline = Mono::NEVER;
+            return node.inputs.clear();
+        }
+        let early = store.begin(self.now, &mut node.inputs).unwrap();
+        if store.write_log(self.now).unwrap() {
+            assert_eq!(stall.sync.replace(node.engine.position()), None, "two syncs at once");
+        }
+        stall.is_blocked = store.is_finish_blocking();
+        let late = (!stall.is_blocked).then(|| store.finish(self.now).unwrap());
+        node.deadline = late.as_ref().map_or(Mono::NEVER, |it| it.next_deadline);
+        [early].into_iter().chain(late).for_each(|outputs| self.send(id, outputs));
+    }
+}
