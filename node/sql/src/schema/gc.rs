@@ -85,6 +85,8 @@ impl SqlNode {
             match catalog.sequence_by_id(keys.table) {
                 _ if keys.index.is_none() => used.push(keys.table),
                 Some(sequence) => used.extend(sequence.pinned_ids()),
+                // It may be a sequence that was dropped after its restart.
+                None if catalog.table_by_id(keys.table).is_none() => used.push(keys.table),
                 None => {}
             }
         }

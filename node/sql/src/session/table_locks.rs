@@ -178,7 +178,7 @@ impl Session {
         }
     }
 
-    async fn take_table_lock(
+    pub(super) async fn take_table_lock(
         &mut self,
         table: u64,
         mode: LockMode,

@@ -11,7 +11,7 @@ use super::ddl::with_notices;
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::Caller;
-use crate::catalog::{CatalogData, DescState, TableDesc, TableName, ZoneObject};
+use crate::catalog::{CatalogData, DescState, LockMode, TableDesc, TableName, ZoneObject};
 use crate::schema::truncated_tables;
 
 /// The tables that a TRUNCATE empties.
@@ -157,6 +157,15 @@ impl Session {
     ) -> Result<ExecResult> {
         // The restarts lock the sequences, so no row gets an old value after the deletion.
         let Targets { catalog, tables, .. } = self.truncate_targets(truncate).await?;
+        // A writer that computes a sequence's name is stopped only by the lock on its table. That
+        // lock would wait for a job, though.
+        for table in tables.iter().filter(|_| truncate.restart_identity) {
+            let is_idle = table.state == DescState::Public && table.elements.job.is_none();
+            let has_sequences = catalog.owned_sequences(table).next().is_some();
+            if is_idle && has_sequences {
+                Box::pin(self.take_table_lock(table.id, LockMode::Writes, false, cancel)).await?;
+            }
+        }
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
             self.lend_txn(cancel).await?;
