@@ -147,6 +147,16 @@ fn rows_are_compared_across_partitions() {
 }
 
 #[test]
+fn a_row_that_cannot_be_decoded_does_not_end_the_check() {
+    let cluster = cluster("CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1), (2)");
+    let id = sql(&cluster, "SELECT 't'::regclass::oid").concat().parse().unwrap();
+    for row in scan(&cluster, layout::index_span(id, 1)) {
+        put(&cluster.local, row.key, "damaged".into());
+    }
+    assert_problems(&cluster, &["t t_pkey undecodable_row k = "; 2]);
+}
+
+#[test]
 fn problems_beyond_the_limit_are_counted() {
     let cluster = cluster(
         "CREATE TABLE t (v INT, INDEX i (v)); INSERT INTO t SELECT generate_series(1, 200)",

@@ -14,6 +14,7 @@ pub(crate) enum ProblemKind {
     Check,
     ForeignKey,
     NoPartition,
+    UndecodableRow,
 }
 
 impl ProblemKind {
@@ -30,6 +31,7 @@ impl ProblemKind {
             Self::Check => "check_violation",
             Self::ForeignKey => "foreign_key_violation",
             Self::NoPartition => "partition_violation",
+            Self::UndecodableRow => "undecodable_row",
         }
     }
 }
@@ -62,6 +64,7 @@ impl Problem {
             K::Check => format!("a row violates check constraint \"{name}\""),
             K::ForeignKey => format!("a row violates foreign key \"{name}\""),
             K::NoPartition => format!("no partition of \"{name}\" accepts a row"),
+            K::UndecodableRow => format!("a row of \"{name}\" cannot be decoded"),
         }
     }
 }

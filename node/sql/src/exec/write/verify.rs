@@ -15,7 +15,8 @@ use super::foreign_key::{referencing_value, retain_orphans};
 use super::problem::{Problem, ProblemKind};
 use crate::catalog::TableDesc;
 use crate::encoding::{
-    IndexEntry, RowDecoder, encode_declared_key, encode_row_key, format_declared_key,
+    IndexEntry, RowDecoder, decode_row_key, encode_declared_key, encode_row_key,
+    format_declared_key,
 };
 use crate::exec::ExecCtx;
 use crate::exec::context::LookupSizer;
@@ -65,7 +66,18 @@ impl<'a> Verifier<'a> {
         let (rules, mut rows) = (self.rules, Vec::new());
         let decoder = RowDecoder::new(&rules.table, &self.wanted);
         for pair in next_chunk(ctx, spans).await? {
-            rows.push(decoder.decode(&pair.key, &pair.value)?);
+            match decoder.decode(&pair.key, &pair.value) {
+                Ok(row) => rows.push(row),
+                Err(error) => {
+                    let key = decode_row_key(&rules.table, &pair.key).ok();
+                    self.problems.push(Problem {
+                        kind: ProblemKind::UndecodableRow,
+                        object: rules.table.primary.name.clone(),
+                        row: key.map(|it| key_condition(ctx, &rules.table, &it)),
+                        values: error.message.clone(),
+                    });
+                }
+            }
         }
         for row in &rows {
             ctx.yield_budget.spend().await?;
@@ -257,7 +269,7 @@ impl<'a> Verifier<'a> {
         let decoder = RowDecoder::new(table, &self.wanted);
         look_up(ctx, table, keys, |ctx, row_key, (entry_key, is_live), found| {
             if let Some(value) = found {
-                let entry = index.entry(ctx, &decoder.decode(&row_key, &value)?);
+                let entry = decoder.decode(&row_key, &value).and_then(|it| index.entry(ctx, &it));
                 *is_live = matches!(entry, Ok(Some(IndexEntry { key, .. })) if key == *entry_key);
             }
             Ok(())
