@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use crdb_testkit::Timeout;
 use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits};
-use crdb_workload::nemesis::{FaultTiming, Faults};
+use crdb_workload::nemesis::{FaultKind, FaultTiming};
 use crdb_workload::oracle;
 use crdb_workload::plan::Plan;
 use crdb_workload::process::binary;
@@ -31,7 +31,13 @@ const PAGES: [&str; 5] = [
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
 async fn start_with_test_clocks(seed: u64, spare: bool) -> Result<Cluster> {
     let (limits, spares) = (random_limits(&binary()?, seed)?, spare.into());
-    let options = ClusterOptions { test_clock: true, limits, spares, ..ClusterOptions::default() };
+    let options = ClusterOptions {
+        test_clock: true,
+        disk_faults: true,
+        limits,
+        spares,
+        ..ClusterOptions::default()
+    };
     Cluster::start(&options).await.context("start the cluster")
 }
 
@@ -41,7 +47,7 @@ async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
     let history_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
     let seed = crdb_testkit::seed();
     // Each fault and each workload runs at least once. The seed decides how they are paired.
-    let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
+    let faults = Vec::from_iter(FaultKind::ALL.map(FaultKind::name).into_iter().chain(["mix"]));
     // These two have tests of their own.
     let histories =
         NAMES.into_iter().filter(|name| ![oracle::NAME, Constraints::NAME].contains(name));

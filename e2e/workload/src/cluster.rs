@@ -1,4 +1,4 @@
-//! A cluster for fault injection: three or more processes, with controllable links and clocks.
+//! A cluster for fault injection: processes with controllable links, clocks and disks.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -11,6 +11,7 @@ use crdb_testkit::Timeout;
 use rustix::process::Signal;
 use tempfile::TempDir;
 
+use crate::disks::{Disk, compile_library};
 use crate::links::Links;
 use crate::process::{Node, binary};
 use crate::release::Release;
@@ -23,6 +24,8 @@ pub const LOGIN: &str = "user=root dbname=defaultdb";
 pub struct ClusterOptions {
     /// Whether the nodes' clocks can be offset. The binary must be built with `test-clock`.
     pub test_clock: bool,
+    /// Whether the nodes' disks can be delayed. The binary must be linked dynamically.
+    pub disk_faults: bool,
     /// A bug to plant. The binary must be built with `planted-bugs`.
     pub planted_bug: Option<String>,
     /// Overrides of the nodes' limits, as `crate.name=number,...`.
@@ -41,6 +44,7 @@ pub struct Cluster {
     nodes: Vec<Node>,
     links: Links,
     clocks: Vec<File>,
+    disks: Vec<Disk>,
     limits: Option<String>,
     first_release: Release,
     /// Declared last, so that the stores are removed after the nodes are killed.
@@ -54,6 +58,14 @@ impl Cluster {
     ///
     /// A node does not become ready, or the binary lacks a required feature.
     pub async fn start(options: &ClusterOptions) -> Result<Cluster> {
+        Self::start_configured(options, |_, _, _| Ok(())).await
+    }
+
+    /// Like [`Self::start`], and calls `configure` with each node and its index before any starts.
+    pub async fn start_configured(
+        options: &ClusterOptions,
+        mut configure: impl FnMut(usize, &mut Node, &Links) -> Result<()>,
+    ) -> Result<Cluster> {
         check_features(options, &binary()?)?;
         let dir = tempfile::tempdir()?;
         let mut nodes = Vec::new();
@@ -66,7 +78,8 @@ impl Cluster {
         (0..last).for_each(|n| links.set_distance(n, last, options.distance));
         let proxy = |n| format!("127.0.0.1:{}", links.port(n));
         let join: Vec<String> = (0..nodes.len()).map(proxy).collect();
-        let mut clocks = Vec::new();
+        let (mut clocks, mut disks) = (Vec::new(), Vec::new());
+        let library = options.disk_faults.then(|| compile_library(dir.path())).transpose()?;
         for (n, node) in nodes.iter_mut().enumerate() {
             node.push_arg(format!("--join={}", join.join(",")));
             node.push_arg(format!("--advertise-addr={}", proxy(n)));
@@ -83,10 +96,14 @@ impl Cluster {
             if let Some(limits) = &options.limits {
                 node.push_env("CRDB_LIMITS", limits.clone());
             }
+            if let Some(library) = &library {
+                disks.push(Disk::attach(library, node)?);
+            }
+            configure(n, node, &links)?;
         }
         let limits = options.limits.clone();
         let first_release = options.release.clone();
-        let mut cluster = Cluster { nodes, links, clocks, limits, first_release, _dir: dir };
+        let mut cluster = Cluster { nodes, links, clocks, disks, limits, first_release, _dir: dir };
         for n in 0..cluster.nodes.len() {
             cluster.set_clock(n, 0)?;
             cluster.start_node(n)?;
@@ -116,8 +133,7 @@ impl Cluster {
     ///
     /// The command times out or fails. The error includes its stderr.
     pub async fn command(&self, n: usize, args: &[&str], timeout: Duration) -> Result<()> {
-        let node = self.nodes.get(n).with_context(|| format!("there is no node {}", n + 1))?;
-        node.command(args, timeout).await.map(drop)
+        self.node(n)?.command(args, timeout).await.map(drop)
     }
 
     /// The nodes.
@@ -138,7 +154,11 @@ impl Cluster {
         !self.clocks.is_empty()
     }
 
-    fn node(&mut self, n: usize) -> Result<&mut Node> {
+    fn node(&self, n: usize) -> Result<&Node> {
+        self.nodes.get(n).with_context(|| format!("there is no node {}", n + 1))
+    }
+
+    fn node_mut(&mut self, n: usize) -> Result<&mut Node> {
         self.nodes.get_mut(n).with_context(|| format!("there is no node {}", n + 1))
     }
 
@@ -148,7 +168,7 @@ impl Cluster {
     ///
     /// The process cannot be spawned.
     pub fn start_node(&mut self, n: usize) -> Result<()> {
-        let node = self.node(n)?;
+        let node = self.node_mut(n)?;
         node.start()?;
         let pid = node.pid()?;
         self.links.set_pid(n, pid);
@@ -163,13 +183,13 @@ impl Cluster {
 
     /// Stops a node gracefully, starts it with `release`, and waits until it serves.
     pub async fn restart_as(&mut self, n: usize, release: &Release) -> Result<()> {
-        let node = self.node(n)?;
+        let node = self.node_mut(n)?;
         node.terminate()?;
         let status = node.exit().await.with_context(|| node.output())?;
         ensure!(status.success(), "node {} stopped with {status}: {}", n + 1, node.output());
         release.install(node)?;
         self.start_node(n)?;
-        self.node(n)?.connect().await.map(drop)
+        self.node_mut(n)?.connect().await.map(drop)
     }
 
     /// Kills a node's process.
@@ -178,7 +198,7 @@ impl Cluster {
     ///
     /// There is no such node.
     pub fn kill(&mut self, n: usize) -> Result<()> {
-        self.node(n)?.kill();
+        self.node_mut(n)?.kill();
         Ok(())
     }
 
@@ -187,7 +207,7 @@ impl Cluster {
     /// # Errors
     ///
     /// The node is not running.
-    pub fn pause(&mut self, n: usize) -> Result<()> {
+    pub fn pause(&self, n: usize) -> Result<()> {
         self.node(n)?.signal(Signal::STOP)
     }
 
@@ -196,23 +216,19 @@ impl Cluster {
     /// # Errors
     ///
     /// The node is not running.
-    pub fn resume(&mut self, n: usize) -> Result<()> {
+    pub fn resume(&self, n: usize) -> Result<()> {
         self.node(n)?.signal(Signal::CONT)
     }
 
-    /// Cuts the link from one node to another, in that direction.
-    pub fn cut(&self, from: usize, to: usize) {
-        self.links.cut(from, to);
+    /// The links between the nodes.
+    #[must_use]
+    pub fn links(&self) -> &Links {
+        &self.links
     }
 
-    /// Adds latency to the link from one node to another, in that direction.
-    pub fn delay(&mut self, from: usize, to: usize, delay: Duration) {
-        self.links.delay(from, to, delay);
-    }
-
-    /// Heals all links.
-    pub fn heal_links(&self) {
-        self.links.heal();
+    /// Sets the delay of each sync and of each read of a node's disk.
+    pub fn delay_disk(&self, n: usize, sync: Duration, read: Duration) -> Result<()> {
+        self.disks.get(n).context("the cluster was started without disk_faults")?.delay(sync, read)
     }
 
     /// Offsets a node's wall clock by `offset` nanoseconds. Does nothing without a test clock.
@@ -233,7 +249,7 @@ impl Cluster {
     ///
     /// The wait times out.
     pub async fn wait_for_exit(&mut self, n: usize) -> Result<(ExitStatus, String)> {
-        let node = self.node(n)?;
+        let node = self.node_mut(n)?;
         let status = node.exit().await?;
         Ok((status, node.output()))
     }

@@ -10,6 +10,7 @@
 //! oracle     random statements of all sizes, compared with a model
 //! driver     clients: one call at a time, no hidden retry           <- session, history
 //! nemesis    kills, pauses, partitions, clocks, splits, leases      <- cluster, links
+//! gray       slow disks, slow nodes, partly broken networks         <- cluster, disks
 //! run        driver and nemesis together, then the verdict          <- plan, target
 //! ```
 //!
@@ -19,8 +20,10 @@
 //! 3. All random choices come from the seed in the report. The timing of the processes does not.
 
 pub mod cluster;
+mod disks;
 pub mod driver;
 pub mod frozen_store;
+pub mod gray;
 pub mod history;
 pub mod hot_table;
 pub mod linearizable;

@@ -9,6 +9,9 @@
 //! Each node advertises its proxy's address. A cut link loses nothing and refuses nothing: it holds
 //! back data and connection closes until it is healed, like a network that drops packets which TCP
 //! then retransmits. A slow link adds a fixed latency to each byte without reducing throughput.
+//! A lossy link holds back random chunks, and all after them, until TCP would retransmit them.
+//!
+//! The bytes are never inspected, so a relayed connection counts as the relay's, as in a network.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -17,6 +20,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use parking_lot::Mutex;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OnceCell, watch};
@@ -25,6 +30,12 @@ use tokio::time::Instant;
 
 /// The most bytes that a slow link buffers. Beyond it, the sender gets backpressure.
 const MAX_BUFFERED_BYTES: usize = 1024 * 1024;
+/// Linux's shortest retransmission timeout. It doubles with each loss of the same packet.
+const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
+/// The most times that one packet is lost.
+const MAX_LOSSES: u32 = 6;
+/// The reads of the socket table for one lookup. A read may skip rows while other sockets close.
+const TABLE_READS: usize = 5;
 
 /// The latency and faults of one directed link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -32,7 +43,66 @@ struct Link {
     /// A permanent delay, which healing does not remove.
     distance: Duration,
     cut: bool,
+    /// Whether the connections that were dialed in this direction are cut, both ways.
+    dialed_cut: bool,
     delay: Duration,
+    loss_percent: u8,
+}
+
+impl Link {
+    fn latency(self) -> Duration {
+        self.distance + self.delay
+    }
+
+    /// Draws the number of times that a packet is lost before it arrives.
+    fn draw_losses(self, rng: &mut StdRng) -> u32 {
+        let arrives =
+            |_: &u32| self.loss_percent == 0 || self.loss_percent <= rng.random_range(0..100);
+        (0..MAX_LOSSES).find(arrives).unwrap_or(MAX_LOSSES)
+    }
+}
+
+/// The bytes in flight in one direction of a connection, which are delivered in order.
+#[derive(Default)]
+struct InFlight {
+    chunks: VecDeque<Chunk>,
+    bytes: usize,
+}
+
+/// The bytes of one read, which stand for one packet. None mark the end of the connection.
+struct Chunk {
+    bytes: Vec<u8>,
+    due: Instant,
+    /// The losses that the sender has not yet noticed.
+    losses: u32,
+}
+
+impl InFlight {
+    fn push(&mut self, now: Instant, bytes: &[u8], link: Link, losses: u32) {
+        let timeouts =
+            |losses: u32| (RETRANSMISSION_TIMEOUT + link.latency() * 2) * (2_u32.pow(losses) - 1);
+        if losses == 0 && link.loss_percent > 0 {
+            // Fast retransmit: the acknowledgement of this packet reveals the earlier losses.
+            for lost in self.chunks.iter_mut().filter(|it| it.losses > 0) {
+                lost.losses -= 1;
+                lost.due = lost.due.min(now + link.latency() * 3 + timeouts(lost.losses));
+            }
+        }
+        let due = now + link.latency() + timeouts(losses);
+        self.bytes += bytes.len();
+        self.chunks.push_back(Chunk { bytes: bytes.to_vec(), due, losses });
+    }
+
+    /// The delivery time of the next chunk.
+    fn due(&self) -> Option<Instant> {
+        self.chunks.front().map(|it| it.due)
+    }
+
+    fn pop(&mut self) -> Option<Vec<u8>> {
+        let chunk = self.chunks.pop_front()?;
+        self.bytes -= chunk.bytes.len();
+        Some(chunk.bytes)
+    }
 }
 
 /// The state of each link, indexed as `[from][to]`.
@@ -59,11 +129,17 @@ impl Links {
         let (state, seen) = watch::channel(whole);
         let pids = Arc::new(Mutex::new(vec![None; nodes.len()]));
         let (mut proxies, mut ports) = (JoinSet::new(), Vec::new());
-        for (to, port) in nodes.iter().enumerate() {
+        for (to, target) in nodes.iter().enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
-            ports.push(listener.local_addr()?.port());
-            let proxy =
-                LinkProxy { to, target: *port, pids: Arc::clone(&pids), state: seen.clone() };
+            let port = listener.local_addr()?.port();
+            ports.push(port);
+            let proxy = LinkProxy {
+                to,
+                port,
+                target: *target,
+                pids: Arc::clone(&pids),
+                state: seen.clone(),
+            };
             proxies.spawn(proxy.serve(listener));
         }
         Ok(Links { state, pids, ports, _proxies: proxies })
@@ -85,6 +161,17 @@ impl Links {
     /// Cuts the link from one node to another, in that direction.
     pub fn cut(&self, from: usize, to: usize) {
         self.change(from, to, |link| link.cut = true);
+    }
+
+    /// Cuts the connections that `from` dials to `to`, old and new, and spares those that `to`
+    /// dials.
+    pub fn cut_dialed(&self, from: usize, to: usize) {
+        self.change(from, to, |link| link.dialed_cut = true);
+    }
+
+    /// Sets the packet loss of the link from one node to another, in that direction.
+    pub fn lose(&self, from: usize, to: usize, percent: u8) {
+        self.change(from, to, |link| link.loss_percent = percent);
     }
 
     /// Adds latency to the link from one node to another, in that direction.
@@ -116,6 +203,7 @@ impl Links {
 /// The proxy in front of one node.
 struct LinkProxy {
     to: usize,
+    port: u16,
     target: u16,
     pids: Arc<Mutex<Vec<Option<u32>>>>,
     state: watch::Receiver<State>,
@@ -129,7 +217,7 @@ impl LinkProxy {
                 accepted = listener.accept() => {
                     let Ok((stream, peer)) = accepted else { continue };
                     let (pids, from) = (Arc::clone(&self.pids), OnceCell::new());
-                    let route = Route { to: self.to, caller_port: peer.port(), pids, from };
+                    let route = Route { to: self.to, ports: [peer.port(), self.port], pids, from };
                     connections.spawn(forward(stream, self.target, route, self.state.clone()));
                 }
                 Some(_) = connections.join_next() => {}
@@ -141,7 +229,8 @@ impl LinkProxy {
 /// The two ends of one connection.
 struct Route {
     to: usize,
-    caller_port: u16,
+    /// The ports of the caller and of the proxy.
+    ports: [u16; 2],
     pids: Arc<Mutex<Vec<Option<u32>>>>,
     /// The calling node, or `None` for a client, once that has been looked up.
     from: OnceCell<Option<usize>>,
@@ -155,25 +244,28 @@ enum Direction {
 }
 
 impl Route {
-    /// Waits until the link in this direction is not cut, and returns its latency.
-    async fn pass(
-        &self,
-        direction: Direction,
-        state: &mut watch::Receiver<State>,
-    ) -> Result<Duration> {
+    /// Waits until the link in this direction is not cut, and returns it.
+    async fn pass(&self, direction: Direction, state: &mut watch::Receiver<State>) -> Result<Link> {
         if state.borrow().iter().flatten().all(|link| *link == Link::default()) {
-            return Ok(Duration::ZERO);
+            return Ok(Link::default());
         }
-        let Some(caller) = *self.from.get_or_try_init(|| self.find_caller()).await? else {
-            return Ok(Duration::ZERO);
+        let Some(caller) = self.caller().await? else {
+            return Ok(Link::default());
         };
         let (from, to) = match direction {
             Direction::Request => (caller, self.to),
             Direction::Response => (self.to, caller),
         };
-        let link_in = |state: &State| state.get(from).and_then(|row| row.get(to)).copied();
-        let state = state.wait_for(|state| link_in(state).is_none_or(|link| !link.cut)).await?;
-        Ok(link_in(&state).map_or(Duration::ZERO, |link| link.distance + link.delay))
+        let link = |state: &State, from: usize, to: usize| {
+            state.get(from).and_then(|row| row.get(to)).copied().unwrap_or_default()
+        };
+        let is_open = |it: &State| !link(it, from, to).cut && !link(it, caller, self.to).dialed_cut;
+        let state = state.wait_for(is_open).await?;
+        Ok(link(&state, from, to))
+    }
+
+    async fn caller(&self) -> Result<Option<usize>> {
+        self.from.get_or_try_init(|| self.find_caller()).await.copied()
     }
 
     /// Returns the node whose process owns the caller's socket.
@@ -181,29 +273,32 @@ impl Route {
     /// The lookup takes longer the more sockets there are. On the runtime's own threads it would
     /// stall all links, whose callers would then reconnect and slow it down further.
     async fn find_caller(&self) -> Result<Option<usize>> {
-        let (pids, port) = (self.pids.lock().clone(), self.caller_port);
+        let (pids, ports) = (self.pids.lock().clone(), self.ports);
         let find = move || {
-            let table = std::fs::read_to_string("/proc/self/net/tcp")?;
-            let Some(socket) = socket_of(&table, port) else { return Ok(None) };
-            Ok(pids.iter().position(|pid| pid.is_some_and(|pid| owns_socket(pid, &socket))))
+            for _ in 0..TABLE_READS {
+                let table = std::fs::read_to_string("/proc/self/net/tcp")?;
+                let Some(socket) = socket_of(&table, ports) else { continue };
+                return Ok(pids
+                    .iter()
+                    .position(|it| it.is_some_and(|it| owns_socket(it, &socket))));
+            }
+            Ok(None)
         };
         tokio::task::spawn_blocking(find).await?
     }
 }
 
-/// Returns the `/proc` link target of the socket with this local port.
-fn socket_of(table: &str, port: u16) -> Option<String> {
-    let suffix = format!(":{port:04X}");
-    for line in table.lines().skip(1) {
+/// Returns the `/proc` link target of the socket with this local and remote port. Sockets with
+/// different remote ports may share a local one.
+fn socket_of(table: &str, ports: [u16; 2]) -> Option<String> {
+    let [local, remote] = ports.map(|port| format!(":{port:04X}"));
+    table.lines().find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
-        let (local, inode) = (fields.next().unwrap_or_default(), fields.nth(7));
-        // Only the connecting end has this local port. A lingering closed socket may have it too,
-        // but has no inode.
-        if let Some(inode) = inode.filter(|inode| *inode != "0" && local.ends_with(&suffix)) {
-            return Some(format!("socket:[{inode}]"));
+        if !fields.next()?.ends_with(&local) || !fields.next()?.ends_with(&remote) {
+            return None;
         }
-    }
-    None
+        Some(format!("socket:[{}]", fields.nth(6)?))
+    })
 }
 
 fn owns_socket(pid: u32, socket: &str) -> bool {
@@ -229,8 +324,9 @@ async fn forward(
     let (node_in, node_out) = node.into_split();
     let there = pump(caller_in, node_out, &route, Direction::Request, state.clone());
     let back = pump(node_in, caller_out, &route, Direction::Response, state);
-    // An error in one direction, such as a reset, also ends the other.
-    tokio::try_join!(there, back)?;
+    // An error in one direction, such as a reset, also ends the other. The caller is looked up now,
+    // or else the first fault would delay all connections at once.
+    tokio::try_join!(there, back, route.caller())?;
     Ok(())
 }
 
@@ -242,34 +338,30 @@ async fn pump(
     mut state: watch::Receiver<State>,
 ) -> Result<()> {
     let mut buffer = vec![0; 64 * 1024];
-    // Delayed chunks with their delivery times. An empty chunk marks the end of the connection.
-    let mut held: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
-    let (mut bytes, mut ended) = (0, false);
+    let (mut held, mut ended) = (InFlight::default(), false);
+    // The chunks depend on the timing of the processes, so the run's seed could not repeat losses.
+    let mut rng = StdRng::seed_from_u64(u64::from(route.ports[0]) * 2 + direction as u64);
     loop {
-        let due = held.front().map(|(due, _)| *due);
+        let due = held.due();
         tokio::select! {
-            outcome = input.read(&mut buffer), if !ended && bytes < MAX_BUFFERED_BYTES => {
-                let delay = route.pass(direction, &mut state).await?;
+            outcome = input.read(&mut buffer), if !ended && held.bytes < MAX_BUFFERED_BYTES => {
+                let link = route.pass(direction, &mut state).await?;
                 let read = buffer.get(..outcome?).unwrap_or_default();
                 ended = read.is_empty();
-                if delay.is_zero() && held.is_empty() && !ended {
+                let losses = link.draw_losses(&mut rng);
+                if link.latency().is_zero() && losses == 0 && due.is_none() && !ended {
                     output.write_all(read).await?;
-                    continue;
+                } else {
+                    held.push(Instant::now(), read, link, losses);
                 }
-                let due = Instant::now() + delay;
-                // Preserve the order of the bytes.
-                let due = held.back().map_or(due, |(last, _)| due.max(*last));
-                bytes += read.len();
-                held.push_back((due, read.to_vec()));
             }
             () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
                 route.pass(direction, &mut state).await?;
-                let Some((_, there)) = held.pop_front() else { continue };
+                let Some(there) = held.pop() else { continue };
                 if there.is_empty() {
                     output.shutdown().await?;
                     return Ok(());
                 }
-                bytes -= there.len();
                 output.write_all(&there).await?;
             }
         }
@@ -305,6 +397,25 @@ mod tests {
         timeout(Duration::from_millis(300), stream.peek(&mut [0])).await.is_err()
     }
 
+    #[test]
+    fn sockets_with_one_local_port_are_told_apart() {
+        let table = "0: 0100007F:8000 0100007F:0001 01 0:0 0:0 0 0 0 71 1\n\
+                     1: 0100007F:8000 0100007F:0002 01 0:0 0:0 0 0 0 72 1";
+        assert_eq!(socket_of(table, [0x8000, 2]).unwrap(), "socket:[72]");
+        assert_eq!(socket_of(table, [2, 0x8000]), None);
+    }
+
+    #[test]
+    fn a_lost_packet_waits_for_timeouts_or_for_later_packets() {
+        let link = Link { loss_percent: 10, ..Link::default() };
+        let (now, mut held) = (Instant::now(), InFlight::default());
+        for (bytes, losses, timeouts) in [(b"a", 2, 3), (b"b", 1, 3), (b"c", 0, 1), (b"d", 0, 0)] {
+            held.push(now, bytes, link, losses);
+            assert_eq!(held.due(), Some(now + RETRANSMISSION_TIMEOUT * timeouts));
+        }
+        assert_eq!(Vec::from_iter(std::iter::from_fn(|| held.pop()).flatten()), b"abcd");
+    }
+
     #[tokio::test]
     async fn a_cut_or_slow_link_holds_back_one_way() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -324,6 +435,11 @@ mod tests {
             links.heal();
             assert_eq!(&receive(&mut stream).await, b"cd", "{from} to {to} is healed");
         }
+        links.cut_dialed(1, 0);
+        stream.write_all(b"cd").await.unwrap();
+        assert!(is_silent(&stream).await, "the caller's connections are cut");
+        links.heal();
+        assert_eq!(&receive(&mut stream).await, b"cd");
         // A slow link delivers everything in order, only later.
         let delay = Duration::from_millis(400);
         links.delay(1, 0, delay);
@@ -344,6 +460,7 @@ mod tests {
         links.set_distance(0, 1, Duration::ZERO);
         // A cut of another link has no effect.
         links.cut(0, 0);
+        links.cut_dialed(0, 1);
         stream.write_all(b"ef").await.unwrap();
         assert_eq!(&receive(&mut stream).await, b"ef");
     }

@@ -217,6 +217,7 @@ async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Re
             None => random_limits(&binary()?, seed)?,
         },
         test_clock,
+        disk_faults: nemesis.needs_disks(),
         planted_bug: args.planted_bug.clone(),
         spares: nemesis.needs_spare_node().into(),
         distance: Duration::from_millis(args.distance_ms),

@@ -7,13 +7,16 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::ValueEnum as _;
 use rand::Rng as _;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, Sleep, timeout};
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
 use crate::cluster::{Cluster, LOGIN};
+use crate::gray::GrayFault;
 use crate::history::{EventClock, Fault};
 use crate::progress::RunProgress;
 use crate::workload::Table;
@@ -56,11 +59,13 @@ pub enum FaultKind {
     Members,
     /// A node restarts and needs a throttled snapshot, while another is killed.
     Snapshots,
+    /// A node has this gray failure, or a random one.
+    Gray(Option<GrayFault>),
 }
 
 impl FaultKind {
-    /// All kinds.
-    pub const ALL: [FaultKind; 10] = [
+    /// All kinds, with the gray failures as one.
+    pub const ALL: [FaultKind; 11] = [
         FaultKind::Kill,
         FaultKind::Pause,
         FaultKind::Partition,
@@ -71,13 +76,22 @@ impl FaultKind {
         FaultKind::Leases,
         FaultKind::Members,
         FaultKind::Snapshots,
+        FaultKind::Gray(None),
     ];
+
+    /// All kinds, and each gray failure by itself.
+    fn named() -> impl Iterator<Item = FaultKind> {
+        let gray = GrayFault::value_variants().iter().map(|it| FaultKind::Gray(Some(*it)));
+        FaultKind::ALL.into_iter().chain(gray)
+    }
 
     fn needs_clocks(self) -> bool {
         matches!(self, FaultKind::Skew | FaultKind::Strobe)
     }
 
-    fn name(self) -> &'static str {
+    /// The name on command lines and in reports.
+    #[must_use]
+    pub fn name(self) -> &'static str {
         match self {
             FaultKind::Kill => "kill",
             FaultKind::Pause => "pause",
@@ -89,6 +103,7 @@ impl FaultKind {
             FaultKind::Leases => "leases",
             FaultKind::Members => "members",
             FaultKind::Snapshots => "snapshots",
+            FaultKind::Gray(fault) => fault.map_or("gray", GrayFault::name),
         }
     }
 }
@@ -105,7 +120,7 @@ impl Faults {
     /// The names that `all` stands for: `none`, each single kind, and `mix`.
     #[must_use]
     pub fn names() -> Vec<String> {
-        let single = FaultKind::ALL.map(FaultKind::name);
+        let single = FaultKind::named().map(FaultKind::name);
         ["none"].into_iter().chain(single).chain(["mix"]).map(str::to_owned).collect()
     }
 
@@ -134,6 +149,15 @@ impl Faults {
         self.kinds.contains(&FaultKind::Members)
     }
 
+    /// Whether the nodes need disks that can be delayed.
+    #[must_use]
+    pub fn needs_disks(&self) -> bool {
+        self.kinds.iter().any(|kind| match kind {
+            FaultKind::Gray(fault) => fault.is_none_or(GrayFault::needs_disks),
+            _ => false,
+        })
+    }
+
     /// Whether the nodes need adjustable clocks.
     #[must_use]
     pub fn needs_clocks(&self) -> bool {
@@ -155,7 +179,7 @@ impl FromStr for Faults {
             "none" | UPGRADE => Vec::new(),
             "mix" => FaultKind::ALL.to_vec(),
             names => {
-                let kind = |name: &str| FaultKind::ALL.into_iter().find(|k| k.name() == name);
+                let kind = |name: &str| FaultKind::named().find(|k| k.name() == name);
                 let kinds: Option<Vec<FaultKind>> = names.split('+').map(kind).collect();
                 kinds.with_context(|| {
                     format!("there is no nemesis {name}: there are {}", Faults::names().join(", "))
@@ -286,6 +310,7 @@ impl<'a> Nemesis<'a> {
             FaultKind::Members if self.rng.random_bool(0.5) => self.move_replica().await,
             FaultKind::Members => self.decommission(deadline).await,
             FaultKind::Snapshots => self.throttle_snapshot(deadline).await,
+            FaultKind::Gray(fault) => self.gray_failure(fault, deadline).await,
         }
     }
 
@@ -298,10 +323,11 @@ impl<'a> Nemesis<'a> {
         self.rng.random_range(0..self.cluster.size())
     }
 
-    async fn wait(&mut self, span: std::ops::Range<u64>, deadline: Instant) {
+    /// Returns a sleep for a random number of milliseconds, which the deadline cuts short.
+    fn wait(&mut self, span: std::ops::Range<u64>, deadline: Instant) -> Sleep {
         let time = Duration::from_millis(self.rng.random_range(span));
         let latest = deadline.max(Instant::now() + RETRY_PAUSE);
-        tokio::time::sleep_until((Instant::now() + time).min(latest)).await;
+        tokio::time::sleep_until((Instant::now() + time).min(latest))
     }
 
     async fn hold_fault(&mut self, deadline: Instant) {
@@ -349,10 +375,10 @@ impl<'a> Nemesis<'a> {
         };
         self.log_fault(format!("{what} {one}: {cuts:?}"));
         for (from, to) in cuts {
-            self.cluster.cut(from, to);
+            self.cluster.links().cut(from, to);
         }
         self.hold_fault(deadline).await;
-        self.cluster.heal_links();
+        self.cluster.links().heal();
         self.log_fault("heal".to_owned());
         Ok(())
     }
@@ -364,13 +390,24 @@ impl<'a> Nemesis<'a> {
         self.log_fault(format!("slow {ways} {victim}: {delay} ms"));
         let delay = Duration::from_millis(delay);
         for other in (0..size).filter(|n| *n != victim) {
-            self.cluster.delay(other, victim, delay);
+            self.cluster.links().delay(other, victim, delay);
             if both {
-                self.cluster.delay(victim, other, delay);
+                self.cluster.links().delay(victim, other, delay);
             }
         }
         self.hold_fault(deadline).await;
-        self.cluster.heal_links();
+        self.cluster.links().heal();
+        self.log_fault("heal".to_owned());
+        Ok(())
+    }
+
+    async fn gray_failure(&mut self, fault: Option<GrayFault>, deadline: Instant) -> Result<()> {
+        let fault = fault.or_else(|| GrayFault::value_variants().choose(&mut self.rng).copied());
+        let (fault, victim) = (fault.context("no gray failures")?, self.random_node());
+        self.log_fault(format!("{} of {victim}", fault.name()));
+        // Longer than other faults, because it takes five seconds to call a node slow.
+        let hold = self.wait(self.timing.hold.start * 2..self.timing.hold.end * 2, deadline);
+        fault.during(self.cluster, victim, hold).await?;
         self.log_fault("heal".to_owned());
         Ok(())
     }
@@ -455,7 +492,7 @@ impl<'a> Nemesis<'a> {
     }
 
     fn heal_all(&mut self) -> Result<()> {
-        self.cluster.heal_links();
+        self.cluster.links().heal();
         for n in 0..self.cluster.size() {
             self.cluster.set_clock(n, 0)?;
             if self.cluster.nodes().get(n).is_some_and(|node| node.pid().is_ok()) {
