@@ -11,7 +11,9 @@ mod backup_schedule;
 mod backup_tables;
 mod data;
 mod garbage;
+mod gray;
 mod growth;
+mod healthy_regions;
 mod hot_table;
 mod idle;
 mod index;
@@ -66,6 +68,10 @@ struct Args {
     tpcc: tpcc::TpccOptions,
     #[command(flatten)]
     growth: growth::GrowthOptions,
+    #[command(flatten)]
+    gray: gray::GrayOptions,
+    #[command(flatten)]
+    regions: healthy_regions::RegionsOptions,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -78,6 +84,10 @@ enum Suite {
     Membership,
     /// Ranges that depend on a slow snapshot, or on a distant node
     Availability,
+    /// The node with all leases becomes slow or partly unreachable, beside the others' clients
+    GrayFailures,
+    /// Nine nodes in three distant regions at full load, of which none may be called slow
+    HealthyRegions,
     /// Three nodes with more and more idle ranges
     Idle,
     /// The traffic between three regions of three idle nodes each
@@ -120,6 +130,8 @@ async fn main() -> Result<()> {
         Suite::Copies => large::concurrent_copies(rows).await,
         Suite::Membership => membership::run(rows, &args.only).await,
         Suite::Availability => availability::run().await,
+        Suite::GrayFailures => gray::run(&args.gray).await,
+        Suite::HealthyRegions => healthy_regions::run(&args.loadgen, &args.regions).await,
         Suite::Idle => idle::run(args.ranges).await,
         Suite::IdleRegions => idle::regions().await,
         Suite::Neighbours => neighbours::run().await,
