@@ -21,6 +21,7 @@ mod disk_full;
 mod durability;
 mod files;
 mod garbage;
+mod gray_failures;
 mod hot_table;
 mod interfaces;
 mod jobs;
