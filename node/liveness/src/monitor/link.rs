@@ -57,6 +57,7 @@ pub(super) struct Link {
     shortest: Option<(Duration, Duration)>,
     /// The longest round trip of the current second.
     longest: Option<Duration>,
+    last_excess: Duration,
     pub(super) round_trips: Window,
 }
 
@@ -77,11 +78,14 @@ impl Link {
         }
     }
 
-    /// Ends a second, and returns the excess of its longest round trip, if it had any.
-    pub(super) fn end_second(&mut self, limits: &Limits) -> Option<Duration> {
+    /// Ends a second in which this node was `paused` for so long. If it had any round trip, returns
+    /// the largest excess of the last two seconds, since packet loss spares many a single one.
+    pub(super) fn end_second(&mut self, paused: Duration, limits: &Limits) -> Option<Duration> {
         let longest = self.longest.take();
         self.round_trips.push(longest.unwrap_or_default());
-        Some(longest?.saturating_sub(self.usual_round_trip(limits)))
+        let excess = longest.map(|it| it.saturating_sub(self.usual_round_trip(limits) + paused));
+        let before = std::mem::replace(&mut self.last_excess, excess.unwrap_or_default());
+        Some(excess?.max(before))
     }
 
     pub(super) fn usual_round_trip(&self, limits: &Limits) -> Duration {

@@ -210,10 +210,10 @@ impl HealthMonitor {
     }
 
     fn end_second(&mut self) {
-        let excesses =
-            Vec::from_iter(self.links.values_mut().filter_map(|it| {
-                Some((it.end_second(&self.limits)?, it.region == PeerRegion::Same))
-            }));
+        let paused = self.delays.scheduling();
+        let excesses = Vec::from_iter(self.links.values_mut().filter_map(|it| {
+            Some((it.end_second(paused, &self.limits)?, it.region == PeerRegion::Same))
+        }));
         let most = median(excesses.iter().map(|it| it.0)).unwrap_or_default();
         // A node with fast links in its region is not at fault if the others become distant.
         let regional = median(excesses.iter().filter(|it| it.1).map(|it| it.0));

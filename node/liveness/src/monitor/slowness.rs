@@ -47,11 +47,16 @@ impl Delays {
         self.second.push(measured);
     }
 
+    /// The longest scheduling delay of the current second.
+    pub(super) fn scheduling(&self) -> Duration {
+        self.second.iter().map(|it| it.scheduling).max().unwrap_or_default()
+    }
+
     /// Ends a second, in which the round trips had the given excess.
     pub(super) fn end_second(&mut self, round_trip: Duration) {
         let measured = || self.second.iter();
         let values = [
-            measured().map(|it| it.scheduling).max(),
+            Some(self.scheduling()),
             median(measured().map(|it| it.sync)),
             median(measured().map(|it| it.read)),
             Some(round_trip),

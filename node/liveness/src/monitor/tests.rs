@@ -321,3 +321,16 @@ fn a_reconnect_over_a_long_distance_breaks_no_link() {
     cluster.run(5_000);
     assert_eq!(cluster.reroutes, []);
 }
+
+#[test]
+fn retransmissions_on_all_links_make_a_node_slow() {
+    let mut cluster = Cluster::settled("aaa");
+    // No two links are late in the same second.
+    for peer in [2, 3].into_iter().cycle().take(7) {
+        cluster.link(&[1], &[peer], Some(200));
+        cluster.run(200);
+        cluster.link(&[1], &[peer], Some(0));
+        cluster.run(800);
+    }
+    assert_eq!(cluster.ever_slow, [1].into());
+}
