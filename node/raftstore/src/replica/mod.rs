@@ -203,10 +203,8 @@ impl<E: Engine> Replica<E> {
             range_id,
             detail: error.to_string(),
         })?;
-        let shown = descriptor.clone().unwrap_or_else(|| RangeDescriptor {
-            range_id: range_id.get(),
-            ..RangeDescriptor::default()
-        });
+        let blank = RangeDescriptor { range_id: range_id.get(), ..RangeDescriptor::default() };
+        let shown = descriptor.clone().unwrap_or(blank);
         let seed = shared.config.seed ^ (range_id.get() << 32) ^ replica_id.get();
         let seen_term = raw.raft.term;
         let mut replica = Self {

@@ -98,10 +98,7 @@ impl goldenscript::Runner for Scenario {
         while let Some((key, value)) = args.next_key() {
             keys.insert(key.to_owned(), value.to_owned());
         }
-        let mut words: Vec<String> = Vec::new();
-        while let Some(word) = args.next_pos() {
-            words.push(word.to_owned());
-        }
+        let words = Vec::from_iter(std::iter::from_fn(|| args.next_pos().map(str::to_owned)));
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         match (command.name.as_str(), words.as_slice()) {
             ("declare", []) => self.declare(&keys),
