@@ -9,7 +9,7 @@ use crdb_storage::{MemoryEngine, mvcc};
 use protobuf::Message as _;
 
 use crate::cluster::{Cluster, MAX_OFFSET, key, outcome, split};
-use crate::merges;
+use crate::{fence, merges};
 
 const REPLICA_ID: u64 = 1000;
 
@@ -79,6 +79,7 @@ fn a_split_in_the_log_tail_loses_no_keys() {
     for name in ["a", "n", "z"] {
         assert_eq!(outcome(&cluster.put(holder, name, name)), "ok");
     }
+    fence::raise(&mut cluster, "a", 5);
     cluster.cut.insert((survivor, holder));
     cluster.call(holder, split("m", 5, None));
     cluster.run(Duration::from_millis(50));
@@ -98,6 +99,7 @@ fn a_split_in_the_log_tail_loses_no_keys() {
     cluster.start(survivor);
     for name in ["a", "z"] {
         assert_eq!(outcome(&cluster.routed(name, &crate::cluster::get(name))), name);
+        assert_eq!(fence::oldest_writer(&mut cluster, name), 5);
     }
 }
 
@@ -125,6 +127,7 @@ fn a_snapshot_that_was_not_ingested_yet_is_recovered() {
 #[test]
 fn a_merge_in_the_log_tail_is_completed_with_the_writes_after_it() {
     let mut cluster = merges::two_ranges(Cluster::of_three());
+    fence::raise(&mut cluster, "x", 5);
     // n3 receives the entries of the left range, but never learns that they are committed.
     cluster.filter = Some(Box::new(|_, to, batch| {
         batch.heartbeats.retain(|heartbeat| to != 3 || heartbeat.range_id != 4);
@@ -150,6 +153,7 @@ fn a_merge_in_the_log_tail_is_completed_with_the_writes_after_it() {
     for name in ["a", "x", "y"] {
         assert_eq!(outcome(&cluster.routed(name, &crate::cluster::get(name))), name);
     }
+    assert_eq!(fence::oldest_writer(&mut cluster, "x"), 5);
     assert!(cluster.status(3, 5).is_none());
 }
 
