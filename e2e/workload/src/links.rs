@@ -14,12 +14,10 @@
 //! The bytes are never inspected, so a relayed connection counts as the relay's, as in a network.
 
 use std::collections::VecDeque;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
-use parking_lot::Mutex;
+use anyhow::{Context as _, Result, ensure};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -28,14 +26,16 @@ use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use self::callers::{Callers, socket_inode};
+
+mod callers;
+
 /// The most bytes that a slow link buffers. Beyond it, the sender gets backpressure.
 const MAX_BUFFERED_BYTES: usize = 1024 * 1024;
 /// Linux's shortest retransmission timeout. It doubles with each loss of the same packet.
 const RETRANSMISSION_TIMEOUT: Duration = Duration::from_millis(200);
 /// The most times that one packet is lost.
 const MAX_LOSSES: u32 = 6;
-/// The reads of the socket table for one lookup. A read may skip rows while other sockets close.
-const TABLE_READS: usize = 5;
 
 /// The latency and faults of one directed link.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -112,7 +112,7 @@ type State = Vec<Vec<Link>>;
 #[derive(Debug)]
 pub struct Links {
     state: watch::Sender<State>,
-    pids: Arc<Mutex<Vec<Option<u32>>>>,
+    callers: Arc<Callers>,
     ports: Vec<u16>,
     /// The proxy tasks, aborted on drop.
     _proxies: JoinSet<()>,
@@ -123,26 +123,27 @@ impl Links {
     ///
     /// # Errors
     ///
-    /// There is no free port.
+    /// There is no free port, or the kernel cannot look up sockets.
     pub async fn open(nodes: &[u16]) -> Result<Links> {
         let whole = vec![vec![Link::default(); nodes.len()]; nodes.len()];
         let (state, seen) = watch::channel(whole);
-        let pids = Arc::new(Mutex::new(vec![None; nodes.len()]));
+        let callers = Arc::new(Callers::default());
         let (mut proxies, mut ports) = (JoinSet::new(), Vec::new());
         for (to, target) in nodes.iter().enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             let port = listener.local_addr()?.port();
+            ensure!(socket_inode([port, 0])?.is_some(), "the kernel needs the module tcp_diag");
             ports.push(port);
             let proxy = LinkProxy {
                 to,
                 port,
                 target: *target,
-                pids: Arc::clone(&pids),
+                callers: Arc::clone(&callers),
                 state: seen.clone(),
             };
             proxies.spawn(proxy.serve(listener));
         }
-        Ok(Links { state, pids, ports, _proxies: proxies })
+        Ok(Links { state, callers, ports, _proxies: proxies })
     }
 
     /// The port of a node's proxy.
@@ -153,9 +154,7 @@ impl Links {
 
     /// Records a node's process id, by which its outgoing connections are recognized.
     pub fn set_pid(&self, node: usize, pid: u32) {
-        if let Some(slot) = self.pids.lock().get_mut(node) {
-            *slot = Some(pid);
-        }
+        self.callers.set_pid(node, pid);
     }
 
     /// Cuts the link from one node to another, in that direction.
@@ -205,7 +204,7 @@ struct LinkProxy {
     to: usize,
     port: u16,
     target: u16,
-    pids: Arc<Mutex<Vec<Option<u32>>>>,
+    callers: Arc<Callers>,
     state: watch::Receiver<State>,
 }
 
@@ -216,8 +215,8 @@ impl LinkProxy {
             tokio::select! {
                 accepted = listener.accept() => {
                     let Ok((stream, peer)) = accepted else { continue };
-                    let (pids, from) = (Arc::clone(&self.pids), OnceCell::new());
-                    let route = Route { to: self.to, ports: [peer.port(), self.port], pids, from };
+                    let (callers, ports) = (Arc::clone(&self.callers), [peer.port(), self.port]);
+                    let route = Route { to: self.to, ports, callers, from: OnceCell::new() };
                     connections.spawn(forward(stream, self.target, route, self.state.clone()));
                 }
                 Some(_) = connections.join_next() => {}
@@ -231,7 +230,7 @@ struct Route {
     to: usize,
     /// The ports of the caller and of the proxy.
     ports: [u16; 2],
-    pids: Arc<Mutex<Vec<Option<u32>>>>,
+    callers: Arc<Callers>,
     /// The calling node, or `None` for a client, once that has been looked up.
     from: OnceCell<Option<usize>>,
 }
@@ -265,47 +264,8 @@ impl Route {
     }
 
     async fn caller(&self) -> Result<Option<usize>> {
-        self.from.get_or_try_init(|| self.find_caller()).await.copied()
+        self.from.get_or_try_init(|| self.callers.find(self.ports)).await.copied()
     }
-
-    /// Returns the node whose process owns the caller's socket.
-    ///
-    /// The lookup takes longer the more sockets there are. On the runtime's own threads it would
-    /// stall all links, whose callers would then reconnect and slow it down further.
-    async fn find_caller(&self) -> Result<Option<usize>> {
-        let (pids, ports) = (self.pids.lock().clone(), self.ports);
-        let find = move || {
-            for _ in 0..TABLE_READS {
-                let table = std::fs::read_to_string("/proc/self/net/tcp")?;
-                let Some(socket) = socket_of(&table, ports) else { continue };
-                return Ok(pids
-                    .iter()
-                    .position(|it| it.is_some_and(|it| owns_socket(it, &socket))));
-            }
-            Ok(None)
-        };
-        tokio::task::spawn_blocking(find).await?
-    }
-}
-
-/// Returns the `/proc` link target of the socket with this local and remote port. Sockets with
-/// different remote ports may share a local one.
-fn socket_of(table: &str, ports: [u16; 2]) -> Option<String> {
-    let [local, remote] = ports.map(|port| format!(":{port:04X}"));
-    table.lines().find_map(|line| {
-        let mut fields = line.split_whitespace().skip(1);
-        if !fields.next()?.ends_with(&local) || !fields.next()?.ends_with(&remote) {
-            return None;
-        }
-        Some(format!("socket:[{}]", fields.nth(6)?))
-    })
-}
-
-fn owns_socket(pid: u32, socket: &str) -> bool {
-    let Ok(files) = std::fs::read_dir(format!("/proc/{pid}/fd")) else { return false };
-    files
-        .flatten()
-        .any(|file| std::fs::read_link(file.path()).is_ok_and(|target| target == Path::new(socket)))
 }
 
 async fn forward(
@@ -324,9 +284,8 @@ async fn forward(
     let (node_in, node_out) = node.into_split();
     let there = pump(caller_in, node_out, &route, Direction::Request, state.clone());
     let back = pump(node_in, caller_out, &route, Direction::Response, state);
-    // An error in one direction, such as a reset, also ends the other. The caller is looked up now,
-    // or else the first fault would delay all connections at once.
-    tokio::try_join!(there, back, route.caller())?;
+    // An error in one direction, such as a reset, also ends the other.
+    tokio::try_join!(there, back)?;
     Ok(())
 }
 
@@ -395,14 +354,6 @@ mod tests {
     /// Whether nothing arrives for long enough that the proxy has read what was sent.
     async fn is_silent(stream: &TcpStream) -> bool {
         timeout(Duration::from_millis(300), stream.peek(&mut [0])).await.is_err()
-    }
-
-    #[test]
-    fn sockets_with_one_local_port_are_told_apart() {
-        let table = "0: 0100007F:8000 0100007F:0001 01 0:0 0:0 0 0 0 71 1\n\
-                     1: 0100007F:8000 0100007F:0002 01 0:0 0:0 0 0 0 72 1";
-        assert_eq!(socket_of(table, [0x8000, 2]).unwrap(), "socket:[72]");
-        assert_eq!(socket_of(table, [2, 0x8000]), None);
     }
 
     #[test]

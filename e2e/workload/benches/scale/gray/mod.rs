@@ -79,7 +79,7 @@ async fn measure(fault: GrayFault, options: &GrayOptions) -> Result<String> {
     let observe = async {
         (wait(FAULT_TIME).await, cell(leases(observer)).await, cell(status(observer)).await)
     };
-    let (during, leases, status) = fault.during(&cluster, 0, observe).await?;
+    let (during, leases, status) = Box::pin(fault.during(&cluster, 0, observe)).await?;
     if let Some(dir) = &options.logs {
         save_logs(&dir.join(fault.name()), &cluster, &clients, &during)?;
     }
