@@ -112,7 +112,8 @@ pub(crate) fn peer_frame_seeds() -> Vec<Vec<u8>> {
         ..request.clone()
     };
     let raft = RaftBatch { messages: vec![RaftMessage::default()], ..RaftBatch::default() };
-    let offer = StreamOffer { hello: Some(Hello::default()), kind: StreamKind::Kv.into() };
+    let offer =
+        StreamOffer { hello: Some(Hello::default()), kind: StreamKind::Kv.into(), tunnel_to: 0 };
     let start = [b"\x03CRDB/1\r\n".as_slice(), &with_length(&offer.encode_to_vec(), 0)].concat();
     let messages = [request.encode_to_vec(), response.encode_to_vec(), raft.encode_to_vec()];
     let frames = messages.map(|message| with_length(&message, 0));

@@ -1,5 +1,4 @@
 //! Monitors on a model network.
-#![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 
 use std::collections::BTreeSet;
 

@@ -129,7 +129,8 @@ async fn open_stream(address: &Address, version: Version) -> Form {
         newest_version: version.bits(),
         ..Hello::default()
     };
-    let offer = StreamOffer { hello: Some(hello), kind: StreamKind::Raft.into() }.encode_to_vec();
+    let offer = StreamOffer { hello: Some(hello), kind: StreamKind::Raft.into(), tunnel_to: 0 }
+        .encode_to_vec();
     let length = u32::try_from(offer.len()).unwrap().to_be_bytes();
     let mut stream = TcpStream::connect(address.to_string()).await.unwrap();
     stream.write_all(&[&b"CRDB/1\r\n"[..], &length, &offer].concat()).await.unwrap();
