@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 
+use crdb_kv::Txn;
 use crdb_proto::kv::TxnMeta;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState, SqlType};
@@ -23,6 +24,7 @@ use crate::catalog::{
     Acl, CatalogData, DatabaseAccess, DatabaseDesc, DescState, InitialSchema, NewTable, ROOT,
     Snapshot, TableDesc, dropped_schema, duplicate_relation,
 };
+use crate::kv::txn_error;
 use crate::node::SqlNode;
 
 impl TableDesc {
@@ -267,6 +269,21 @@ impl SqlNode {
             .await?;
         }
         Ok(blockers)
+    }
+
+    /// Fences the parents of a table that is still `Creating` after [`Self::wait_for_creation`],
+    /// because `kv` itself has written one of them.
+    pub(crate) async fn fence_parents(&self, id: u64, kv: &mut Txn) -> Result<()> {
+        let catalog = self.catalog().pin().await?.data();
+        let Some(table) = catalog.table_by_id(id).filter(|it| it.state == DescState::Creating)
+        else {
+            return Ok(());
+        };
+        if kv.has_writes() {
+            kv.flush().await.map_err(txn_error)?;
+        }
+        let wait = CatalogWait::new(table.modified).writers_of(table.parents());
+        wait.fence_others(self, kv).await
     }
 
     /// Waits until `session` may write a table in the state `Creating`. Its own transaction does

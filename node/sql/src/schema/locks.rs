@@ -228,7 +228,7 @@ impl SchemaTxn {
         };
         if matches!(mode, LockMode::Writes | LockMode::All) {
             self.wait_for_users(&lock, wait, started).await?;
-            CatalogWait::fence_lock(node, &lock, kv).await?;
+            CatalogWait::for_lock(&lock).fence_others(node, kv).await?;
             // The last users may have committed after the transaction's snapshot.
             match kv.options().isolation {
                 Isolation::Serializable => kv.refresh_to_present().await.map_err(txn_error)?,

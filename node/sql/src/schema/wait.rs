@@ -71,12 +71,14 @@ impl CatalogWait {
         Ok(blockers)
     }
 
-    /// Raises the fence for a table lock of `kv`, once the wait for other users is over.
-    pub(super) async fn fence_lock(node: &SqlNode, lock: &SchemaLock, kv: &mut Txn) -> Result<()> {
-        let (_, floor) = node.nodes_behind(lock.version).await?;
-        kv.catalog_versions().pass_fence(lock.object, lock.version);
-        let (wait, own) = (Self { floor, ..Self::for_lock(lock) }, kv.meta().id.clone());
-        Box::pin(wait.raise_fence(node, own)).await
+    /// Raises the fence once `kv` is the only user left, and lets `kv` pass it. Its writes must be
+    /// flushed, so that it has no one-phase commit that could pass later.
+    pub(super) async fn fence_others(mut self, node: &SqlNode, kv: &mut Txn) -> Result<()> {
+        self.floor = node.nodes_behind(self.query.version).await?.1;
+        for table in self.query.used_tables.iter().chain(&self.query.written_tables) {
+            kv.catalog_versions().pass_fence(*table, self.query.version);
+        }
+        Box::pin(self.raise_fence(node, kv.meta().id.clone())).await
     }
 
     /// Makes sure that no older write to the tables commits any more, except by `exempt_txn`.
@@ -101,7 +103,7 @@ impl CatalogWait {
                 let deadlines = RECORD_VALIDITY + 2 * node.clock.max_offset();
                 if node.catalog().elapsed_since(started) > deadlines {
                     tracing::warn!(%error, "cannot fence a range; older writes have timed out");
-                    return Ok(());
+                    break;
                 }
                 node.catalog().pause(started).await;
             }

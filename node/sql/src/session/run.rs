@@ -269,6 +269,10 @@ impl Session {
                         self.waiting_txn(),
                     ))
                     .await?;
+                    if let Some(open) = self.txn.as_mut().filter(|open| open.has_pins()) {
+                        let node = &self.info.node;
+                        Box::pin(node.fence_parents(table, open.txn(&node.txns))).await?;
+                    }
                     created = Some(table);
                     continue;
                 }

@@ -268,3 +268,14 @@ fn a_snapshot_below_the_gc_threshold_is_retried_unless_it_is_historical() {
     }
     assert_eq!(fixture.sql("SELECT v FROM t"), ["8"]);
 }
+
+#[test]
+fn the_last_old_writer_of_a_parent_fences_it_before_it_writes_the_new_child() {
+    let fixture = Fixture::new(Version::V0_2);
+    let late = fixture.lose(Fault::LateOnePhase, "DELETE FROM p WHERE k = 1");
+    let mut session = fixture.cluster.session(1);
+    block_on(rows(&mut session, "BEGIN; INSERT INTO p VALUES (2)"));
+    fixture.sql("CREATE TABLE c (k INT REFERENCES p)");
+    block_on(rows(&mut session, "INSERT INTO c VALUES (1); INSERT INTO p VALUES (3); COMMIT"));
+    assert_eq!(fixture.deliver(&late), "fenced");
+}
