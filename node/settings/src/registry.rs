@@ -148,20 +148,6 @@ settings! {
         "3s",
         "the target lag of closed timestamps; followers can serve reads that are older than this",
     );
-    /// Whether a slow node sheds its leases and its clients.
-    SLOW_NODE_SHEDDING: bool = public(
-        "server.slow_node.shedding.enabled",
-        Kind::Bool,
-        "true",
-        "let a node that is much slower than its peers shed its leases and report not ready",
-    );
-    /// Whether traffic within a region may take a relay outside it.
-    RELAY_OUTSIDE_REGION: bool = public(
-        "server.relay.outside_region.enabled",
-        Kind::Bool,
-        "true",
-        "route around a broken link through a third region if no other node can relay",
-    );
     /// Whether small ranges without load are merged.
     RANGE_MERGE_ENABLED: bool = public(
         "kv.range_merge.queue.enabled",
@@ -256,6 +242,13 @@ settings! {
         "comma-separated addresses and networks from which a PROXY protocol v2 header is \
          accepted; sessions through a proxy that is removed end between transactions",
     );
+    /// Whether traffic within a region may take a relay outside it.
+    RELAY_OUTSIDE_REGION: bool = public(
+        "server.relay.outside_region.enabled",
+        Kind::Bool,
+        "true",
+        "route around a broken link through a third region if no other node can relay",
+    );
     /// The time that a draining node waits for clients to close their connections.
     SHUTDOWN_CONNECTIONS_TIMEOUT: Duration = with_alias(
         public(
@@ -295,6 +288,13 @@ settings! {
             "the time a draining node waits for statements and transactions to finish",
         ),
         "server.shutdown.query_wait",
+    );
+    /// Whether a slow node sheds its leases and its clients.
+    SLOW_NODE_SHEDDING: bool = public(
+        "server.slow_node.shedding.enabled",
+        Kind::Bool,
+        "true",
+        "let a node that is much slower than its peers shed its leases and report not ready",
     );
     /// The maximum age of a SQL connection; zero means no limit.
     CONNECTION_MAX_AGE: Duration = public(
