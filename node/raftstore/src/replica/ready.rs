@@ -39,8 +39,7 @@ impl<E: Engine> Replica<E> {
         let state = HardState::from_raft(&self.raw.raft.hard_state());
         let log = self.raw.mut_store();
         log.append(ready.entries(), batch).map_err(|error| fatal(store_id, error))?;
-        let changes_members = has_conf_change(ready.entries());
-        log.set_hard_state(state, changes_members, batch);
+        log.set_hard_state(state, has_conf_change(ready.entries()), batch);
         // A sole voter leads without a vote request. After a crash it would reuse an unsynced term.
         let leads_new_term = self.is_leader() && self.raw.raft.term > self.unsynced.durable_term;
         if !leads_new_term {
@@ -53,9 +52,7 @@ impl<E: Engine> Replica<E> {
         }
         let sync = match ready.must_sync() {
             false => SyncNeed::None,
-            true if ready.snapshot().is_empty() && !changes_members && !leads_new_term => {
-                SyncNeed::Background
-            }
+            true if ready.snapshot().is_empty() && !leads_new_term => SyncNeed::Background,
             true => SyncNeed::Blocking,
         };
         self.ready = Some(ready);
