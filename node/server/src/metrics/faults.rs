@@ -21,10 +21,10 @@ const CAUSES: [SlowCause; 5] = [
 
 /// The verdicts of the health monitor, as of the latest scrape.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct FaultGauges(Arc<Mutex<Verdicts>>);
+pub(crate) struct FaultGauges(Arc<Mutex<Faults>>);
 
 #[derive(Debug, Default)]
-struct Verdicts {
+struct Faults {
     slowness: Option<Slowness>,
     /// An entry for each peer, with zeros if the link works.
     links: Vec<LinkFault>,
@@ -92,7 +92,7 @@ impl FaultGauges {
             let fault = stats.link_faults.iter().find(|it| it.peer == peer.get());
             LinkFault { peer: peer.get(), ..fault.copied().unwrap_or_default() }
         });
-        *self.0.lock() = Verdicts { slowness: stats.slowness, links: links.collect() };
+        *self.0.lock() = Faults { slowness: stats.slowness, links: links.collect() };
     }
 }
 
