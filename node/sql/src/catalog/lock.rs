@@ -29,7 +29,8 @@ pub(crate) enum LockMode {
     All = 2,
     /// Reserves descriptor ids, under which the holder writes the rows of its new tables.
     Ids = 3,
-    /// Announces a commit. Until it has ended, nodes read the catalog before each statement.
+    /// Announces a commit. Until it has ended, nodes read the catalog before each statement, and
+    /// the statements that use a table with rows of that transaction wait.
     Commit = 4,
 }
 
@@ -60,6 +61,10 @@ pub struct SchemaLock {
     pub(crate) version: u64,
     #[prost(uint64, tag = "9")]
     pub(crate) created_nanos: u64,
+    /// The tables that a committing transaction has written. Old nodes may ignore it, because all
+    /// their statements wait for the commit.
+    #[prost(uint64, repeated, tag = "10")]
+    pub(crate) written_tables: Vec<u64>,
 }
 
 impl SchemaLock {
@@ -77,7 +82,12 @@ impl SchemaLock {
 
     /// Whether the lock excludes a statement's use of a table.
     pub(crate) fn excludes(&self, used: TableUse) -> bool {
-        self.object == used.table
-            && (self.mode() == LockMode::All || self.mode() == LockMode::Writes && used.writes)
+        match self.mode() {
+            LockMode::Changes | LockMode::Ids => false,
+            LockMode::Writes => self.object == used.table && used.writes,
+            LockMode::All => self.object == used.table,
+            // The statement would get the rows of the commit, but not its schema.
+            LockMode::Commit => self.written_tables.contains(&used.table),
+        }
     }
 }

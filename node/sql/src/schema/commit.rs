@@ -9,7 +9,7 @@ use crdb_value::Result;
 use super::change::Change;
 use super::locks::borrowed;
 use super::wait::CatalogWait;
-use crate::catalog::{LockMode, Snapshot};
+use crate::catalog::Snapshot;
 use crate::exec::StatementTxn;
 use crate::kv::{Batch, Reply, retry_error, txn_error};
 use crate::schema_txn::SchemaTxn;
@@ -29,14 +29,14 @@ pub(super) async fn lock_key(kv: &mut Txn, key: Key) -> Result<Option<Bytes>> {
 impl SchemaTxn {
     /// Writes the draft into the KV transaction, which must commit or roll back right afterwards:
     /// until then no other change of the catalog can be published.
-    pub(crate) async fn write_draft(&self) -> Result<()> {
+    pub(crate) async fn write_draft(&self, written_tables: Vec<u64>) -> Result<()> {
         let mut loan = self.loan.lock().await;
         let (loan, node) = (borrowed(&mut loan)?, &*self.node);
         if self.state.lock().staged().draft.is_empty() {
             return Ok(());
         }
         // This also flushes the rows, so none is waited for while the version record is locked.
-        let announcement = self.acquire(loan, LockMode::Commit, 0, 0).await?;
+        let announcement = self.announce_commit(&mut loan.kv, written_tables).await?;
         CatalogWait::new(announcement.version).run(node).await?;
         self.state.lock().is_committing = true;
         let locked = lock_key(&mut loan.kv, layout::catalog_version_key()).await?;

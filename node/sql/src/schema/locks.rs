@@ -239,6 +239,19 @@ impl SchemaTxn {
         Ok(lock)
     }
 
+    /// Announces the commit of a transaction that has written the rows of `written_tables`.
+    pub(super) async fn announce_commit(
+        &self,
+        kv: &mut Txn,
+        written_tables: Vec<u64>,
+    ) -> Result<Arc<SchemaLock>> {
+        let pending = self.write_lock(kv, LockMode::Commit, 0).await?;
+        let lock = self.publish_lock(&SchemaLock { written_tables, ..pending }, 0).await?;
+        let lock = lock.map_err(|_| SqlError::internal("a commit cannot be announced"))?;
+        self.state.lock().edit().locks.push(Arc::clone(&lock));
+        Ok(lock)
+    }
+
     async fn wait_for_users(
         &self,
         lock: &SchemaLock,

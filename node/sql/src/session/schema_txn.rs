@@ -179,7 +179,8 @@ impl Session {
         let wait =
             LockWaitPolicy { timeout: self.lock_timeout, nowait: false, cancel: cancel.clone() };
         let schema = self.lend_with(wait).await?;
-        schema.write_draft().await?;
+        let written_tables = self.open_transaction()?.written_tables().collect();
+        schema.write_draft(written_tables).await?;
         self.commit_kv(cancel).await?;
         // The transaction has committed, so a cancellation must no longer fail the statement.
         let flag = self.write_flag.clone();

@@ -62,8 +62,9 @@ impl Session {
                 if open.log.is_some() && !nowait && held.any(|it| open.blocks_lock(it)) {
                     return Err(SqlError::retry(Retry::Aborted, "deadlock with a schema change"));
                 }
-                // Nobody can wait for a transaction that has not used a table.
-                if open.has_pins() || open.kv.is_some() {
+                // Nobody can wait for a transaction that has not used a table, and a commit waits
+                // for no statement. Waiting within the transaction could cost it its snapshot.
+                if (open.has_pins() || open.kv.is_some()) && lock.mode() != LockMode::Commit {
                     open.txn(&node.txns).begin_statement();
                     self.registration.count_in_open_txn(open.info());
                     own = open.txn_if_begun();

@@ -188,6 +188,40 @@ fn a_crash_at_any_step_of_a_random_commit_leaves_all_or_none() {
 }
 
 #[test]
+fn a_statement_during_a_commit_sees_its_rows_only_with_its_schema() {
+    let query = "SELECT count(*), to_regclass('fresh') IS NOT NULL FROM migrations";
+    let mut reads = 0;
+    for polls in 0.. {
+        let cluster = Cluster::new(2).upgraded();
+        let (mut writer, mut reader) = (session(&cluster, 0), session(&cluster, 1));
+        let script = "CREATE TABLE migrations (v INT); CREATE TABLE other (v INT)";
+        block_on(rows(&mut writer, script));
+        let script = "BEGIN; CREATE TABLE fresh (k INT); INSERT INTO migrations VALUES (1)";
+        block_on(rows(&mut writer, script));
+        let catalog = cluster.nodes.last().unwrap().catalog();
+        block_on(catalog.adopt_latest()).unwrap();
+        let before = catalog.version();
+        let mut commit = rows(&mut writer, "COMMIT").map(drop).boxed();
+        if poll_for(&mut commit, polls).is_some() {
+            return assert!(reads > 3);
+        }
+        // The reader's node does not know of the commit yet.
+        if catalog.version() == before {
+            continue;
+        }
+        reads += 1;
+        let unrelated = poll_for(&mut rows(&mut reader, "TABLE other").boxed(), 100_000);
+        assert_eq!(unrelated, Some(Vec::new()), "after {polls} polls");
+
+        let mut read = rows(&mut reader, query).boxed();
+        let early = poll_for(&mut read, 30);
+        block_on(commit);
+        let found = early.unwrap_or_else(|| block_on(read)).concat();
+        assert!(["0 f", "1 t"].contains(&found.as_str()), "after {polls} polls: {found}");
+    }
+}
+
+#[test]
 fn a_cycle_of_table_locks_has_one_victim() {
     for seed in 0..4 {
         let cluster = Cluster::new(3).upgraded();
