@@ -27,6 +27,7 @@ impl Analyzer<'_> {
         let Some(Raw::Const(Datum::Text(text))) = cast else {
             // The database stands for any of its sequences; see `SequenceDesc::pinned_ids`.
             let database = self.snapshot.database(&self.info.env.database);
+            let database = database.filter(|_| function != BlockingFn::CurrentValue);
             self.uses.extend(database.map(|it| TableUse { table: it.id, writes: false }));
             return Ok(());
         };

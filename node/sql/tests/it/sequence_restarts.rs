@@ -154,3 +154,15 @@ fn a_restarted_sequence_is_restored_with_its_counter() {
         assert_eq!(sql(&cluster, &script), [next]);
     }
 }
+
+#[test]
+fn a_new_increment_does_not_wait_for_currval() {
+    let cluster = cluster(&format!("{TABLE}; CREATE SEQUENCE s"));
+    let mut idle = cluster.session(0);
+    let script = "BEGIN; INSERT INTO t (v) VALUES (1);
+        SELECT currval(pg_get_serial_sequence('t', 'id'))";
+    assert_eq!(block_on(rows(&mut idle, script)), ["1002"]);
+    let mut session = cluster.session(1);
+    let mut alter = rows(&mut session, "ALTER SEQUENCE s INCREMENT 50").boxed();
+    assert!(poll_for(&mut alter, 10_000).is_some());
+}
