@@ -82,15 +82,13 @@ impl SqlNode {
         // A statement that still draws from a dropped or restarted sequence needs its old counter.
         let (catalog, mut used) = (self.catalog().pin().await?.data(), Vec::new());
         for keys in &job.record.dropped {
-            match catalog.sequence_by_id(keys.table) {
-                _ if keys.index.is_none() => used.push(keys.table),
-                Some(sequence) => used.extend(sequence.pinned_ids()),
-                // It may be a sequence that was dropped after its restart.
-                None if catalog.table_by_id(keys.table).is_none() => used.push(keys.table),
-                None => {}
+            if keys.index.is_none() || catalog.table_by_id(keys.table).is_none() {
+                used.push(keys.table);
             }
         }
         if !used.is_empty() {
+            // One that computes a sequence's name has pinned its session's database instead.
+            used.extend(catalog.databases().map(|it| it.id));
             self.wait_in_job(job, CatalogWait::new(job.record.catalog_version).users_of(used))
                 .await?;
         }

@@ -106,10 +106,17 @@ fn a_restart_ignores_the_counter_of_one_that_was_rolled_back() {
 
 #[test]
 fn a_running_statement_keeps_the_old_counter() {
-    let cluster = cluster("CREATE SEQUENCE s");
-    let draws = "SELECT nextval(name) FROM (VALUES ('s')) v (name), generate_series(1, 100)";
-    let values = race(&cluster, 0, "ALTER SEQUENCE s RESTART 1000", (draws, 1));
-    assert_eq!(BTreeSet::from_iter(values).len(), 100);
+    for name in ["s", "other.public.s"] {
+        for change in ["ALTER SEQUENCE @ RESTART 1000", "DROP SEQUENCE @"] {
+            let cluster = cluster(&format!("CREATE DATABASE other; CREATE SEQUENCE {name}"));
+            let oid = sql(&cluster, &format!("SELECT '{name}'::regclass::oid")).concat();
+            let draws = format!(
+                "SELECT nextval(id::regclass) FROM (VALUES ({oid})) v (id), generate_series(1, 100)"
+            );
+            let values = race(&cluster, 0, &change.replace('@', name), (&draws, 1));
+            assert_eq!(BTreeSet::from_iter(values).len(), 100, "{change} for {name}");
+        }
+    }
 }
 
 #[test]
