@@ -87,8 +87,9 @@ impl TablePin {
         kv.catalog_versions().bind(self.pins.version, written);
     }
 
-    pub(crate) fn has_same_lease(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.pins.lease, &other.pins.lease)
+    /// Whether both pins are of the same version under the same lease.
+    pub(crate) fn has_same_catalog(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.pins, &other.pins)
     }
 }
 

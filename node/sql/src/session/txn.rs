@@ -244,7 +244,8 @@ impl OpenTxn {
         let adds_nothing = new.is_empty();
         let pin = snapshot.pin_tables(session, new);
         self.read_version.get_or_insert(pin.version());
-        if !(adds_nothing && self.pins.last().is_some_and(|last| last.has_same_lease(&pin))) {
+        // A newer version counts too: the size functions read tables that they have not pinned.
+        if !(adds_nothing && self.pins.last().is_some_and(|last| last.has_same_catalog(&pin))) {
             self.pins.push(pin);
         }
     }

@@ -252,6 +252,16 @@ fn a_fenced_statement_fails_with_40001_and_a_historical_read_passes() {
 }
 
 #[test]
+fn the_size_of_a_table_that_a_transaction_has_not_used_passes_its_fence() {
+    let fixture = Fixture::new(Version::V0_2);
+    let mut session = fixture.cluster.session(0);
+    // The random result forbids a replay.
+    block_on(rows(&mut session, "BEGIN; SELECT random() FROM p"));
+    fixture.sql("TRUNCATE t");
+    assert_eq!(block_on(rows(&mut session, "SELECT pg_table_size('t')")), ["0"]);
+}
+
+#[test]
 fn a_snapshot_below_the_gc_threshold_is_retried_unless_it_is_historical() {
     let fixture = Fixture::new(Version::V0_2);
     fixture.cluster.advance(Duration::from_secs(2));
