@@ -26,6 +26,7 @@ use crdb_proto::kv::{
     BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, Request, TxnMeta, request,
 };
 use futures::channel::oneshot;
+use futures::future::join;
 use prost::Message as _;
 
 use super::client::TxnClient;
@@ -35,7 +36,7 @@ use super::footprint::Footprint;
 use super::metrics::add;
 use super::outcome::{CommitInfo, CommitKind};
 use super::releases::PendingReleases;
-use crate::resolution::{FinalizedTxn, Resolved, chunks};
+use crate::resolution::{FinalizedTxn, chunks};
 use crate::{PlantedTxnBug, SendError};
 
 /// The cleanup job of one finished transaction.
@@ -158,34 +159,43 @@ impl Cleanup {
     }
 
     async fn run_steps(&mut self) -> Result<(), SendError> {
+        let (tracked, limits) = (self.tracked.take(), *self.client.limits());
         let id = &self.meta.id;
-        if self.commit.is_none() {
-            // Release the locks first, because other transactions may be waiting for them.
-            self.send_all(self.footprint.release_requests(
-                id,
-                self.unanswered,
-                self.client.limits(),
-            ))
-            .await?;
-        }
-        if self.recorded {
-            self.end().await?;
-        }
-        let limits = *self.client.limits();
         let planted = self.client.has(PlantedTxnBug::ForgetIntents);
         let anchor = &self.meta.anchor;
         let ended = FinalizedTxn { id, anchor, commit: self.commit, limits, planted };
         let sender = &**self.client.sender();
-        let (mut spans, mut resolved) = (self.footprint.intent_spans(&limits), Resolved::default());
-        if let Some((tracked, _guard)) = self.tracked.take() {
-            let first =
-                spans.extract_if(.., |it| Span::or_point(&it.start, &it.end).overlaps(&tracked));
-            let first = Vec::from_iter(first);
-            resolved = ended.resolve(sender, &first).await?;
-        }
+        let mut spans = self.footprint.intent_spans(&limits);
+        let first = Vec::from_iter(spans.extract_if(.., |it| {
+            let span = Span::or_point(&it.start, &it.end);
+            tracked.as_ref().is_some_and(|(tracked, _)| span.overlaps(tracked))
+        }));
+        let release =
+            || self.send_all(self.footprint.release_requests(id, self.unanswered, &limits));
+        let is_tracked = tracked.is_some();
+        let finalize = async {
+            let _guard = tracked;
+            if self.recorded {
+                self.end().await?;
+            }
+            ended.resolve(sender, &first).await
+        };
+        // A rollback releases its locks first, because other transactions may be waiting for them.
+        // But the session that waits for the tracked intents must not wait for unrelated ranges.
+        let mut resolved = match self.commit {
+            Some(_) => finalize.await?,
+            None if is_tracked => {
+                let (released, resolved) = join(release(), finalize).await;
+                released.and(resolved)?
+            }
+            None => {
+                release().await?;
+                finalize.await?
+            }
+        };
         resolved.extend(ended.resolve(sender, &spans).await?);
         if self.commit.is_some() {
-            self.send_all(self.footprint.release_requests(id, self.unanswered, &limits)).await?;
+            release().await?;
         }
         if self.recorded && !self.keep_record {
             ended.remove_record(sender, resolved).await?;
