@@ -63,8 +63,8 @@ pub(crate) use enums::{
 };
 pub(crate) use index::{add_index, is_index_name};
 pub(crate) use names::{
-    display_name, index_name, new_name, object_name, table_name, undefined_database, user_relation,
-    user_table,
+    display_name, index_name, inspected_table, new_name, object_name, table_name,
+    undefined_database, user_relation, user_table,
 };
 pub(crate) use needs::{
     Caller, grant_objects, resolve_schema, schema_database, show_needs, target_schema,

@@ -185,6 +185,18 @@ pub(crate) fn user_table(
     if found.is_view() { Err(not_a_table_error(name)) } else { Ok(found) }
 }
 
+/// Like [`user_table`], but accepts an offline table, since INSPECT reads at a fixed time.
+pub(crate) fn inspected_table(
+    info: &SessionInfo,
+    snapshot: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<Arc<TableDesc>> {
+    match lookup_table(info, snapshot, name)? {
+        NamedRelation::Table(table, _) if !table.is_view() => Ok(table),
+        _ => Err(not_a_table_error(name)),
+    }
+}
+
 fn not_a_table_error(name: &ast::ObjectName) -> SqlError {
     SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a table", display_name(name)))
 }

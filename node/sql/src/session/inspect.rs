@@ -14,7 +14,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::activity::WriteFlag;
-use crate::analyze::{undefined_database, user_table, verified_rules};
+use crate::analyze::{inspected_table, undefined_database, verified_rules};
 use crate::catalog::acl::SELECT;
 use crate::catalog::{CatalogData, Need, TableDesc};
 use crate::context::SessionInfo;
@@ -198,7 +198,8 @@ impl Session {
         let env = &self.info.env;
         let mut tables: Vec<Arc<TableDesc>> = match target {
             InspectTarget::Tables(names) => {
-                names.iter().map(|it| user_table(&self.info, catalog, it)).collect::<Result<_>>()?
+                let tables = names.iter().map(|it| inspected_table(&self.info, catalog, it));
+                tables.collect::<Result<_>>()?
             }
             InspectTarget::Database(name) => {
                 let database = catalog.database(&name.value);

@@ -220,3 +220,13 @@ fn a_schema_change_in_progress_is_no_problem() {
     };
     interleave(crdb_testkit::seed(), vec![change.boxed(), inspect.boxed()]);
 }
+
+#[test]
+fn a_table_is_inspected_while_its_truncation_waits() {
+    let cluster = cluster(TABLES);
+    let [mut reader, mut session] = [0, 1].map(|it| cluster.session(it));
+    block_on(rows(&mut reader, "BEGIN; TABLE t"));
+    let mut truncate = rows(&mut session, "TRUNCATE t").boxed();
+    assert!(poll_for(&mut truncate, 60).is_none());
+    assert_eq!(sql(&cluster, "INSPECT TABLE t"), [""; 0]);
+}
