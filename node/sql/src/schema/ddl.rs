@@ -141,7 +141,14 @@ impl SqlNode {
         let started = self.clock.wall_nanos();
         loop {
             let tables = self.take_offline(caller, names, restarts).await?;
-            self.finish_tables(&Vec::from_iter(tables.iter().map(|it| it.id))).await?;
+            let finished = self.finish_tables(&Vec::from_iter(tables.iter().map(|it| it.id))).await;
+            finished.map_err(|error| match error.code {
+                SqlState::LOCK_NOT_AVAILABLE if restarts => error.with_hint(
+                    "The TRUNCATE goes on in the background once these transactions have ended, \
+                     but is undone if one of its sequences is locked then. Check its tables.",
+                ),
+                _ => error,
+            })?;
             let catalog = self.catalog().pin().await?.data();
             let has_old_rows = tables.iter().any(|old| {
                 catalog.table_by_id(old.id).is_some_and(|it| it.primary.id == old.primary.id)
