@@ -105,28 +105,28 @@ impl SqlNode {
         options: &ast::SequenceOptions,
     ) -> Result<bool> {
         let (txn, mut locked) = (caller.info.schema_txn(), None);
-        let (last, keeps_first) = loop {
+        let ((last, is_called), copies_counter) = loop {
             let catalog = caller.info.pin_catalog().await?;
+            caller.authorize(&catalog)?;
             let old = find(&catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?.clone();
+            let new = apply_options(caller.info, &catalog, &old, options)?;
             let is_published = catalog.published().sequence_by_id(old.id).is_some();
             drop(catalog);
-            let (last, is_called) = self.sequence_state(&old).await?;
-            // An unused counter stands one increment before the first value, so a new increment
-            // needs a new counter. Nobody may draw between this read and the switch.
-            let keeps_first = !is_called
-                && options.restart.is_none()
-                && options.increment.is_some_and(|it| it != old.increment);
-            if !keeps_first || !is_published || locked.replace(old.id) == Some(old.id) {
-                break (last, keeps_first);
+            // A counter means one value under one increment only, and a transaction must not move
+            // it by rules that may be rolled back. Nobody may draw between the copy and the switch.
+            let bounds = |it: &SequenceDesc| (it.min, it.max, it.cycle);
+            let copies_counter = options.restart.is_none()
+                && (new.increment != old.increment
+                    || txn.is_some() && bounds(&new) != bounds(&old));
+            if !copies_counter || !is_published || locked.replace(old.id) == Some(old.id) {
+                break (self.sequence_state(&old).await?, copies_counter);
             }
             let Some(txn) = &txn else { return Ok(false) };
             for id in old.pinned_ids() {
                 Box::pin(txn.lock_table(id, LockMode::All)).await?;
             }
         };
-        let next_value = |new: &SequenceDesc| {
-            options.restart.map(|it| it.unwrap_or(new.start)).or(keeps_first.then_some(last))
-        };
+        let restart = |new: &SequenceDesc| options.restart.map(|it| it.unwrap_or(new.start));
         let switches = txn.is_none() && self.has_version(Version::V0_2).await?;
         let (new, applied) = self
             .apply_change(caller.info, |snapshot, _| {
@@ -143,7 +143,7 @@ impl SqlNode {
                         .with_hint("Add RESTART."));
                 }
                 let mut change = Change::new(snapshot);
-                match next_value(&new).filter(|_| switches) {
+                match restart(&new).filter(|_| switches) {
                     Some(value) => change.put_restarted(snapshot, &new, value),
                     None => change.put_sequence(snapshot, new.clone()),
                 }
@@ -151,23 +151,25 @@ impl SqlNode {
             })
             .await?;
         applied.wait_for_nodes(self).await?;
-        if let Some(value) = next_value(&new).filter(|_| !switches) {
-            self.restart_sequence(caller.info, &new, value).await?;
+        if let Some(value) = restart(&new).filter(|_| !switches) {
+            self.restart_sequence(caller.info, &new, (value, false)).await?;
+        } else if copies_counter {
+            self.restart_sequence(caller.info, &new, (last, is_called)).await?;
         }
         Ok(true)
     }
 
-    /// Makes `value` the next value of a sequence. A transaction locks it and writes a new counter,
-    /// so that a rollback restores the old one. Without one, as only before `Version::V0_2`, this
-    /// overwrites the counter.
+    /// Sets a sequence like `setval`. A transaction locks it and writes a new counter, so that a
+    /// rollback restores the old one. Without one, as only before `Version::V0_2`, this overwrites
+    /// the counter.
     pub(crate) async fn restart_sequence(
         &self,
         info: &SessionInfo,
         sequence: &SequenceDesc,
-        value: i64,
+        (value, is_called): (i64, bool),
     ) -> Result<()> {
         let Some(txn) = info.schema_txn() else {
-            return self.set_sequence(sequence, value, false).await;
+            return self.set_sequence(sequence, value, is_called).await;
         };
         let moved = txn.stage(|snapshot, _| {
             let old = snapshot.sequence_by_id(sequence.id);
@@ -178,7 +180,7 @@ impl SqlNode {
             change.put_sequence(snapshot, new.clone());
             Ok(Decision::Publish(change, new))
         });
-        self.set_sequence(&Box::pin(moved).await?, value, false).await
+        self.set_sequence(&Box::pin(moved).await?, value, is_called).await
     }
 
     /// Runs DROP SEQUENCE, and returns the notices.

@@ -169,7 +169,7 @@ impl Session {
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
             self.lend_txn(cancel).await?;
-            self.info.node.restart_sequence(&self.info, sequence, sequence.start).await?;
+            self.info.node.restart_sequence(&self.info, sequence, (sequence.start, false)).await?;
             self.info.effects.sequences.record_set(sequence.id, None);
         }
         self.open_transaction()?.reclaim_kv();

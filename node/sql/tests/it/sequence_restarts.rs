@@ -173,3 +173,30 @@ fn a_new_increment_does_not_wait_for_currval() {
     let mut alter = rows(&mut session, "ALTER SEQUENCE s INCREMENT 50").boxed();
     assert!(poll_for(&mut alter, 10_000).is_some());
 }
+
+#[test]
+fn an_alteration_that_is_rolled_back_leaves_the_counter_alone() {
+    for change in [
+        "ALTER SEQUENCE s INCREMENT 5; SELECT setval('s', 6, false)",
+        "ALTER SEQUENCE s INCREMENT -1; SELECT nextval('s') FROM generate_series(1, 3)",
+        "ALTER SEQUENCE s MAXVALUE 5 CYCLE; SELECT nextval('s')",
+    ] {
+        let cluster = cluster("CREATE SEQUENCE s; SELECT nextval('s') FROM generate_series(1, 5)");
+        let script = format!("SET autocommit_before_ddl = off; BEGIN; {change}; ROLLBACK");
+        sql(&cluster, &script);
+        assert_eq!(sql(&cluster, "SELECT nextval('s')"), ["6"], "{change}");
+    }
+}
+
+#[test]
+fn setval_waits_for_an_open_change_of_the_increment() {
+    let cluster = cluster("CREATE SEQUENCE s INCREMENT 50; SELECT nextval('s'), nextval('s')");
+    let [mut holder, mut other] = [0, 1].map(|it| cluster.session(it));
+    let script = "SET autocommit_before_ddl = off; BEGIN; ALTER SEQUENCE s INCREMENT 1; TABLE s";
+    assert_eq!(block_on(rows(&mut holder, script)), ["51 0 t"]);
+    let mut setval = rows(&mut other, "SELECT setval('s', 102, false)").boxed();
+    assert!(poll_for(&mut setval, 30).is_none());
+    block_on(rows(&mut holder, "COMMIT"));
+    block_on(setval);
+    assert_eq!(sql(&cluster, "SELECT nextval('s')"), ["102"]);
+}
