@@ -231,6 +231,21 @@ impl CatalogData {
             .filter(move |it| it.owner.is_some_and(|owner| owner.table == id))
     }
 
+    /// Returns the offline table that keeps statements from using `id`: that table itself, or the
+    /// owner of a sequence that its TRUNCATE restarts.
+    pub(crate) fn offline_table_of(&self, id: u64) -> Option<&Arc<TableDesc>> {
+        let owner = || self.table_by_id(self.sequence_by_id(id)?.owner?.table);
+        let table = self.table_by_id(id);
+        let table = table.or_else(|| owner().filter(|it| it.elements.restarts_sequences));
+        table.filter(|it| it.state == DescState::Offline)
+    }
+
+    /// Lists a table that is offline or being dropped, and the sequences that it will restart.
+    pub(crate) fn with_restarted_sequences(&self, table: &TableDesc) -> Vec<u64> {
+        let restarted = table.elements.restarts_sequences.then(|| self.owned_sequences(table));
+        restarted.into_iter().flatten().map(|it| it.id).chain([table.id]).collect()
+    }
+
     /// Whether a table or sequence of a schema has this name, in any state.
     pub(crate) fn has_relation(&self, schema: u64, name: &str) -> bool {
         self.relation_id(schema, name).is_some()

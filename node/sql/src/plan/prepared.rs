@@ -86,7 +86,7 @@ impl PlanTables {
         let target =
             targets.filter(|it| it.state == DescState::Creating).max_by_key(|it| it.modified);
         let tables = || uses.iter().filter_map(|it| catalog.table_by_id(it.table));
-        let offline = tables().filter(|table| table.state == DescState::Offline);
+        let offline = uses.iter().filter_map(|it| catalog.offline_table_of(it.table));
         Self {
             modified: tables().map(|table| table.modified).max().unwrap_or(0),
             offline: offline.map(|table| table.modified).collect(),

@@ -196,17 +196,15 @@ impl SqlNode {
 
     /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
     pub(crate) async fn finish_tables(&self, ids: &[u64]) -> Result<()> {
-        let started = {
-            self.catalog().adopt_latest().await?;
-            let snapshot = self.catalog().pin().await?;
-            let tables = ids.iter().filter_map(|id| snapshot.table_by_id(*id));
-            tables
-                .filter(|t| matches!(t.state, DescState::Offline | DescState::Dropping))
-                .map(|t| t.modified)
-                .max()
-        };
-        let Some(started) = started else { return Ok(()) };
-        CatalogWait::new(started).users_of(ids.iter().copied()).run(self).await?;
+        self.catalog().adopt_latest().await?;
+        let catalog = self.catalog().pin().await?.data();
+        let tables = || ids.iter().filter_map(|id| catalog.table_by_id(*id));
+        let unfinished =
+            tables().filter(|t| matches!(t.state, DescState::Offline | DescState::Dropping));
+        let Some(started) = unfinished.map(|t| t.modified).max() else { return Ok(()) };
+        // A transaction that has drawn an id may still insert it.
+        let used = Vec::from_iter(tables().flat_map(|it| catalog.with_restarted_sequences(it)));
+        CatalogWait::new(started).users_of(used).run(self).await?;
         let retains = self.may_retain().await?;
         self.change_catalog(|snapshot, now| {
             let (mut change, blocked) = (Change::new(snapshot), blocked_truncations(snapshot));

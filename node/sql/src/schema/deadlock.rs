@@ -201,8 +201,9 @@ impl<'a> Search<'a> {
             // The tables of one statement finish together.
             DescState::Offline | DescState::Dropping => {
                 let all = self.catalog.unfinished_tables();
-                let together = all.filter(|it| it.modified == table.modified).map(|it| it.id);
-                CatalogWait::new(table.modified).users_of(together)
+                let together = all.filter(|it| it.modified == table.modified);
+                let used = together.flat_map(|it| self.catalog.with_restarted_sequences(it));
+                CatalogWait::new(table.modified).users_of(used)
             }
         };
         let mut blockers = wait.users(self.node).await?;

@@ -34,7 +34,7 @@ use crdb_value::{Datum, Retry, Row, SqlError, SqlState};
 
 use super::open_result::OpenResults;
 use crate::activity::TxnInfo;
-use crate::catalog::{CatalogData, DescState, SchemaLock, Snapshot, TablePin, TableUse};
+use crate::catalog::{CatalogData, SchemaLock, Snapshot, TablePin, TableUse};
 use crate::exec::DeferredChecks;
 use crate::expr::Vars;
 use crate::plan::Prepared;
@@ -253,8 +253,8 @@ impl OpenTxn {
     /// Whether the schema change that took tables offline at `version` waits for this transaction.
     /// Waiting for those tables would then deadlock, and their rows stay as they are until it ends.
     pub(super) fn blocks_change(&self, catalog: &CatalogData, version: u64) -> bool {
-        let mut tables = self.pinned.iter().filter_map(|it| catalog.table_by_id(it.table));
-        tables.any(|table| table.state == DescState::Offline && table.modified == version)
+        let mut tables = self.pinned.iter().filter_map(|it| catalog.offline_table_of(it.table));
+        tables.any(|table| table.modified == version)
     }
 
     /// Whether the holder of a table lock waits for this transaction, because it used the table

@@ -200,3 +200,20 @@ fn setval_waits_for_an_open_change_of_the_increment() {
     block_on(setval);
     assert_eq!(sql(&cluster, "SELECT nextval('s')"), ["102"]);
 }
+
+#[test]
+fn truncate_waits_for_an_id_that_is_drawn_but_not_inserted() {
+    let cluster = cluster(TABLE);
+    let [mut early, mut late, mut session] = [1, 1, 0].map(|it| cluster.session(it));
+    let draw = "BEGIN; SELECT nextval('t_id_seq')";
+    assert_eq!(block_on(rows(&mut early, draw)), ["1002"]);
+    let mut truncate = rows(&mut session, TRUNCATE).boxed();
+    assert!(poll_for(&mut truncate, 60).is_none());
+    let mut second = rows(&mut late, draw).boxed();
+    assert!(poll_for(&mut second, 30).is_none());
+
+    block_on(rows(&mut early, "INSERT INTO t OVERRIDING SYSTEM VALUE VALUES (1002, 1); COMMIT"));
+    block_on(truncate);
+    assert_eq!(block_on(second), ["1"]);
+    assert_eq!(sql(&cluster, "SELECT count(*) FROM t"), ["0"]);
+}
