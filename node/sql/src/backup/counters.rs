@@ -79,7 +79,7 @@ impl SqlNode {
     }
 
     /// Returns the newest value that was written to a key after `since`, and up to `end`.
-    async fn last_value(
+    pub(crate) async fn last_value(
         &self,
         key: &Key,
         since: Timestamp,

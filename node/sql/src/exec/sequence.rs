@@ -77,7 +77,8 @@ pub(super) async fn call(
             Ok(Datum::Int(*value))
         }
         (BlockingFn::SequenceState, _) => {
-            let (last, is_called) = node.sequence_state(sequence).await?;
+            let (last, is_called) =
+                node.sequence_state_since(sequence, info.env.txn.read_timestamp).await?;
             Ok(Datum::array(SqlType::Int8, vec![Datum::Int(last), Datum::Int(is_called.into())]))
         }
         _ => {

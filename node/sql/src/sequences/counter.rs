@@ -1,12 +1,16 @@
 //! The operations on a sequence's counter. None of them is part of a transaction.
 
 use bytes::Bytes;
+use crdb_keys::Timestamp;
 use crdb_kv::SendError;
 use crdb_value::{Result, SqlError, SqlState};
 
 use crate::catalog::SequenceDesc;
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
+
+/// The values of a sequence's counter key and restart key.
+type StoredCounter = [Option<Bytes>; 2];
 
 /// Consecutive values of one sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +48,20 @@ impl SequenceDesc {
             count: u64::try_from(available).unwrap_or(count).min(count),
             counter: self.restarts,
         })
+    }
+
+    /// Decodes `last_value` and `is_called`.
+    fn state(&self, [counter, at_restart]: &StoredCounter) -> Result<(i64, bool)> {
+        let counter = decode_counter(counter.as_deref())?;
+        let is_called = counter != decode_counter(at_restart.as_deref())?;
+        let step = i128::from(self.increment);
+        let mut last = self.origin() + counter + if is_called { 0 } else { step };
+        // Failed calls have moved the counter past the bound.
+        let excess = (last - i128::from(self.last_bound())) * step.signum();
+        if excess > 0 {
+            last -= (excess + step.abs() - 1) / step.abs() * step;
+        }
+        Ok((i64::try_from(last).unwrap_or(self.last_bound()), is_called))
     }
 
     /// The bound that the values approach.
@@ -166,20 +184,38 @@ impl SqlNode {
 
     /// Reads the `last_value` and `is_called` of a sequence.
     pub(crate) async fn sequence_state(&self, sequence: &SequenceDesc) -> Result<(i64, bool)> {
+        sequence.state(&self.read_counter(sequence, None).await?)
+    }
+
+    /// Like [`Self::sequence_state`], for a descriptor that may be from the past time `as_of`. If a
+    /// restart or a drop has deleted its counter since, this returns the counter's last state.
+    pub(crate) async fn sequence_state_since(
+        &self,
+        sequence: &SequenceDesc,
+        as_of: Option<Timestamp>,
+    ) -> Result<(i64, bool)> {
+        let mut stored = self.read_counter(sequence, None).await?;
+        if let Some(since) = as_of.filter(|_| stored.first().is_some_and(Option::is_none)) {
+            stored = self.read_counter(sequence, Some(since)).await?;
+            let keys = [sequence.counter_key(), sequence.restart_key()];
+            for (key, value) in keys.iter().zip(&mut stored) {
+                let last = Box::pin(self.last_value(key, since, self.clock.now())).await?;
+                *value = last.or(value.take());
+            }
+        }
+        sequence.state(&stored)
+    }
+
+    async fn read_counter(
+        &self,
+        sequence: &SequenceDesc,
+        at: Option<Timestamp>,
+    ) -> Result<StoredCounter> {
         let mut batch = Batch::new();
         batch.get(sequence.counter_key());
         batch.get(sequence.restart_key());
-        let mut reply = sql(self.kv.send(batch, None, None).await)?;
-        let counter = decode_counter(reply.value(0)?.as_deref())?;
-        let is_called = counter != decode_counter(reply.value(1)?.as_deref())?;
-        let step = i128::from(sequence.increment);
-        let mut last = sequence.origin() + counter + if is_called { 0 } else { step };
-        // Failed calls have moved the counter past the bound.
-        let excess = (last - i128::from(sequence.last_bound())) * step.signum();
-        if excess > 0 {
-            last -= (excess + step.abs() - 1) / step.abs() * step;
-        }
-        Ok((i64::try_from(last).unwrap_or(sequence.last_bound()), is_called))
+        let mut reply = sql(self.kv.send(batch, at, None).await)?;
+        Ok([reply.value(0)?, reply.value(1)?])
     }
 }
 

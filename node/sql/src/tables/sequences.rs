@@ -83,8 +83,12 @@ fn options(listing: &Listing<'_>) -> Vec<Row> {
 async fn states(listing: &Listing<'_>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for sequences in listing.sequences.chunks(CONCURRENT_READS) {
-        let reads: Vec<_> =
-            sequences.iter().map(|it| listing.info.node.sequence_state(it)).collect();
+        let reads: Vec<_> = sequences
+            .iter()
+            .map(|it| {
+                listing.info.node.sequence_state_since(it, listing.info.env.txn.read_timestamp)
+            })
+            .collect();
         let states = try_join_all(reads).await?;
         for (it, (last, is_called)) in sequences.iter().zip(states) {
             let owner = listing.catalog.roles.name(it.acl().owner());

@@ -217,3 +217,22 @@ fn truncate_waits_for_an_id_that_is_drawn_but_not_inserted() {
     assert_eq!(block_on(second), ["1"]);
     assert_eq!(sql(&cluster, "SELECT count(*) FROM t"), ["0"]);
 }
+
+#[test]
+fn a_dump_reads_the_counter_that_belongs_to_its_rows() {
+    for (change, last) in [
+        (TRUNCATE.to_owned(), "1001"),
+        (format!("INSERT INTO t (v) VALUES (1); {TRUNCATE}"), "1002"),
+        ("DROP TABLE t".to_owned(), "1001"),
+    ] {
+        let cluster = cluster(TABLE);
+        cluster.advance(Duration::from_secs(2));
+        let mut dump = cluster.session(0);
+        let begin = "BEGIN AS OF SYSTEM TIME '-1s'; SELECT max(id) FROM t";
+        assert_eq!(block_on(rows(&mut dump, begin)), ["1001"]);
+        sql(&cluster, &change);
+        let state = "SELECT last_value, is_called FROM t_id_seq";
+        assert_eq!(block_on(rows(&mut dump, state)), [format!("{last} t")], "{change}");
+        assert_eq!(block_on(rows(&mut dump, "SELECT last_value FROM pg_sequences")), [last]);
+    }
+}
