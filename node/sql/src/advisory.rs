@@ -1,8 +1,8 @@
 //! Advisory locks, which hold across the cluster.
 //!
 //! A lock is an intent that deletes an absent key. It is replicated, so it survives a lease change,
-//! and it expires with its transaction if the node dies. An exclusive lock of a transaction is that
-//! transaction's own intent. Every other lock has a KV transaction of its own.
+//! and it expires with its transaction if the node dies. An exclusive lock of a transaction that may
+//! write is that transaction's own intent. Every other lock has a KV transaction of its own.
 //!
 //! ```text
 //! exclusive   write <key>            then wait until there is no <key>/<holder>
@@ -189,7 +189,7 @@ impl AdvisoryLocks {
             (other, state.in_transaction.contains(key), releases)
         };
         let span = layout::table_span(ADVISORY_LOCKS);
-        if mode.transactional && !mode.shared {
+        if mode.transactional && !mode.shared && !own.options().read_only {
             own.track_release(span, &releases);
             let before = own.savepoint();
             let locked = request.lock_exclusive(own, other.as_ref()).await.map_err(txn_error)?;

@@ -119,8 +119,9 @@ pub(crate) struct Analyzer<'a> {
     /// The number of subexpressions that were analyzed, and of those in windows.
     terms: usize,
     window_terms: usize,
-    /// Whether a query has a locking clause, such as FOR UPDATE.
+    /// See [`QueryPlan`](crate::plan::QueryPlan).
     locks: bool,
+    locks_rows: bool,
     /// The tables and sequences that the statement uses.
     uses: BTreeSet<TableUse>,
     /// The sequences of the default that is being analyzed, which may be in another database.
@@ -157,6 +158,7 @@ impl<'a> Analyzer<'a> {
             terms: 0,
             window_terms: 0,
             locks: false,
+            locks_rows: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),
             in_identity: false,
@@ -278,7 +280,8 @@ impl Analyzer<'_> {
     /// Combines a root plan with the uncorrelated subqueries collected so far.
     fn finish(&mut self, root: Plan) -> crate::plan::QueryPlan {
         self.taken_slots += self.slots.len();
-        crate::plan::QueryPlan { slots: std::mem::take(&mut self.slots), root, locks: self.locks }
+        let (slots, locks) = (std::mem::take(&mut self.slots), self.locks);
+        crate::plan::QueryPlan { slots, root, locks, locks_rows: self.locks_rows }
     }
 
     /// Resolves the target table of an INSERT, UPDATE or DELETE.

@@ -131,6 +131,7 @@ impl Analyzer<'_> {
         let locked = super::locking::lock_rows(query, &mut relation.plan)?;
         self.needs.extend(locked.into_iter().map(|table| Need::relation(table, UPDATE)));
         self.locks |= !query.locking.is_empty();
+        self.locks_rows |= !query.locking.is_empty();
         self.limit(relation, query.limit.as_ref(), query.offset.as_ref())
     }
 

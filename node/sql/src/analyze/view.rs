@@ -82,6 +82,7 @@ impl Analyzer<'_> {
         inner.swap_statement_state(self);
         self.volatile |= inner.volatile;
         self.locks |= inner.locks;
+        self.locks_rows |= inner.locks_rows;
         self.needs.extend(inner.needs.into_iter().map(|need| match need {
             Need::Privilege(Object::Relation(relation), privileges)
                 if catalog.table_by_id(relation).is_some() || privileges == SELECT =>

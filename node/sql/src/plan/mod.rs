@@ -391,8 +391,10 @@ pub(crate) enum SlotKind {
 pub(crate) struct QueryPlan {
     pub(crate) slots: Vec<SlotPlan>,
     pub(crate) root: Plan,
-    /// Whether the query has a locking clause, such as FOR UPDATE.
+    /// Whether the query locks rows, or takes an exclusive advisory lock for its transaction.
     pub(crate) locks: bool,
+    /// Whether it has a locking clause, such as FOR UPDATE.
+    pub(crate) locks_rows: bool,
 }
 
 /// The plan of a statement.

@@ -237,3 +237,14 @@ fn an_advisory_lock_is_free_when_its_release_returns() {
     run_script("SELECT pg_try_advisory_lock(7)");
     assert_eq!(one(&mut other, "SELECT pg_try_advisory_lock(7)"), "t");
 }
+
+#[test]
+fn a_read_only_transaction_holds_an_exclusive_advisory_lock_until_its_end() {
+    let cluster = Cluster::new(2).upgraded();
+    let [mut holder, mut other] = [0, 1].map(|it| cluster.session(it));
+    let try_lock = "SELECT pg_try_advisory_xact_lock(1)";
+    assert_eq!(one(&mut holder, &format!("BEGIN READ ONLY; {try_lock}")), "t");
+    assert_eq!(one(&mut other, try_lock), "f");
+    block_on(rows(&mut holder, "COMMIT"));
+    assert_eq!(one(&mut other, try_lock), "t");
+}
