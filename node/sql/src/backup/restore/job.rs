@@ -65,6 +65,12 @@ impl SqlNode {
         if job.record.status() == JobStatus::Reverting {
             return self.withdraw_restore(job, &plan).await;
         }
+        // The checkpoint may have survived rows that the recovery has lost.
+        if job.while_renewing(self.backup_status()).await??.recovery_epoch > plan.recovery_epoch {
+            let message = "the cluster was recovered from a loss of quorum during the restore";
+            return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
+                .with_hint("Run the statement again."));
+        }
         if job.record.passes > 0 {
             job.record.passes += 1;
             self.end_earlier_attempts(job, &plan).await?;

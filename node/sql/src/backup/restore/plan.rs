@@ -65,6 +65,10 @@ pub(super) struct RestorePlan {
     /// of the restore then stands for it.
     #[prost(uint64, optional, tag = "15")]
     pub(super) source_end_nanos: Option<u64>,
+    /// The cluster's last recovery from a loss of quorum before the start. Old nodes may ignore it,
+    /// as they do the recovery.
+    #[prost(uint64, tag = "16")]
+    pub(super) recovery_epoch: u64,
 }
 
 impl RestorePlan {

@@ -81,6 +81,8 @@ struct Source<'a> {
     system: BTreeMap<Key, Bytes>,
     catalog: Arc<CatalogData>,
     selection: Selection,
+    /// The last recovery of the restoring cluster.
+    recovery_epoch: u64,
 }
 
 impl SqlNode {
@@ -120,8 +122,10 @@ impl SqlNode {
         let newest =
             Box::pin(repository.newest_of(&backup.cluster_id)).await.map_err(backup_error)?;
         let newest = newest.map(|(_, end)| end);
+        let recovery_epoch = self.backup_status().await?.recovery_epoch;
+        let (spec, chain) = (&spec, &chain);
         let source =
-            Source { spec: &spec, chain: &chain, backup, at, newest, system, catalog, selection };
+            Source { spec, chain, backup, at, newest, system, catalog, selection, recovery_epoch };
         let localities = self.node_localities().await?;
         let created = Box::pin(self.change_catalog_in_parts(None, |snapshot, now| {
             let job = JobRecord::new(job_id, JobKind::Restore, spec.description.clone(), user, now);
@@ -181,6 +185,7 @@ impl SqlNode {
             source_cluster: matches!(spec.targets, RestoreTargets::Cluster)
                 .then(|| backup.cluster_id.clone()),
             source_end_nanos: source.newest.map(|it| it.wall_nanos),
+            recovery_epoch: source.recovery_epoch,
         };
         check_covered(&plan.moves, &backup.spans)?;
         check_destinations(source, &plan.moves)?;

@@ -297,3 +297,21 @@ fn a_restore_into_a_dropped_database_fails() {
     assert!(finish(&target, id).error.contains("\"d\" was changed or dropped"));
     assert_eq!(footprint(&target), empty);
 }
+
+#[test]
+fn a_recovery_fails_a_running_restore_but_not_a_later_one() {
+    let seed = crdb_testkit::seed();
+    let script = "CREATE DATABASE d; CREATE TABLE d.t AS SELECT generate_series(1, 50) AS k";
+    let name = backed_up(&cluster_with(seed, script));
+    let target = cluster(seed);
+    let id = start(&target, spec(&name, database("d"))).unwrap();
+    // The machine that has made the plan may have a clock that is ahead.
+    let epoch = target.local.clock().wall_nanos() + 3_600_000_000_000;
+    block_on(target.nodes[0].fence_backups(epoch)).unwrap();
+    let job = finish(&target, id);
+    assert_eq!(job.status, "failed");
+    assert!(format!("{job:?}").contains("recovered from a loss of quorum"), "{job:?}");
+
+    restore(&target, spec(&name, database("d")));
+    assert_eq!(sql(&target, "SELECT count(*) FROM d.t"), ["50"]);
+}
