@@ -13,6 +13,7 @@ const SYSTEM: &str = "the catalog: schemas, users, zones, settings and jobs";
 
 const CONSEQUENCES: &str = "\
 A transaction may be left partly applied, so indexes and constraints may disagree with the rows.
+A table that was truncated or rewritten since the oldest time above may lose ALL its rows.
 The lost nodes can never rejoin, and applying the plan cannot be undone: copy the stores first.
 ";
 

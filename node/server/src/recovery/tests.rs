@@ -143,7 +143,7 @@ impl goldenscript::Runner for Script {
 fn summary(plan: &Plan) -> String {
     let report = plan.report();
     let lines: Vec<&str> = report.lines().filter(|line| !line.is_empty()).collect();
-    lines[1..lines.len() - 2].join("\n")
+    lines[1..lines.len() - 3].join("\n")
 }
 
 /// The stores of a cluster whose table ranges split and move at random, while replicas fall behind.

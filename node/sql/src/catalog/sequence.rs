@@ -102,9 +102,10 @@ impl SequenceDesc {
     /// Returns the sequence with a new counter, whose first value is `value` without any write.
     ///
     /// Restarts that were rolled back have left values under the ids just after the current one.
-    /// So the new id is the next multiple of 2^32.
-    pub(crate) fn restarted(&self, value: i64) -> Self {
-        let restarts = (self.restarts | u64::from(u32::MAX)) + 1;
+    /// So the new id is a multiple of 2^32. It also grows with the catalog `version`, whose jump in
+    /// a recovery skips the ids of the restarts that were lost.
+    pub(crate) fn restarted(&self, value: i64, version: u64) -> Self {
+        let restarts = (self.restarts.max(version << 20) | u64::from(u32::MAX)) + 1;
         Self { restarts, first_start: value, first_increment: self.increment, ..self.clone() }
     }
 

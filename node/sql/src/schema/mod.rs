@@ -43,6 +43,7 @@ mod large_change;
 mod locks;
 mod migration;
 mod publish;
+mod recovery;
 mod rekey;
 mod rename;
 mod retention;

@@ -33,7 +33,7 @@ impl Change {
         value: i64,
     ) {
         self.drop_rows(sequence.id, Some(sequence.counter_index()));
-        self.put_sequence(snapshot, sequence.restarted(value));
+        self.put_sequence(snapshot, sequence.restarted(value, snapshot.version()));
     }
 }
 

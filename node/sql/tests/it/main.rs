@@ -33,6 +33,7 @@ mod prepared;
 mod privilege_table;
 mod pushdown;
 mod ranges;
+mod recovered_catalog;
 mod reference;
 mod rekey_race;
 mod restore;

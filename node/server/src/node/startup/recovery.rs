@@ -66,11 +66,24 @@ pub(super) async fn finish(member: &Member) -> Result<(), RecoveryError> {
             warn!(%error, "cannot pause the backup schedules after the recovery; will retry");
             tokio::time::sleep(process.limits().recovery_retry).await;
         }
+        let spans = || plan.recovered().map(|it| Span::new(it.start_key, it.end_key));
+        if spans().any(|it| it.overlaps(&layout::system_span())) {
+            while let Err(error) = Box::pin(member.sql.skip_lost_ids(catalog_version(plan))).await {
+                warn!(%error, "cannot repair the catalog after the recovery; will retry");
+                tokio::time::sleep(process.limits().recovery_retry).await;
+            }
+        }
         journal.record(process.dir.path(), plan, Stage::Finished)?;
         info!(plan = plan.id(), "finished the recovery from a loss of quorum");
     }
     process.recovering.store(false, Ordering::Release);
     Ok(())
+}
+
+/// Returns the catalog version at which a recovery continues. The plan's time in milliseconds is
+/// above every version, also after an earlier recovery.
+fn catalog_version(plan: &Plan) -> u64 {
+    plan.created_at_nanos / 1_000_000
 }
 
 struct Repair<'a> {
@@ -166,13 +179,12 @@ impl Repair<'_> {
     }
 
     /// Skips the descriptor ids and the versions that lost changes may have used. The ranges'
-    /// fences would refuse all statements of a catalog whose version went back. The plan's time in
-    /// milliseconds is above every version, also after an earlier recovery.
+    /// fences would refuse all statements of a catalog whose version went back.
     async fn advance_catalog(&self) -> Result<(), SendError> {
         let (key, floor) = (layout::catalog_version_key(), self.plan.reserved.descriptor);
         let stored = self.get(&key).await?.ok_or_else(|| invalid("there is no catalog"))?;
         let record = VersionRecord::decode(&stored).map_err(invalid)?;
-        let version = self.plan.created_at_nanos / 1_000_000;
+        let version = catalog_version(self.plan);
         if record.next_id >= floor && record.version >= version {
             return Ok(());
         }
