@@ -184,6 +184,10 @@ crdb_settings::limits! {
         pub background_sync_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Bytes of log writes during one sync after which the store waits for it.
         pub unsynced_bytes_max: usize = 32 << 20, min 1;
+        /// Time for which a slow sync makes the store expect others that are as slow.
+        pub slow_sync_memory: Duration = Duration::from_secs(5), min Duration::from_secs(2);
+        /// Election timeouts that a replica adds to its own, one for each failed election in a row.
+        pub election_backoff_max: usize = 3, min 3;
         /// Time after sending a batch within which its acknowledgement counts for a lease.
         pub lease_ack_window: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Timeout for a request that waits for the leader to acquire its lease.

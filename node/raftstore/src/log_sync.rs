@@ -8,6 +8,7 @@ use std::time::Duration;
 use crdb_keys::Timestamp;
 
 use crate::config::Mono;
+use crate::leader_support::{STAMP_INTERVAL, STAMP_VALIDITY};
 use crate::limits::Limits;
 
 /// The numbers of the last write that needs a sync, and of the last durable one.
@@ -39,17 +40,31 @@ struct RunningSync {
 #[derive(Debug, Default)]
 pub(crate) struct LogSync {
     pub(crate) position: LogPosition,
-    /// The durable wall stamp, a clock reading that limits what this process acknowledges, so that
-    /// its successor can wait that out.
+    /// The durable wall stamp, a time that limits what this process acknowledges, so that its
+    /// successor can wait that out.
     pub(crate) stamp: Option<Timestamp>,
     /// The newest wall stamp in a log batch.
     pub(crate) written_stamp: Option<Timestamp>,
     running: Option<RunningSync>,
     /// The bytes written since the running sync began.
     backlog: usize,
+    /// The duration of the slowest recent sync, and its end.
+    slowest: (Duration, Mono),
 }
 
 impl LogSync {
+    /// Returns the state of a new process, whose stamps must not fall below the `stored` one.
+    pub(crate) fn after(stored: Option<Timestamp>) -> Self {
+        Self { written_stamp: stored, ..Self::default() }
+    }
+
+    /// The time by which a new wall stamp must be ahead of the clock to last until the next is
+    /// durable. That one may have to wait for a running sync, and then for its own.
+    pub(crate) fn stamp_lead(&self, limits: &Limits) -> Duration {
+        let needed = STAMP_INTERVAL + self.slowest.0 * 2;
+        needed.saturating_sub(STAMP_VALIDITY).min(limits.background_sync_timeout)
+    }
+
     /// Records a write that needs a sync.
     pub(crate) fn record_write(&mut self, bytes: usize) {
         self.position.written += 1;
@@ -85,8 +100,12 @@ impl LogSync {
     }
 
     /// Records the end of the running sync, which a blocking one may have overtaken.
-    pub(crate) fn complete(&mut self) {
-        if let Some(RunningSync { covers, stamp, .. }) = self.running.take() {
+    pub(crate) fn complete(&mut self, now: Mono, limits: &Limits) {
+        if let Some(RunningSync { since, covers, stamp }) = self.running.take() {
+            let (took, (slowest, ended)) = (now.since(since), self.slowest);
+            if took >= slowest || now.since(ended) >= limits.slow_sync_memory {
+                self.slowest = (took, now);
+            }
             self.position.durable = self.position.durable.max(covers);
             self.stamp = self.stamp.max(stamp);
         }

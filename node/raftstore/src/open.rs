@@ -81,15 +81,16 @@ impl<E: Engine> Store<E> {
     ) -> Result<Self, StoreError> {
         let store_id = config.store_id;
         let fail = |error| fatal(store_id, error);
-        let stamp = record::read_stamp(&engine).map_err(fail)?.map(Timestamp::from);
-        let restart_bound = match stamp {
+        let stored = record::read_stamp(&engine).map_err(fail)?;
+        let stamp = stored.map(record::WallStamp::stamp);
+        let restart_bound = match stored {
             // A store without a stamp has never acknowledged anything.
             None => Timestamp::ZERO,
-            Some(stamp) => {
-                warn_if_clock_behind(store_id, clock.wall_nanos(), stamp);
-                clock.forward(stamp);
+            Some(stored) => {
+                warn_if_clock_behind(store_id, clock.wall_nanos(), stored.written_at());
+                clock.forward(stored.written_at());
                 let offset = nanos(clock.max_offset());
-                leader_support::bound_after_restart(clock.now(), stamp, offset, &config)
+                leader_support::bound_after_restart(clock.now(), stored.stamp(), offset, &config)
             }
         };
         let found = replicas_on(&engine).map_err(fail)?;
@@ -115,7 +116,7 @@ impl<E: Engine> Store<E> {
         tracing::info!(store = %store_id, replicas = replicas.len(), "opened the store");
         // The stored stamp covers only the previous process. This one writes its own before it
         // acknowledges anything.
-        Ok(Self::assemble(handle, replicas, restart_bound, now))
+        Ok(Self::assemble(handle, replicas, stamp, restart_bound, now))
     }
 }
 

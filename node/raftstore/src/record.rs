@@ -10,7 +10,7 @@
 //! | replica | local | when the replica is created | replica id |
 //! | snapshot files | local | with a snapshot's state, until its data is ingested | id of the files |
 //! | tombstone | local | when the replica is destroyed | lowest replica id that may be created |
-//! | wall stamp | local | every 0.3 s with the log | a reading of the clock |
+//! | wall stamp | local | every 0.3 s with the log | a reading of the clock, ahead on a slow disk |
 
 use bytes::Bytes;
 use crdb_keys::layout::{RangeLocal, range_local_key, range_local_span, store_wall_stamp_key};
@@ -315,18 +315,44 @@ pub(crate) fn log_key(range: RangeId, index: u64) -> (Family, Key) {
     (Family::Raft, range_local_key(range, RangeLocal::RaftLog(index)))
 }
 
+/// A store's stored wall stamp. Old nodes read it as a `kv::Timestamp`, and ignore the lead.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub(crate) struct WallStamp {
+    #[prost(uint64, tag = "1")]
+    wall_nanos: u64,
+    #[prost(uint32, tag = "2")]
+    logical: u32,
+    /// The time by which the stamp was ahead of the clock. Old nodes may ignore it: they take their
+    /// clock to be set back, and wait for it.
+    #[prost(uint64, tag = "3")]
+    lead_nanos: u64,
+}
+
+impl WallStamp {
+    pub(crate) fn stamp(self) -> Timestamp {
+        Timestamp::new(self.wall_nanos, self.logical)
+    }
+
+    /// The reading of the clock when the stamp was written.
+    pub(crate) fn written_at(self) -> Timestamp {
+        Timestamp::new(self.wall_nanos.saturating_sub(self.lead_nanos), self.logical)
+    }
+}
+
 /// Reads the wall stamp of a store.
-pub(crate) fn read_stamp(reader: &impl Reader) -> Result<Option<kv::Timestamp>, RecordError> {
+pub(crate) fn read_stamp(reader: &impl Reader) -> Result<Option<WallStamp>, RecordError> {
     let Some(bytes) = reader.get(Family::Local, &store_wall_stamp_key())? else {
         return Ok(None);
     };
-    let stamp = kv::Timestamp::decode(bytes)
+    let stamp = WallStamp::decode(bytes)
         .map_err(|error| RecordError::corrupt("the wall stamp", error.to_string()))?;
     Ok(Some(stamp))
 }
 
-/// Writes the wall stamp of a store.
-pub(crate) fn write_stamp(batch: &mut WriteBatch, stamp: Timestamp) {
-    let stamp = kv::Timestamp::from(stamp);
+/// Writes the wall stamp of a store whose clock reads `now`.
+pub(crate) fn write_stamp(batch: &mut WriteBatch, stamp: Timestamp, now: Timestamp) {
+    let Timestamp { wall_nanos, logical } = stamp;
+    let lead_nanos = wall_nanos.saturating_sub(now.wall_nanos);
+    let stamp = WallStamp { wall_nanos, logical, lead_nanos };
     batch.put(Family::Local, store_wall_stamp_key(), Bytes::from(stamp.encode_to_vec()));
 }

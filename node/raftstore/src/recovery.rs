@@ -84,7 +84,8 @@ pub fn survey_store(reader: &impl Reader, store: StoreId) -> Result<StoreSurvey,
         for range in min_replica_ids.keys() {
             replicas.extend(survey_replica(reader, RangeId(*range))?);
         }
-        let stamp = record::read_stamp(reader)?.map(Timestamp::from).unwrap_or_default();
+        let stamp =
+            record::read_stamp(reader)?.map(record::WallStamp::written_at).unwrap_or_default();
         Ok(StoreSurvey { stamp, replicas, min_replica_ids })
     };
     survey().map_err(|error| fatal(store, error))

@@ -23,7 +23,7 @@
 //!     wait for inputs, but not beyond `next_deadline`;      // a bounded channel
 //!     let early = store.begin(mono(), &mut inputs)?;        // an error stops the process
 //!     send(early.messages);
-//!     if store.write_log(mono())? { sync()?; store.log_synced(); }
+//!     if store.write_log(mono())? { sync()?; store.log_synced(mono()); }
 //!     let late = store.finish(mono())?;
 //!     send(late.messages); start(late.snapshots); publish(late.descriptors);
 //! }
@@ -148,6 +148,7 @@ impl<E: Engine> Store<E> {
     pub(crate) fn assemble(
         handle: StoreHandle<E>,
         replicas: BTreeMap<RangeId, Box<Replica<E>>>,
+        stored_stamp: Option<Timestamp>,
         restart_bound: Timestamp,
         now: Mono,
     ) -> Self {
@@ -182,7 +183,7 @@ impl<E: Engine> Store<E> {
             tombstoned: BTreeMap::new(),
             ingested: Vec::new(),
             sync_need: SyncNeed::None,
-            log: LogSync::default(),
+            log: LogSync::after(stored_stamp),
             is_log_written: false,
             unsynced: BTreeSet::new(),
             sync_owed: false,

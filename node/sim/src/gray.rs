@@ -22,6 +22,8 @@ use crate::time::MS;
 use crate::world::{Phase, World};
 
 const GAP_MAX: u64 = 1_500 * MS;
+/// The same while every quorum has a slow disk.
+const SLOW_MAJORITY_GAP_MAX: u64 = 9_000 * MS;
 const RECOVERY_TIME: u64 = 8_000 * MS;
 const FAULT_DURATION: u64 = 11_000 * MS;
 
@@ -112,6 +114,10 @@ impl World {
             GrayFault::Overload => {
                 self.nodes.iter_mut().for_each(|it| it.slow_down_disk(40 * MS..120 * MS, until));
             }
+            GrayFault::SlowMajority => {
+                let sync = self.rng.within(450 * MS..800 * MS);
+                others.for_each(|it| self.node(it).slow_down_disk(sync..sync + sync / 8, until));
+            }
             GrayFault::DistantRegion => {}
         }
     }
@@ -162,7 +168,11 @@ impl World {
 
     fn check_gap(&mut self, gray: GrayFailure, node: usize) -> Result<(), String> {
         let since = self.node(node).prober.waits_since;
-        match since.map(|since| self.now - since).filter(|gap| *gap > GAP_MAX) {
+        let max = match gray.fault {
+            GrayFault::SlowMajority => SLOW_MAJORITY_GAP_MAX,
+            _ => GAP_MAX,
+        };
+        match since.map(|since| self.now - since).filter(|gap| *gap > max) {
             Some(gap) => Err(format!("s{} served nothing for {} ms: {gray:?}", node + 1, gap / MS)),
             None => Ok(()),
         }
@@ -173,7 +183,10 @@ impl World {
         let Some(gray) = self.active_gray_failure() else { return Ok(false) };
         let elapsed = self.now.saturating_sub(gray.begins);
         let is_over = elapsed >= FAULT_DURATION;
-        let can_recover = !matches!(gray.fault, GrayFault::Overload | GrayFault::DistantRegion);
+        let can_recover = !matches!(
+            gray.fault,
+            GrayFault::Overload | GrayFault::SlowMajority | GrayFault::DistantRegion
+        );
         for node in 0..self.nodes.len() {
             let slowness = self.node(node).monitor.lock().report().slowness;
             let is_faulty = node == gray.victim && gray.fault.is_of_node();

@@ -28,12 +28,14 @@ pub(crate) enum GrayFault {
     LateConnection(Connection),
     /// All disks are slow, which is no node's fault.
     Overload,
+    /// The disks of all other nodes take most of a second for each sync. The cluster must serve.
+    SlowMajority,
     /// The victim is in a distant region, which is no fault either.
     DistantRegion,
 }
 
 impl GrayFault {
-    const ALL: [Self; 15] = [
+    const ALL: [Self; 16] = [
         Self::SlowDisk,
         Self::StalledDisk,
         Self::Stutter,
@@ -48,6 +50,7 @@ impl GrayFault {
         Self::LateConnection(Connection::Kv),
         Self::LateConnection(Connection::Ping),
         Self::Overload,
+        Self::SlowMajority,
         Self::DistantRegion,
     ];
 

@@ -219,12 +219,13 @@ impl Node {
 
     /// Reports the running sync to the store, if it has ended.
     pub(crate) fn complete_sync(&mut self, now: u64) {
+        let mono = self.mono(now);
         if let Some(store) = &mut self.store
             && let Some(sync) = self.sync.take_if(|it| it.ends <= now)
         {
             self.engine.sync_up_to(sync.position);
             self.last_sync = now - sync.began;
-            store.log_synced();
+            store.log_synced(mono);
         }
     }
 

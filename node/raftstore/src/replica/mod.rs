@@ -35,6 +35,7 @@
 //!    writing it.
 
 mod apply;
+mod backoff;
 mod catch_up;
 mod change;
 mod close;
@@ -74,6 +75,7 @@ use raft::{RawNode, Ready, StateRole};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+use self::backoff::ElectionBackoff;
 pub(crate) use self::ctx::Ctx;
 use self::ctx::is_recent;
 pub(crate) use self::idle::{IdleReplica, IdleReplicas};
@@ -133,6 +135,7 @@ pub(crate) struct Replica<E: Engine> {
     ingestion: Ingestion,
     rng: StdRng,
     failed_campaigns: u32,
+    backoff: ElectionBackoff,
     /// Ticks of the random part of the election timeout.
     jitter: usize,
     last_leader: u64,
@@ -233,6 +236,7 @@ impl<E: Engine> Replica<E> {
             ingestion: Ingestion::of(files.map(|files| files.id)),
             rng: StdRng::seed_from_u64(seed),
             failed_campaigns: 0,
+            backoff: ElectionBackoff::default(),
             jitter: 0,
             last_leader: 0,
             seen_term,
@@ -325,6 +329,8 @@ impl<E: Engine> Replica<E> {
         let (term, role, leader) = (raft.term, raft.state, raft.leader_id);
         if term > self.seen_term {
             self.seen_term = term;
+            let failed_max = ctx.config.limits.election_backoff_max;
+            self.backoff.begin_term(raft.election_timeout(), failed_max);
             if ctx.config.has(PlantedBug::PromiseClearedByTerm) {
                 self.leader_support.clear_for_planted_bug();
             }
@@ -337,6 +343,7 @@ impl<E: Engine> Replica<E> {
             self.last_leader = leader;
             self.failed_campaigns = 0;
             self.jitter = 0;
+            self.backoff = ElectionBackoff::default();
         }
         self.publish_role();
         if leading && self.leadership.is_none() {

@@ -89,6 +89,7 @@ impl<E: Engine> Replica<E> {
     pub(crate) fn is_campaign_due(&self, now: Mono) -> bool {
         !self.is_leader()
             && self.is_election_timeout_due()
+            && self.backoff.is_over()
             && self.raw.raft.promotable()
             && self.may_elect(now)
             && !self.is_ingesting()
@@ -106,7 +107,14 @@ impl<E: Engine> Replica<E> {
     /// Ticks a replica that is not the leader, but does not let it campaign while it supports a
     /// leader.
     fn tick_follower(&mut self, ctx: &mut Ctx<'_, E>) {
+        // Its vote or its request for votes has not been sent yet.
+        if self.has_unsynced_term() && self.raw.raft.leader_id == 0 {
+            return self.backoff.extend();
+        }
         let due = self.is_election_timeout_due();
+        if due && !self.backoff.is_over() {
+            return self.backoff.tick();
+        }
         // A replica that is ingesting a snapshot could not serve as the leader.
         if due && (!self.may_elect(ctx.now) || self.is_ingesting()) {
             return;

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crdb_keys::nanos;
+use crdb_keys::{Timestamp, nanos};
 use crdb_storage::{Durability, Engine};
 
 use super::Store;
@@ -47,8 +47,8 @@ impl<E: Engine> Store<E> {
 
     /// Records the end of the sync that [`Self::write_log`] asked for. The next [`Self::finish`],
     /// which is due at once, acts on it.
-    pub fn log_synced(&mut self) {
-        self.log.complete();
+    pub fn log_synced(&mut self, now: Mono) {
+        self.log.complete(now, &self.handle.config().limits);
         self.record_sync();
     }
 
@@ -92,29 +92,32 @@ impl<E: Engine> Store<E> {
     }
 
     /// Adds a new wall stamp to the log batch when the one on disk gets old. During a sync it would
-    /// only age until the next.
+    /// only age until the next. On a slow disk it is ahead of the clock, or the store could support
+    /// no lease.
     pub(super) fn refresh_wall_stamp(&mut self) {
-        if !self.is_wall_stamp_within(STAMP_INTERVAL) && self.log.running_since().is_none() {
-            record::write_stamp(&mut self.log_batch, self.sent.timestamp);
-            self.log.written_stamp = Some(self.sent.timestamp);
+        let (now, lead) = (self.sent.timestamp, self.log.stamp_lead(&self.config().limits));
+        let stamp = now.add_nanos(nanos(lead));
+        if !self.is_wall_stamp_within(STAMP_INTERVAL, stamp) && self.log.running_since().is_none() {
+            let stamp = stamp.max(self.log.written_stamp.unwrap_or_default());
+            record::write_stamp(&mut self.log_batch, stamp, now);
+            self.log.written_stamp = Some(stamp);
             self.sync_need = self.sync_need.max(SyncNeed::Background);
         }
     }
 
     /// Whether the persisted stamp is recent enough for the acknowledgements of this step.
     pub(super) fn is_wall_stamp_fresh(&self) -> bool {
-        self.is_wall_stamp_within(STAMP_VALIDITY)
+        self.is_wall_stamp_within(STAMP_VALIDITY, self.sent.timestamp)
     }
 
-    fn is_wall_stamp_within(&self, age: Duration) -> bool {
-        let now = self.sent.timestamp.wall_nanos;
-        self.log.stamp.is_some_and(|stamp| now.saturating_sub(stamp.wall_nanos) <= nanos(age))
+    fn is_wall_stamp_within(&self, age: Duration, of: Timestamp) -> bool {
+        self.log.stamp.is_some_and(|it| of.wall_nanos.saturating_sub(it.wall_nanos) <= nanos(age))
     }
 
-    /// Whether the running sync has stalled while another store's disk works. An acknowledgement
-    /// needs a fresh stamp, so one this late shows a sync that began after this one.
+    /// Whether the running sync takes much longer than the recent ones, while another store still
+    /// has a fresh stamp to acknowledge with. Stores that are all slow keep their leases.
     pub(super) fn is_sync_stalled(&self) -> bool {
-        let since = self.log.running_since();
-        since.is_some_and(|since| self.outbox.acknowledged() > since.after(STAMP_VALIDITY))
+        let timeout = STAMP_VALIDITY + self.log.stamp_lead(&self.config().limits) / 2;
+        self.log.running_since().is_some_and(|it| self.outbox.acknowledged() > it.after(timeout))
     }
 }

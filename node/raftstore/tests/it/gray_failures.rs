@@ -134,3 +134,47 @@ fn an_isolated_leader_resigns_when_its_lease_expires() {
     let holder = cluster.leaseholder(4).unwrap();
     assert_eq!(cluster.get(holder, "a").unwrap().as_deref(), Some("1"));
 }
+
+/// The duration of each sync of a slow disk, which is longer than the validity of a wall stamp.
+const SLOW_SYNC: Duration = Duration::from_millis(900);
+
+/// Starts three stores, and gives the `slow` ones time to learn of their slow disks.
+fn three_with_slow_disks(slow: &[u32]) -> Cluster {
+    let mut cluster = three();
+    slow.iter().for_each(|id| cluster.stall_disk(*id));
+    (0..10).for_each(|_| cluster.run_one_sync(SLOW_SYNC));
+    cluster
+}
+
+#[test]
+fn slow_disks_of_a_majority_keep_the_lease_valid_and_in_place() {
+    for slow in [&[1, 2, 3][..], &[2, 3]] {
+        let mut cluster = three_with_slow_disks(slow);
+        let holder = cluster.leaseholder(4).unwrap();
+        let call = cluster.call(holder, put("a", "1"));
+        for _ in 0..10 {
+            cluster.run_one_sync(SLOW_SYNC);
+            assert_eq!(cluster.leaseholder(4), Some(holder), "{slow:?}");
+        }
+        assert!(commits(&mut cluster, call));
+    }
+}
+
+#[test]
+fn voters_with_slow_disks_elect_a_leader() {
+    for slow in [&[2, 3][..], &[2], &[3]] {
+        let mut cluster = three_with_slow_disks(slow);
+        cluster.crash(1, 0);
+        (0..16).for_each(|_| cluster.run_one_sync(SLOW_SYNC));
+        assert!((1..=4).all(|range| cluster.leaseholder(range).is_some()), "{slow:?}");
+    }
+}
+
+#[test]
+fn a_stamp_that_is_ahead_does_not_move_the_clock_after_a_restart() {
+    let mut cluster = three_with_slow_disks(&[2, 3]);
+    cluster.crash(2, 0);
+    cluster.start(2);
+    let clock = &cluster.nodes.get(&2).unwrap().clock;
+    assert!(clock.now().wall_nanos <= clock.wall_nanos());
+}

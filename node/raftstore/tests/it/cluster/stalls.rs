@@ -1,8 +1,10 @@
 //! Disks whose syncs end only when the test says so.
 
+use std::time::Duration;
+
 use crdb_raftstore::Mono;
 
-use super::Cluster;
+use super::{Cluster, Node};
 
 /// The state of a store with a stalled disk.
 #[derive(Default)]
@@ -23,8 +25,16 @@ impl Cluster {
         let node = self.nodes.get_mut(&id).unwrap();
         let position = node.stall.as_mut().unwrap().sync.take().expect("a sync is running");
         node.engine.sync_up_to(position);
-        node.store.as_mut().unwrap().log_synced();
+        node.store.as_mut().unwrap().log_synced(self.now);
         node.deadline = self.now;
+    }
+
+    /// Runs until the next end of a sync, for disks whose syncs all end at intervals of `sync`.
+    pub(crate) fn run_one_sync(&mut self, sync: Duration) {
+        self.run(sync);
+        let is_syncing = |node: &Node| node.stall.as_ref().is_some_and(|it| it.sync.is_some());
+        let syncing = self.nodes.iter().filter(|(_, node)| is_syncing(node)).map(|(id, _)| *id);
+        Vec::from_iter(syncing).into_iter().for_each(|id| self.complete_sync(id));
     }
 
     pub(super) fn step_stalled(&mut self, id: u32) {

@@ -139,7 +139,7 @@ impl StoreDriver {
                 let synced = MutexGuard::unlocked(stepper, || self.sync(handle.engine(), standby));
                 let store = handle.config().store_id;
                 synced.map_err(|source| StoreError::Storage { store, source })?;
-                stepper.store.log_synced();
+                stepper.store.log_synced(mono());
                 stepper.deadline = Mono(0);
             }
             self.finish(stepper)?;
