@@ -108,8 +108,8 @@ impl HealthMonitor {
     pub fn sheds_clients(&self) -> bool {
         let regional = || self.links.values().filter(|it| it.region == PeerRegion::Same);
         let mut reports = regional().filter_map(|it| it.fresh_report(&self.limits));
-        self.sheds(self.own) == Some(true)
-            && (regional().next().is_none() || reports.any(|it| it.serves && it.slowness.is_none()))
+        let Some(own) = self.report.slowness.filter(|it| it.sheds) else { return false };
+        regional().next().is_none() || reports.any(|it| it.serves && !is_as_slow(it, own))
     }
 
     /// Whether `peer` has stopped answering, and no relay reaches it.
@@ -230,11 +230,15 @@ impl HealthMonitor {
         let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
         let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));
         let slowness = unreachable.or(self.delays.judge(now, [&peers, &regional], &self.limits))?;
-        // A peer that only waits out its recovery period takes work back from a node that is slow.
-        let is_slow =
-            |it: &HealthReport| it.slowness.is_some_and(|it| slowness.recovering || !it.recovering);
+        let is_slow = |it: &HealthReport| is_as_slow(it, slowness);
         let slow = 1 + peers.iter().filter(|it| is_slow(it)).count();
         let serving = peers.iter().filter(|it| it.serves && !is_slow(it)).count();
         Some(Slowness { sheds: may_shed && serving >= slow, ..slowness })
     }
+}
+
+/// Whether a peer is no better than a node with the slowness `own`. One that only waits out its
+/// recovery period takes work back from a node that is still slow.
+fn is_as_slow(peer: &HealthReport, own: Slowness) -> bool {
+    peer.slowness.is_some_and(|it| own.recovering || !it.recovering)
 }

@@ -282,6 +282,18 @@ fn the_last_node_of_a_region_keeps_its_clients() {
 }
 
 #[test]
+fn a_neighbour_that_has_recovered_takes_the_clients_of_a_slow_node() {
+    let mut cluster = Cluster::settled("aabbc");
+    cluster.node(1).measured.sync = ms(300);
+    cluster.run(6_000);
+    cluster.node(1).measured.sync = ms(1);
+    cluster.run(6_000);
+    cluster.node(2).measured.sync = ms(300);
+    cluster.run(6_000);
+    assert_eq!([1, 2].map(|id| cluster.node(id).monitor.sheds_clients()), [false, true]);
+}
+
+#[test]
 fn a_busy_region_and_a_restarted_peer_make_no_node_slow() {
     let mut cluster = Cluster::settled("aabbcc");
     for id in [1, 2] {
