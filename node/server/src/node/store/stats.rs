@@ -8,6 +8,7 @@ use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
 use crdb_kv::TxnClient;
 use crdb_liveness::HealthMonitor;
+use crdb_proto::admin::SlowCause;
 use crdb_proto::kv::CriticalLocality;
 use crdb_proto::peer::{HealthReport, StoreStats};
 use crdb_raftstore::StoreCounts;
@@ -61,6 +62,10 @@ impl StatsSource {
         let DiskUsage { used, space, .. } = *self.usage.lock();
         let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
         let HealthReport { slowness, link_faults, .. } = self.monitor.lock().report().clone();
+        // No leader reaches such a node, which says nothing about the ranges. Its peers report
+        // those that are unavailable.
+        let is_unreachable = slowness.is_some_and(|it| it.cause() == SlowCause::Unreachable);
+        let leaderless = if is_unreachable { 0 } else { counts.unavailable };
         StoreStats {
             node_id: self.node_id.get(),
             replicas: counts.replicas,
@@ -70,7 +75,7 @@ impl StatsSource {
             // Space that other programs use does not count as capacity.
             capacity_bytes: used.saturating_add(space.free),
             reserved_bytes: space.reserve,
-            ranges_unavailable: counts.unavailable.max(without_quorum),
+            ranges_unavailable: leaderless.max(without_quorum),
             ranges_underreplicated: counts.under_replicated,
             ranges_overreplicated: counts.over_replicated,
             ranges_violating: counts.violating,
