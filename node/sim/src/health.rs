@@ -36,7 +36,7 @@ impl World {
                 let measured = Measurements {
                     scheduling: Duration::from_nanos(now - due),
                     sync: Duration::from_nanos(node.latest_sync(now)),
-                    read: Duration::ZERO,
+                    ..Measurements::default()
                 };
                 self.run_round(index, mono, measured);
             }

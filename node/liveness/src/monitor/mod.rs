@@ -112,11 +112,12 @@ impl HealthMonitor {
         regional().next().is_none() || reports.any(|it| it.serves && !is_as_slow(it, own))
     }
 
-    /// Whether `peer` has stopped answering, and no relay reaches it.
+    /// Whether `peer` has stopped answering and no relay reaches it, or its store is blocked.
     #[must_use]
     pub fn is_silent(&self, peer: NodeId) -> bool {
-        let is_silent = |it: &Link| it.silence() >= self.limits.ping_timeout;
-        self.links.get(&peer).is_some_and(|it| is_silent(it) && it.relay().is_none())
+        let Some(link) = self.links.get(&peer) else { return false };
+        link.silence() >= self.limits.ping_timeout && link.relay().is_none()
+            || link.fresh_report(&self.limits).is_some_and(|it| it.store_blocked)
     }
 
     /// Answers a peer's ping.
@@ -191,6 +192,7 @@ impl HealthMonitor {
             slowness: self.judge(now, may_shed),
             link_faults: self.links.values().filter_map(|it| it.fault).collect(),
             serves,
+            store_blocked: measured.step >= self.limits.ping_timeout,
         };
         self.unpinged_rounds = self.unpinged_rounds.map(|it| it.saturating_add(1));
         let unpinged = PING_INTERVAL.saturating_mul(self.unpinged_rounds.unwrap_or(0));

@@ -22,6 +22,8 @@ pub struct Measurements {
     pub sync: Duration,
     /// The same for a test read from the disk.
     pub read: Duration,
+    /// The duration of the store's running step, apart from syncs in the background.
+    pub step: Duration,
 }
 
 /// A node's recent delays, and its verdict on itself.

@@ -294,6 +294,16 @@ fn a_neighbour_that_has_recovered_takes_the_clients_of_a_slow_node() {
 }
 
 #[test]
+fn a_peer_whose_store_is_blocked_counts_as_silent() {
+    let mut cluster = Cluster::settled("aaa");
+    for (step, is_silent) in [(900, true), (0, false)] {
+        cluster.node(1).measured.step = ms(step);
+        cluster.run(600);
+        assert_eq!(cluster.node(2).monitor.is_silent(NodeId(1)), is_silent);
+    }
+}
+
+#[test]
 fn a_busy_region_and_a_restarted_peer_make_no_node_slow() {
     let mut cluster = Cluster::settled("aabbcc");
     for id in [1, 2] {

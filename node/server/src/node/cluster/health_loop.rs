@@ -53,7 +53,11 @@ impl HealthLoop {
             }
             let now = elapsed();
             let (sync, read) = (self.disk.syncs.latest(now), self.disk.reads.latest(now));
-            let measured = Measurements { scheduling: now.saturating_sub(due), sync, read };
+            let scheduling = now.saturating_sub(due);
+            // A pause of the whole process is over by now, and so is the store's.
+            let step = self.disk.steps.running_for(now).unwrap_or_default();
+            let step = step.saturating_sub(scheduling);
+            let measured = Measurements { scheduling, sync, read, step };
             let round = self.monitor.lock().round(now, measured, around);
             pings.send_replace(round.ping);
             round.reroutes.into_iter().for_each(|it| self.links.reroute(it));

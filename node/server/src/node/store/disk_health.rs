@@ -102,6 +102,8 @@ impl OperationTimer {
 pub(crate) struct DiskHealth {
     pub(crate) syncs: OperationTimer,
     pub(crate) reads: OperationTimer,
+    /// The store's steps, each until the next begins. A write that blocks delays that.
+    pub(crate) steps: OperationTimer,
     /// All writes of one step, with their syncs.
     writes: OperationTimer,
     /// End of the last stalled write in nanoseconds, or 0 if there was none.

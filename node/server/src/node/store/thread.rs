@@ -193,6 +193,7 @@ impl StoreDriver {
 
     fn begin(&self, stepper: &mut Stepper) -> Result<(), StoreError> {
         let mut inputs = self.inbox.take(stepper.deadline, mono());
+        self.disk.steps.begin(elapsed());
         self.dispatch(stepper.store.begin(mono(), &mut inputs)?);
         stepper.is_mid_step = true;
         Ok(())
