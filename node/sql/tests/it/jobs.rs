@@ -189,6 +189,28 @@ fn a_paused_job_stands_still_until_it_is_resumed() {
 }
 
 #[test]
+fn a_recovery_reverts_a_running_or_paused_job_but_not_a_later_one() {
+    for pauses in [false, true] {
+        let (cluster, change) = (cluster(), "ALTER TABLE t ALTER k TYPE NUMERIC");
+        let (mut session, node) = (cluster.session(0), &cluster.nodes[1]);
+        let interrupted = run_until(&cluster, &mut session, change, 0.3);
+        if pauses {
+            block_on(rows(&mut cluster.session(1), &format!("PAUSE JOB {}", job(&cluster).id)));
+        }
+        block_on(node.revert_schema_changes(1)).unwrap();
+        block_on(node.fence_backups(1)).unwrap();
+        assert!(block_on(interrupted).unwrap_err().message.contains("loss of quorum"));
+        adopt_all(&cluster, 1);
+        assert_eq!((job(&cluster).status, entries(&cluster)), ("failed", 0));
+
+        let repeated = run_until(&cluster, &mut session, change, 0.3);
+        block_on(node.revert_schema_changes(1)).unwrap();
+        block_on(repeated).unwrap();
+        assert_eq!(block_on(rows(&mut session, "SELECT count(*) FROM t")), [ROWS.to_string()]);
+    }
+}
+
+#[test]
 fn a_canceled_job_leaves_nothing() {
     let cluster = cluster();
     let (mut session, mut admin) = (cluster.session(0), cluster.session(1));

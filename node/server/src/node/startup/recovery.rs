@@ -18,6 +18,7 @@ use crdb_kv::{SendError, Sender};
 use crdb_liveness::{LivenessRecord, Membership};
 use crdb_proto::kv::{Event, KeyValue, RangeDescriptor};
 use crdb_sql::catalog::VersionRecord;
+use crdb_sql::{SqlError, SqlNode};
 use prost::Message as _;
 use serde_json::json;
 use tracing::{info, warn};
@@ -62,21 +63,25 @@ pub(super) async fn finish(member: &Member) -> Result<(), RecoveryError> {
             tokio::time::sleep(process.limits().recovery_retry).await;
         }
         // No survivor runs a schedule or a job before it has come this far.
-        while let Err(error) = Box::pin(member.sql.fence_backups(plan.created_at_nanos)).await {
-            warn!(%error, "cannot pause the backup schedules after the recovery; will retry");
+        while let Err(error) = Box::pin(repair_sql(&member.sql, plan)).await {
+            warn!(%error, "cannot repair jobs, schedules and tables after the recovery; will retry");
             tokio::time::sleep(process.limits().recovery_retry).await;
-        }
-        let spans = || plan.recovered().map(|it| Span::new(it.start_key, it.end_key));
-        if spans().any(|it| it.overlaps(&layout::system_span())) {
-            while let Err(error) = Box::pin(member.sql.skip_lost_ids(catalog_version(plan))).await {
-                warn!(%error, "cannot repair the catalog after the recovery; will retry");
-                tokio::time::sleep(process.limits().recovery_retry).await;
-            }
         }
         journal.record(process.dir.path(), plan, Stage::Finished)?;
         info!(plan = plan.id(), "finished the recovery from a loss of quorum");
     }
     process.recovering.store(false, Ordering::Release);
+    Ok(())
+}
+
+/// Ends the work that relies on writes which may be lost, and skips the ids that those have used.
+async fn repair_sql(sql: &SqlNode, plan: &Plan) -> Result<(), SqlError> {
+    sql.revert_schema_changes(plan.created_at_nanos).await?;
+    sql.fence_backups(plan.created_at_nanos).await?;
+    let spans = || plan.recovered().map(|it| Span::new(it.start_key, it.end_key));
+    if spans().any(|it| it.overlaps(&layout::system_span())) {
+        sql.skip_lost_ids(catalog_version(plan)).await?;
+    }
     Ok(())
 }
 
