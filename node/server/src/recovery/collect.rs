@@ -95,27 +95,27 @@ pub(super) fn read_catalog(reader: &impl Reader, info: &mut SurvivorInfo) -> Res
         info.catalog_version = record.version;
         info.highest.descriptor = info.highest.descriptor.max(record.next_id);
     }
-    let (mut parents, mut tables) = (BTreeMap::new(), Vec::new());
+    let (mut parents, mut relations) = (BTreeMap::new(), Vec::new());
     visit(reader, &layout::descriptor_span(), |key, value| {
         let Some(id) = layout::parse_descriptor_key(key) else { return };
         match Descriptor::decode(value) {
             Ok(Descriptor::Database(it)) => drop(parents.insert(id, it.name.clone())),
             Ok(Descriptor::Schema(it)) => drop(parents.insert(id, it.name.clone())),
             Ok(Descriptor::Table(it)) if it.view.is_none() => {
-                tables.push((id, it.database, it.schema, it.name.clone()));
+                relations.push((id, "", it.database, it.schema, it.name.clone()));
             }
             Ok(Descriptor::Sequence(it)) => {
-                info.relations.insert(id, format!("sequence {}", it.name));
+                relations.push((id, "sequence ", it.database, it.schema(), it.name.clone()));
             }
             Ok(_) => {}
             Err(_) => drop(info.relations.insert(id, format!("the unreadable object {id}"))),
         }
     })?;
-    for (id, database, schema, name) in tables {
+    for (id, kind, database, schema, name) in relations {
         let schema = parents.get(&schema).filter(|_| schema != database);
         let (database, schema) = (parents.get(&database), schema.map_or("public", String::as_str));
         let database = database.map_or("?", String::as_str);
-        info.relations.insert(id, format!("{database}.{schema}.{name}"));
+        info.relations.insert(id, format!("{kind}{database}.{schema}.{name}"));
     }
     Ok(())
 }

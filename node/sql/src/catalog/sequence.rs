@@ -16,8 +16,9 @@ pub struct SequenceDesc {
     /// The id, which also prefixes the key of the counter.
     #[prost(uint64, tag = "1")]
     pub id: u64,
+    /// The id of its database.
     #[prost(uint64, tag = "2")]
-    pub(crate) database: u64,
+    pub database: u64,
     /// The name, which no table of the schema has.
     #[prost(string, tag = "3")]
     pub name: String,
@@ -79,7 +80,8 @@ impl SequenceDesc {
     }
 
     /// Returns the id of its schema.
-    pub(crate) fn schema(&self) -> u64 {
+    #[must_use]
+    pub fn schema(&self) -> u64 {
         self.stored_schema.unwrap_or(self.database)
     }
 
