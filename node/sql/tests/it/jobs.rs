@@ -84,7 +84,7 @@ fn run_until<'a>(
         cluster.advance(Duration::from_millis(50));
         block_on(cluster.heartbeat());
         let jobs = block_on(cluster.nodes[1].jobs(None)).unwrap();
-        if jobs.iter().any(|job| job.fraction_completed > fraction) {
+        if jobs.iter().any(|job| !job.is_finished && job.fraction_completed > fraction) {
             return build;
         }
     }
