@@ -331,6 +331,15 @@ impl Start<'_> {
         }
     }
 
+    /// Whether a backup by hand lacks the wildcards of a schedule's chain. The tables that they
+    /// have matched since its last backup would be missing from a restorable time.
+    fn narrows_schedule(&self, chain: &Chain) -> bool {
+        let Some(patterns) = &chain.last().lineage.patterns else { return false };
+        self.spec.series.is_empty()
+            && chain.backups().iter().any(|it| !it.lineage.series.is_empty())
+            && !matches!(&self.spec.scope, BackupScope::Wildcards(_, own) if own == patterns)
+    }
+
     fn check_base(&self, chain: &Chain) -> Result<()> {
         let (base, name) = (chain.last(), chain.name());
         if base.cluster_id != self.node.env.cluster_id {
@@ -343,6 +352,8 @@ impl Start<'_> {
             Err(cannot_continue(reason))
         } else if !self.has_scope_of(base) {
             Err(cannot_continue(format!("backup {name} is of other databases or tables")))
+        } else if self.narrows_schedule(chain) {
+            Err(cannot_continue(format!("backup {name} is of a schedule with other wildcards")))
         } else if chain.backups().len() >= self.repository.chain_backups_max() {
             Err(cannot_continue(format!("backup {name} has the most incremental ones it may have")))
         } else {

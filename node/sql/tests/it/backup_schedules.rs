@@ -351,6 +351,26 @@ fn a_new_schedule_checks_its_destination_and_its_residency() {
 }
 
 #[test]
+fn a_backup_by_hand_continues_a_schedule_only_with_its_wildcards() {
+    let cluster = Cluster::new(1).upgraded();
+    let session = &mut cluster.session(0);
+    query(session, "CREATE DATABASE d; CREATE TABLE d.a (k INT)");
+    query(
+        session,
+        "CREATE SCHEDULE FOR BACKUP TABLE d.* INTO 'memory://narrow' WITH revision_history
+         RECURRING '@hourly' WITH SCHEDULE OPTIONS first_run = 'now'",
+    );
+    settle(&cluster, Duration::from_secs(60));
+    query(session, "CREATE TABLE d.b (k INT)");
+    for tables in ["d.a", "d.public.*"] {
+        let backup = format!("BACKUP TABLE {tables} INTO LATEST IN 'memory://narrow'");
+        let error = block_on(run(session, &backup)).unwrap_err();
+        assert_eq!(error.code.0, "55000", "{tables}: {error:?}");
+    }
+    query(session, "BACKUP TABLE d.* INTO LATEST IN 'memory://narrow'");
+}
+
+#[test]
 fn a_backup_is_canceled_at_its_deadline() {
     let cluster = Cluster::new(1).upgraded();
     let session = &mut cluster.session(0);
