@@ -1,8 +1,8 @@
 //! Advisory locks, which hold across the cluster.
 //!
 //! A lock is an intent that deletes an absent key. It is replicated, so it survives a lease change,
-//! and it expires with its transaction if the node dies. An exclusive lock of a transaction that may
-//! write is that transaction's own intent. Every other lock has a KV transaction of its own.
+//! and it expires with its transaction if the node dies. An exclusive lock of a transaction that
+//! may write is that transaction's own intent. Every other lock has a KV transaction of its own.
 //!
 //! ```text
 //! exclusive   write <key>            then wait until there is no <key>/<holder>
