@@ -14,8 +14,8 @@ pub(super) fn of(node: &NodeStatus, links: &[(u32, LinkFault)]) -> NodeFaults {
     });
     NodeFaults {
         slowness: node.describe_slowness(),
-        // A node cannot vote while its disk stalls.
-        sheds: node.slowness.is_some_and(|it| it.sheds) && !node.disk_stalling,
+        sheds: node.slowness.is_some_and(|it| it.sheds) || node.disk_stalling,
+        stalls: node.disk_stalling,
         links: links.collect(),
     }
 }
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_has_its_own_links_and_sheds_only_while_it_votes() {
+    fn a_node_has_its_own_links_and_sheds_while_it_is_slow_or_stalls() {
         let descriptor = Some(NodeDescriptor { node_id: 1, ..NodeDescriptor::default() });
         let mut node =
             NodeStatus { descriptor, liveness: Liveness::Live.into(), ..NodeStatus::default() };
@@ -36,8 +36,8 @@ mod tests {
         assert_eq!(of(&node, &[(2, link)]), NodeFaults::default());
         assert!(of(&node, &[(1, link)]).links[0].broken);
         node.slowness = Some(Slowness { sheds: true, ..Slowness::default() });
-        assert!(of(&node, &[]).sheds);
-        node.disk_stalling = true;
-        assert!(!of(&node, &[]).sheds);
+        assert!(matches!(of(&node, &[]), NodeFaults { sheds: true, stalls: false, .. }));
+        (node.slowness, node.disk_stalling) = (None, true);
+        assert!(matches!(of(&node, &[]), NodeFaults { sheds: true, stalls: true, .. }));
     }
 }

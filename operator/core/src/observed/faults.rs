@@ -5,8 +5,10 @@
 pub struct NodeFaults {
     /// The evidence that the node is slow and the remedy, worded to follow its name.
     pub slowness: Option<String>,
-    /// Whether the node sheds its work because it is slow, and still votes.
+    /// Whether the node sheds its work because it is slow.
     pub sheds: bool,
+    /// Whether its disk stalls, so that no quorum may count on it.
+    pub stalls: bool,
     /// The faulty links to other members, those without a relay first.
     pub links: Vec<FaultyLink>,
 }

@@ -93,8 +93,8 @@ pub struct Observed {
     pub foreign: BTreeMap<SlotName, (ForeignSlot, Option<VolumeView>)>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.
     pub terminating_pods: BTreeSet<SlotName>,
-    /// Slots whose pod is unready although it has run for `Limits::min_ready` and its node votes,
-    /// because that node is slow.
+    /// Slots whose pod is unready although it has run for `Limits::min_ready`, because its node
+    /// is slow.
     pub slow_pods: BTreeSet<SlotName>,
     /// The status response of each node whose container is running.
     pub responses: BTreeMap<SlotName, NodeResponse>,
@@ -221,6 +221,17 @@ impl Observed {
     /// Whether the node in a slot sheds its work because it is slow.
     pub(crate) fn sheds(&self, slot: &SlotName) -> bool {
         self.member(slot).is_some_and(|node| node.faults.sheds)
+    }
+
+    /// Whether the disk of the node in a slot stalls.
+    pub(crate) fn stalls(&self, slot: &SlotName) -> bool {
+        self.member(slot).is_some_and(|node| node.faults.stalls)
+    }
+
+    /// Whether the node in a slot is slow, and its pod is otherwise stable. It may be Ready.
+    pub(crate) fn is_only_slow(&self, slot: &SlotName) -> bool {
+        let is_stable = self.pod(slot).is_some_and(|pod| pod.stable && !pod.terminating);
+        self.slow_pods.contains(slot) || (is_stable && self.slowness(slot).is_some())
     }
 
     /// Returns the evidence that the node in a slot is slow.

@@ -57,13 +57,15 @@ pub(super) fn pending_repair(observed: &Observed) -> Option<String> {
 }
 
 /// Returns the further wait before a ready pod is stopped: the pods of `slots` must have been Ready
-/// for `Limits::min_ready`.
+/// for `Limits::min_ready`, and their nodes must not be slow.
 pub(super) fn unstable_until<'a>(
     observed: &Observed,
     mut slots: impl Iterator<Item = &'a SlotName>,
 ) -> Option<String> {
-    let slot =
-        slots.find(|it| observed.pod(it).is_none_or(|pod| !pod.stable || pod.terminating))?;
+    let slot = slots.find(|it| {
+        observed.pod(it).is_none_or(|pod| !pod.stable || pod.terminating)
+            || observed.slowness(it).is_some()
+    })?;
     Some(stable_event(observed, slot))
 }
 

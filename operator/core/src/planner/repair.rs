@@ -43,7 +43,8 @@ pub(super) fn plan_repair(
         let votes =
             matches!(observed.responses.get(&planned.slot), Some(NodeResponse::Member { .. }));
         let can_spare = || {
-            gate::closed_until(desired, observed, None).is_none()
+            (gate::closed_until(desired, observed, None).is_none()
+                && are_others_voting(observed, &planned.slot))
                 || (is_rolled_back && are_others_stable(observed, plan, &planned.slot))
         };
         if votes && (pod.revision == planned.revision || !can_spare()) {
@@ -57,6 +58,14 @@ pub(super) fn plan_repair(
         plan.step = Step::ReplacePod { slot: planned.slot.clone(), pod_uid: pod.uid.clone() };
         return;
     }
+}
+
+/// Whether no other node is about to lose its vote. The gate stays open while a terminating node
+/// drains, and while a disk stalls.
+fn are_others_voting(observed: &Observed, slot: &SlotName) -> bool {
+    observed.slots.keys().filter(|other| *other != slot).all(|other| {
+        !observed.stalls(other) && observed.pod(other).is_none_or(|pod| !pod.terminating)
+    })
 }
 
 /// Whether the nodes of all other slots respond and have been Ready for a while.

@@ -6,7 +6,7 @@
 //!
 //! Invariants:
 //! 1. A pod is evicted only while the [`gate`] is open and every pod is stable. A slow pod does
-//!    not wait for slow ones, since the restart may be their cure.
+//!    not wait for slow ones that can vote, since the restart may be their cure.
 //! 2. Repairs and decommissions take priority.
 //! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
@@ -59,9 +59,10 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     let unresponsive = observed.unresponsive_slots(&desired.name);
     due.sort_by_key(|(slot, .., moves)| {
         let zone = desired.pool(&slot.pool).map(|pool| (&pool.region, &pool.zone));
-        (!unresponsive.contains(slot), !observed.slow_pods.contains(slot), !moves, zone)
+        (!unresponsive.contains(slot), !observed.is_only_slow(slot), !moves, zone)
     });
-    let Some((slot, pod_uid, written, moves)) = due.first().cloned() else { return };
+    let allowed = due.iter().find(|it| restart_blocker(desired, observed, plan, &it.0).is_none());
+    let Some((slot, pod_uid, written, moves)) = allowed.or(due.first()).cloned() else { return };
     let done = all - due.len();
     let waits = if policy.paused && !(moves && plan.upgrade.is_rolling_back()) {
         PAUSED.to_owned()
@@ -70,7 +71,7 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     } else if !written {
         // A pod created from the old template would be due for a restart again.
         "waiting until its StatefulSet is updated".to_owned()
-    } else if observed.slow_pods.contains(&slot) && observed.slow_pods.len() > 1 {
+    } else if observed.is_only_slow(&slot) && observed.slow_pods.iter().any(|it| *it != slot) {
         // A budget that allowed the eviction of one unready pod would allow that of all.
         plan.step = Step::ReplacePod { slot: slot.clone(), pod_uid };
         "now".to_owned()
@@ -99,8 +100,9 @@ pub(super) fn restart_blocker(
         return Some("waiting for another operation".to_owned());
     }
     let staying = plan.slots.iter().map(|it| &it.slot).filter(|it| !plan.should_decommission(it));
-    let is_slow = |slot: &SlotName| observed.slow_pods.contains(slot);
-    let staying = staying.filter(|it| !(is_slow(slot) && is_slow(it)));
+    let is_exempt =
+        |it: &SlotName| observed.is_only_slow(it) && (it == slot || !observed.stalls(it));
+    let staying = staying.filter(|it| !(is_exempt(slot) && is_exempt(it)));
     let until = gate::closed_until(desired, observed, Some(slot))
         .or_else(|| gate::unstable_until(observed, staying))?;
     Some(format!("waiting until {until}"))

@@ -408,7 +408,11 @@ impl UpgradePlanner<'_> {
     fn upgrade_next(&self) -> Decision {
         let mut old = self.staying();
         old.retain(|it| it.release != self.upgrade.to);
-        old.sort_by_key(|it| !self.observed.slow_pods.contains(&it.slot));
+        let blocker =
+            |slot: &SlotName| restart_blocker(self.desired, self.observed, self.plan, slot);
+        old.sort_by_cached_key(|it| {
+            (blocker(&it.slot).is_some(), !self.observed.is_only_slow(&it.slot))
+        });
         let is_broken = |slot: &&SlotName| {
             use PodFailureKind::{ContainerConfig, CrashLoop, ImagePull, OutOfMemory};
             let failure = self.observed.pod(slot).and_then(|pod| pod.failure.as_ref());
@@ -427,7 +431,7 @@ impl UpgradePlanner<'_> {
         if !broken.is_empty() {
             return Decision::Upgrade(broken);
         }
-        match restart_blocker(self.desired, self.observed, self.plan, next) {
+        match blocker(next) {
             Some(text) => Decision::Wait(format!("{next} is next: {text}")),
             None => Decision::Upgrade(vec![next.clone()]),
         }

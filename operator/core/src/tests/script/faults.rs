@@ -1,6 +1,7 @@
 //! The commands for gray failures.
 //!
 //! - `fault slow NODE MILLIS` makes a node slow, so that it sheds its work.
+//! - `fault stall NODE` lets the disk of a slow node stall.
 //! - `fault link NODE PEER broken|slow` adds a faulty link.
 //! - `fault none NODE` ends a node's faults.
 //! - `fault old-crash SLOT` lets a running pod show the exits of earlier containers.
@@ -20,6 +21,7 @@ impl Scenario {
                 faults.slowness = Some(format!("is slow, with disk syncs of {millis} ms"));
                 faults.sheds = true;
             }
+            ["stall", node] => self.faults_of(node)?.stalls = true,
             ["link", node, peer, state] => self.faults_of(node)?.links.push(FaultyLink {
                 peer: peer.parse()?,
                 broken: *state == "broken",

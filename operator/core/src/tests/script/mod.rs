@@ -275,7 +275,7 @@ impl Scenario {
             ran: running || state == "crash",
             ready: state == "ready",
             stable: state == "ready" && !keys.contains_key("new"),
-            terminating: false,
+            terminating: keys.contains_key("terminating"),
             overdue: false,
             has_old_template: keys.contains_key("old-template"),
             kubelet_unresponsive: state == "silent",
