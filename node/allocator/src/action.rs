@@ -14,6 +14,8 @@ pub struct RangeState {
     pub leaseholder: StoreId,
     /// Stores whose replica has nearly the whole log and has responded recently.
     pub caught_up: BTreeSet<StoreId>,
+    /// Stores whose responses are so late that a lease transfer to them would time out.
+    pub late: BTreeSet<StoreId>,
     /// Whether the range may start an optional move of a replica or of its lease, for balance or
     /// diversity.
     pub may_balance: bool,

@@ -278,6 +278,7 @@ impl<'a> Rebalancer<'a> {
         voter.status == StoreStatus::Live
             && !voter.draining
             && self.state.caught_up.contains(&voter.store_id)
+            && !self.state.late.contains(&voter.store_id)
     }
 
     /// Returns the score of the voters with `old` replaced by `new`.

@@ -138,10 +138,11 @@ fn leave_joint(range: &RangeDescriptor, state: &RangeState, stores: &[StoreInfo]
     let stays = |replica: &&ReplicaDescriptor| {
         matches!(replica.r#type(), ReplicaType::Voter | ReplicaType::VoterIncoming)
     };
+    let is_slow = |store| stores.iter().any(|it| it.slow && it.store_id == store);
     let staying = range.replicas.iter().filter(stays).map(|replica| StoreId(replica.store_id));
     staying
         .filter(|store| leaves && state.caught_up.contains(store))
-        .min_by_key(|store| (stores.iter().any(|it| it.slow && it.store_id == *store), *store))
+        .min_by_key(|store| (state.late.contains(store), is_slow(*store), *store))
         .map_or(Action::LeaveJoint, Action::TransferLease)
 }
 
@@ -191,7 +192,7 @@ fn remove_excess_voters<'a>(
 }
 
 /// Transfers the lease to a caught-up voter among `good`, since a transfer to any other would fail.
-/// Prefers a live store that is not draining or slow, then the lowest store id.
+/// Prefers a live store that is not draining, slow or late, then the lowest store id.
 fn transfer<'a>(
     state: &RangeState,
     good: &[StoreId],
@@ -201,7 +202,7 @@ fn transfer<'a>(
     let best = able.max_by_key(|store| {
         let known = find(**store);
         let lives = known.is_some_and(|info| info.status == StoreStatus::Live);
-        let is_fast = known.is_some_and(|info| !info.slow);
+        let is_fast = known.is_some_and(|info| !info.slow) && !state.late.contains(store);
         (lives && known.is_some_and(|info| !info.draining), lives, is_fast, Reverse(**store))
     });
     best.copied().map(Action::TransferLease)

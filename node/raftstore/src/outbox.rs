@@ -62,6 +62,8 @@ struct PeerOutbox {
     ring: VecDeque<(u64, SentAt)>,
     /// Moving average of the time from a batch to its acknowledgement.
     round_trip: Option<Duration>,
+    /// The send time of the newest acknowledged batch.
+    acknowledged: Mono,
     prompt: Batches,
     bulk: Batches,
     /// The bytes of the deferrable messages in `prompt`.
@@ -270,6 +272,7 @@ impl Outbox {
     pub(crate) fn sample_round_trip(&mut self, from: StoreId, sent: Option<SentAt>, now: Mono) {
         if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
             self.acknowledged = self.acknowledged.max(sent.mono);
+            peer.acknowledged = peer.acknowledged.max(sent.mono);
             let sample = now.since(sent.mono);
             peer.round_trip = Some(peer.round_trip.map_or(sample, |old| (old * 3 + sample) / 4));
         }
@@ -278,6 +281,11 @@ impl Outbox {
     /// Returns the send time of the newest batch that any store has acknowledged.
     pub(crate) fn acknowledged(&self) -> Mono {
         self.acknowledged
+    }
+
+    /// Whether a store's acknowledgements trail those of the promptest by more than `limit`.
+    pub(crate) fn is_late(&self, store: StoreId, limit: Duration) -> bool {
+        self.peers.get(&store).is_some_and(|it| self.acknowledged > it.acknowledged.after(limit))
     }
 
     /// Returns the estimated round-trip time to a store; zero before its first acknowledgement.

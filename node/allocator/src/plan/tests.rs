@@ -251,6 +251,10 @@ impl goldenscript::Runner for World {
                     self.state.caught_up.insert(parse_store(store)?);
                 }
             }
+            // late s1
+            "late" => {
+                self.state.late.insert(parse_store(args.next_pos().ok_or("no store")?)?);
+            }
             // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease
             // all/+zone:c"
             "config" => self.config = parse_config(&mut args)?,

@@ -60,3 +60,8 @@ impl<E: Engine> Ctx<'_, E> {
 pub(super) fn is_recent<E: Engine>(ctx: &Ctx<'_, E>, at: Mono) -> bool {
     ctx.now.since(at) < ctx.config.timing.election_timeout() * 2
 }
+
+/// Whether a store responds too late to take a lease. Its responses may still arrive steadily.
+pub(super) fn is_late<E: Engine>(ctx: &Ctx<'_, E>, store: StoreId) -> bool {
+    ctx.outbox.is_late(store, ctx.config.timing.election_timeout() * 3 / 4)
+}

@@ -38,6 +38,7 @@ use crdb_storage::Engine;
 use raft::ProgressState;
 
 use super::consistency::replace_in_place;
+use super::ctx::is_late;
 use super::{Ctx, Replica};
 use crate::completion::ProposalResult;
 use crate::config::{Mono, PlantedBug};
@@ -190,9 +191,11 @@ impl<E: Engine> Replica<E> {
         let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let local_load = self.queue_state.meter.local_load();
+        let late = caught_up.iter().copied().filter(|it| is_late(ctx, *it)).collect();
         let mut progress = RangeState {
             leaseholder,
             caught_up,
+            late,
             may_balance: false,
             relocation,
             weight,

@@ -18,6 +18,7 @@ use crdb_storage::{Engine, MvccStats};
 use raft::eraftpb::{Message, MessageType};
 
 use super::apply::ApplyEffects;
+use super::ctx::is_late;
 use super::leadership::{Transfer, TransferStage};
 use super::{Ctx, Replica};
 use crate::command::{EndLease, Kind};
@@ -231,7 +232,8 @@ impl<E: Engine> Replica<E> {
                 let there = self.can_lead(ctx, **voter);
                 let keeps = there && self.can_keep_lease(ctx, **voter);
                 let store = self.addresses.get(voter);
-                let is_slow = ctx.stores.iter().any(|it| it.slow && Some(&it.store_id) == store);
+                let is_slow = ctx.stores.iter().any(|it| it.slow && Some(&it.store_id) == store)
+                    || store.is_some_and(|it| is_late(ctx, *it));
                 (keeps, there, !is_slow, progress.matched, std::cmp::Reverse(**voter))
             })
             .map(|(voter, _)| ReplicaId(*voter))
