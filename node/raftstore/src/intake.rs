@@ -216,10 +216,11 @@ impl<E: Engine> Store<E> {
             let range = RangeId(heartbeat.range_id);
             let idle = self.idle.get_mut(range).filter(|idle| idle.is(heartbeat.to_replica));
             let timing = &self.handle.shared.config.timing;
+            let owed = idle.as_ref().is_some_and(|idle| idle.has_pending_ack());
             let response = idle.and_then(|idle| idle.heartbeat(now, meta, heartbeat, timing));
             if let Some(response) = response {
                 self.responses.push((meta.from, response));
-                self.pending_acks.push(range);
+                self.pending_acks.extend((!owed).then_some(range));
             }
             response.is_none()
         });

@@ -322,8 +322,8 @@ pub(crate) struct WallStamp {
     wall_nanos: u64,
     #[prost(uint32, tag = "2")]
     logical: u32,
-    /// The time by which the stamp was ahead of the clock. Old nodes may ignore it: they take their
-    /// clock to be set back, and wait for it.
+    /// The time by which the stamp was ahead of the clock. Old nodes may ignore it: they forward
+    /// their clock to the stamp, and peers refuse their batches for the rest of the lead.
     #[prost(uint64, tag = "3")]
     lead_nanos: u64,
 }

@@ -336,6 +336,10 @@ impl IdleReplica {
         Some(follower.pending_ack.take()?.to_wire(self.common.range_id, self.common.replica_id))
     }
 
+    pub(crate) fn has_pending_ack(&self) -> bool {
+        matches!(&self.role, IdleRole::Follower(follower) if follower.pending_ack.is_some())
+    }
+
     /// Handles a closed timestamp from the side transport.
     pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
         self.common.record_closed(SideTransportUpdate::from_wire(closed));

@@ -41,7 +41,7 @@ impl<E: Engine> Replica<E> {
         log.append(ready.entries(), batch).map_err(|error| fatal(store_id, error))?;
         log.set_hard_state(state, has_conf_change(ready.entries()), batch);
         // A sole voter leads without a vote request. After a crash it would reuse an unsynced term.
-        let leads_new_term = self.is_leader() && self.raw.raft.term > self.unsynced.durable_term;
+        let leads_new_term = self.is_leader() && self.has_unsynced_term();
         if !leads_new_term {
             ready.take_messages().into_iter().try_for_each(|it| self.send(ctx, it))?;
         }
@@ -64,8 +64,9 @@ impl<E: Engine> Replica<E> {
         !self.unsynced.is_empty()
     }
 
+    /// Whether the term is not durable yet. It may not even be in a log batch.
     pub(crate) fn has_unsynced_term(&self) -> bool {
-        self.unsynced.has_term()
+        self.raw.raft.term > self.unsynced.durable_term
     }
 
     /// Sends the messages that waited for a sync, and counts a leader's own durable entries.

@@ -46,11 +46,6 @@ impl UnsyncedWrites {
         self.writes.is_empty()
     }
 
-    /// Whether the newest term is not durable yet.
-    pub(super) fn has_term(&self) -> bool {
-        self.writes.last().is_some_and(|it| it.term > self.durable_term)
-    }
-
     /// Records the replica's part in the store's last write, and returns whether that is durable.
     pub(super) fn record(
         &mut self,
