@@ -204,11 +204,11 @@ impl PeerService {
     fn validate_offer(&self, offer: &StreamOffer) -> Result<NodeId, String> {
         let hello = offer.hello.as_ref();
         let checked = match offer.kind() {
-            StreamKind::Raft => self.check_member(hello),
+            StreamKind::Raft | StreamKind::Tunnel => self.check_member(hello),
             StreamKind::Kv if self.kv_streams.closing.is_cancelled() => {
                 return Err("the node is stopping".to_owned());
             }
-            StreamKind::Kv | StreamKind::Ping | StreamKind::Tunnel => self.check(hello),
+            StreamKind::Kv | StreamKind::Ping => self.check(hello),
             StreamKind::Unknown => {
                 return Err(format!("this node does not support streams of kind {}", offer.kind));
             }
