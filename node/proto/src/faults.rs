@@ -18,6 +18,8 @@ impl SlowCause {
             Self::DiskRead => "disk_read",
             Self::RoundTrip => "round_trip",
             Self::Unreachable => "unreachable",
+            Self::DiskStall => "disk_stall",
+            Self::Jitter => "jitter",
         }
     }
 }
@@ -30,8 +32,11 @@ impl Slowness {
             _ if self.recovering => "wait for it",
             SlowCause::Unknown => "check its log",
             SlowCause::Scheduling => "check its CPU limit, its memory and the load of its machine",
-            SlowCause::DiskSync | SlowCause::DiskRead => "check its disk, or replace it",
+            SlowCause::DiskSync | SlowCause::DiskRead | SlowCause::DiskStall => {
+                "check its disk, or replace it"
+            }
             SlowCause::RoundTrip => "check its network",
+            SlowCause::Jitter => "check its network for packet loss",
             SlowCause::Unreachable => "check its advertised address and its firewall",
         }
     }
@@ -40,20 +45,19 @@ impl Slowness {
 /// Formats the evidence and its effect, to follow the node's name.
 impl fmt::Display for Slowness {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let measure = match self.cause() {
-            SlowCause::Unknown => Some("a delay"),
-            SlowCause::Scheduling => Some("a scheduling delay"),
-            SlowCause::DiskSync => Some("disk syncs"),
-            SlowCause::DiskRead => Some("disk reads"),
-            SlowCause::RoundTrip => Some("an added network delay"),
-            SlowCause::Unreachable => None,
-        };
         let state = if self.recovering { "is recovering from" } else { "is slow, with" };
         let (own, peers) = (self.own_millis, self.peers_millis);
-        match measure {
-            Some(measure) => write!(f, "{state} {measure} of {own} ms (peers: {peers} ms)")?,
-            None => f.write_str("is unreachable for most of its peers")?,
-        }
+        let compared = |measure: &str| format!("{state} {measure} of {own} ms (peers: {peers} ms)");
+        f.write_str(&match self.cause() {
+            SlowCause::Unknown => compared("a delay"),
+            SlowCause::Scheduling => compared("a scheduling delay"),
+            SlowCause::DiskSync => compared("disk syncs"),
+            SlowCause::DiskRead => compared("disk reads"),
+            SlowCause::RoundTrip => compared("an added network delay"),
+            SlowCause::Jitter => compared("a network jitter"),
+            SlowCause::Unreachable => "is unreachable for most of its peers".to_owned(),
+            SlowCause::DiskStall => format!("has a disk that stalls, last for {own} ms"),
+        })?;
         f.write_str(match self.sheds {
             true => ", so it sheds its leases",
             false => ", but it keeps its leases",
@@ -82,6 +86,7 @@ impl NodeStatus {
         if self.liveness() != Liveness::Live || self.membership() == Membership::Decommissioned {
             return None;
         }
+        // A node of release 0.1 reports a stall without its duration.
         let stall = || "has a disk that stalls: check it, or replace the node".to_owned();
         let slowness = self.slowness.map(|it| format!("{it}: {}", it.advice()));
         slowness.or_else(|| self.disk_stalling.then(stall))

@@ -11,12 +11,14 @@ use prometheus_client::encoding::{EncodeMetric, MetricEncoder};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 
-const CAUSES: [SlowCause; 5] = [
+const CAUSES: [SlowCause; 7] = [
     SlowCause::Scheduling,
     SlowCause::DiskSync,
     SlowCause::DiskRead,
     SlowCause::RoundTrip,
     SlowCause::Unreachable,
+    SlowCause::DiskStall,
+    SlowCause::Jitter,
 ];
 
 /// The verdicts of the health monitor, as of the latest scrape.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crdb_keys::nanos;
+use crdb_proto::admin::{SlowCause, Slowness};
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 
@@ -108,6 +109,8 @@ pub(crate) struct DiskHealth {
     writes: OperationTimer,
     /// End of the last stalled write in nanoseconds, or 0 if there was none.
     last_stall: AtomicU64,
+    /// The duration of that write in nanoseconds.
+    last_stall_duration: AtomicU64,
     /// Whether the disk has stalled twice within the stall window.
     degraded: AtomicBool,
 }
@@ -126,6 +129,7 @@ impl DiskHealth {
         let recently = before > 0 && now.saturating_sub(before) < nanos(limits.disk_stall_window);
         if took >= nanos(limits.disk_stall) {
             self.last_stall.store(now.max(1), Ordering::Release);
+            self.last_stall_duration.store(took, Ordering::Release);
             let was_degraded = recently && self.degraded.swap(true, Ordering::AcqRel);
             return (recently && !was_degraded).then_some(true);
         }
@@ -136,6 +140,18 @@ impl DiskHealth {
     /// Whether a write is stalled at `now`, or the disk is degraded.
     pub(crate) fn is_unhealthy(&self, now: Duration, limits: &Limits) -> bool {
         self.is_stalled(now, limits) || self.degraded.load(Ordering::Acquire)
+    }
+
+    /// Returns the evidence that the disk is unhealthy: the duration of its latest stall.
+    pub(crate) fn slowness(&self, now: Duration, limits: &Limits) -> Option<Slowness> {
+        let running = self.writes.running_for(now).filter(|it| *it >= limits.disk_stall);
+        let last = Duration::from_nanos(self.last_stall_duration.load(Ordering::Acquire));
+        self.is_unhealthy(now, limits).then(|| Slowness {
+            cause: SlowCause::DiskStall.into(),
+            own_millis: u32::try_from(running.unwrap_or(last).as_millis()).unwrap_or(u32::MAX),
+            sheds: true,
+            ..Slowness::default()
+        })
     }
 
     fn is_stalled(&self, now: Duration, limits: &Limits) -> bool {
@@ -155,16 +171,19 @@ mod tests {
             disk.end(Duration::from_millis(to), &limits)
         };
         let unhealthy = |at: u64| disk.is_unhealthy(Duration::from_millis(at), &limits);
+        let stall = |at: u64| disk.slowness(Duration::from_millis(at), &limits);
         assert_eq!(write(1_000, 1_010), None);
         // A single stall sheds no leases, but the node is unhealthy while it lasts.
         disk.begin(Duration::from_millis(2_000));
         assert!(!unhealthy(2_900) && unhealthy(3_100));
+        assert_eq!([2_900, 3_100].map(|at| stall(at).map(|it| it.own_millis)), [None, Some(1_100)]);
         assert_eq!(disk.end(Duration::from_millis(4_000), &limits), None);
         assert!(!unhealthy(4_000));
         assert_eq!(write(10_000, 12_000), Some(true));
         assert_eq!(write(12_000, 14_000), None);
         assert_eq!(write(14_000, 14_010), None);
         assert!(unhealthy(14_010));
+        assert_eq!(stall(14_010).map(|it| it.own_millis), Some(2_000));
         assert_eq!(write(43_900, 43_910), None);
         assert_eq!(write(44_100, 44_110), Some(false));
         assert!(!unhealthy(44_110));

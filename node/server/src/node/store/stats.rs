@@ -66,6 +66,7 @@ impl StatsSource {
         // those that are unavailable.
         let is_unreachable = slowness.is_some_and(|it| it.cause() == SlowCause::Unreachable);
         let leaderless = if is_unreachable { 0 } else { counts.unavailable };
+        let stall = self.disk.slowness(elapsed(), &self.limits);
         StoreStats {
             node_id: self.node_id.get(),
             replicas: counts.replicas,
@@ -90,8 +91,8 @@ impl StatsSource {
             log_bytes: counts.log_bytes,
             cluster_version: self.version.get().bits(),
             membership_generation: Some(self.membership_generation.load(Ordering::Acquire)),
-            ails: self.disk.is_unhealthy(elapsed(), &self.limits),
-            slowness,
+            ails: stall.is_some(),
+            slowness: stall.or(slowness),
             link_faults,
         }
     }
