@@ -34,6 +34,15 @@ pub(super) struct Offer {
     pub(super) received: Duration,
 }
 
+/// The times by which round trips exceed the usual one.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Excess {
+    /// The smallest of a second, which packet loss hardly raises.
+    pub(super) delay: Duration,
+    /// The largest of two seconds, since packet loss spares many a single one.
+    pub(super) jitter: Duration,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Link {
     pub(super) region: PeerRegion,
@@ -55,9 +64,11 @@ pub(super) struct Link {
     pub(super) hysteresis: Hysteresis,
     /// The shortest round trip, and the time at which one near it was last measured.
     shortest: Option<(Duration, Duration)>,
-    /// The longest round trip of the current second.
-    longest: Option<Duration>,
-    last_excess: Duration,
+    /// Whether the peer's shortest round trip was taken into account.
+    has_inherited: bool,
+    /// The shortest and the longest round trip of the current second.
+    second: Option<(Duration, Duration)>,
+    last_jitter: Duration,
     pub(super) round_trips: Window,
 }
 
@@ -67,7 +78,8 @@ impl Link {
         (self.answered, self.silent_rounds) = (self.answered.max(Some(sent)), 0);
         (self.unreachable_since, self.was_down) = (None, false);
         self.reconnect_time = Duration::ZERO;
-        self.longest = self.longest.max(Some(round_trip));
+        let (least, most) = self.second.unwrap_or((round_trip, round_trip));
+        self.second = Some((least.min(round_trip), most.max(round_trip)));
         let (shortest, seen) = self.shortest.unwrap_or((round_trip, now));
         if round_trip < shortest + limits.slow_delay_min / 2 {
             self.shortest = Some((shortest.min(round_trip), now));
@@ -78,18 +90,34 @@ impl Link {
         }
     }
 
-    /// Ends a second in which this node was `paused` for so long. If it had any round trip, returns
-    /// the largest excess of the last two seconds, since packet loss spares many a single one.
-    pub(super) fn end_second(&mut self, paused: Duration, limits: &Limits) -> Option<Duration> {
-        let longest = self.longest.take();
-        self.round_trips.push(longest.unwrap_or_default());
-        let excess = longest.map(|it| it.saturating_sub(self.usual_round_trip(limits) + paused));
-        let before = std::mem::replace(&mut self.last_excess, excess.unwrap_or_default());
-        Some(excess?.max(before))
+    /// Adopts the peer's shortest round trip once, so that a restart does not make a delay the usual
+    /// one. Without regions a restart must do that: nothing else could, after a node has moved.
+    pub(super) fn inherit_shortest(&mut self, now: Duration, theirs: Duration) {
+        if self.region != PeerRegion::Unknown && !std::mem::replace(&mut self.has_inherited, true) {
+            self.shortest = Some((self.shortest().map_or(theirs, |it| it.min(theirs)), now));
+        }
+    }
+
+    pub(super) fn shortest(&self) -> Option<Duration> {
+        self.shortest.map(|it| it.0)
+    }
+
+    /// Ends a second in which this node was `paused` for so long, and returns its excess if it had
+    /// any round trip.
+    pub(super) fn end_second(&mut self, paused: Duration, limits: &Limits) -> Option<Excess> {
+        let second = self.second.take();
+        let (least, most) = second.unwrap_or_default();
+        self.round_trips.push(most);
+        let usual = self.usual_round_trip(limits) + paused;
+        let before = std::mem::replace(&mut self.last_jitter, most.saturating_sub(usual));
+        second.map(|_| Excess {
+            delay: least.saturating_sub(usual),
+            jitter: self.last_jitter.max(before),
+        })
     }
 
     pub(super) fn usual_round_trip(&self, limits: &Limits) -> Duration {
-        let shortest = self.shortest.unwrap_or_default().0;
+        let shortest = self.shortest().unwrap_or_default();
         match self.region {
             PeerRegion::Same => shortest.min(limits.regional_round_trip_max),
             PeerRegion::Unknown | PeerRegion::Other(_) => shortest,

@@ -25,7 +25,7 @@ use crdb_keys::NodeId;
 use crdb_proto::admin::{LinkFault, SlowCause, Slowness};
 use crdb_proto::peer::{HealthReport, Ping, Pong, RelayOffer};
 
-use self::link::{Link, Offer};
+use self::link::{Excess, Link, Offer};
 pub use self::link::{PING_INTERVAL, PeerRegion};
 pub use self::routes::Reroute;
 use self::routes::Router;
@@ -132,8 +132,13 @@ impl HealthMonitor {
                 round_trip_millis: to_millis(link.round_trips.recurring()),
             })
         });
-        let report = Some(self.report.clone());
-        Pong { sent_millis: ping.sent_millis, offers: offers.collect(), report }
+        let shortest = self.links.get(&from).and_then(Link::shortest);
+        Pong {
+            sent_millis: ping.sent_millis,
+            offers: offers.collect(),
+            report: Some(self.report.clone()),
+            shortest_round_trip_millis: shortest.map(to_millis),
+        }
     }
 
     /// Records a peer's answer to a ping.
@@ -141,6 +146,9 @@ impl HealthMonitor {
         let Some(link) = self.links.get_mut(&from) else { return };
         let sent = Duration::from_millis(pong.sent_millis).min(now);
         link.record_pong(now, sent, &self.limits);
+        if let Some(theirs) = pong.shortest_round_trip_millis {
+            link.inherit_shortest(now, from_millis(theirs));
+        }
         if let Some(report) = pong.report {
             link.report = report;
         }
@@ -182,7 +190,7 @@ impl HealthMonitor {
         self.delays.record(measured);
         if now >= self.second_ends {
             self.second_ends = now + Duration::from_secs(1).saturating_sub(PING_INTERVAL / 2);
-            self.end_second();
+            self.end_second(now);
         }
         let mut router =
             Router { links: &mut self.links, now, may_leave_region, limits: &self.limits };
@@ -211,15 +219,20 @@ impl HealthMonitor {
         }
     }
 
-    fn end_second(&mut self) {
+    fn end_second(&mut self, now: Duration) {
         let paused = self.delays.scheduling();
         let excesses = Vec::from_iter(self.links.values_mut().filter_map(|it| {
             Some((it.end_second(paused, &self.limits)?, it.region == PeerRegion::Same))
         }));
-        let most = median(excesses.iter().map(|it| it.0)).unwrap_or_default();
-        // A node with fast links in its region is not at fault if the others become distant.
-        let regional = median(excesses.iter().filter(|it| it.1).map(|it| it.0));
-        self.delays.end_second(regional.map_or(most, |it| it.min(most)));
+        let of_most_links = |measure: fn(Excess) -> Duration| {
+            let most = median(excesses.iter().map(|it| measure(it.0))).unwrap_or_default();
+            // A node with fast links in its region is not at fault if the others become distant.
+            let regional = median(excesses.iter().filter(|it| it.1).map(|it| measure(it.0)));
+            regional.map_or(most, |it| it.min(most))
+        };
+        let excess =
+            Excess { delay: of_most_links(|it| it.delay), jitter: of_most_links(|it| it.jitter) };
+        self.delays.end_second(now, excess, &self.limits);
     }
 
     fn judge(&mut self, now: Duration, may_shed: bool) -> Option<Slowness> {
@@ -231,7 +244,8 @@ impl HealthMonitor {
             .then(|| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
         let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
         let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));
-        let slowness = unreachable.or(self.delays.judge(now, [&peers, &regional], &self.limits))?;
+        let delayed = self.delays.judge(now, [&peers, &regional], peers.len(), &self.limits);
+        let slowness = unreachable.or(delayed)?;
         let is_slow = |it: &HealthReport| is_as_slow(it, slowness);
         let slow = 1 + peers.iter().filter(|it| is_slow(it)).count();
         let serving = peers.iter().filter(|it| it.serves && !is_slow(it)).count();

@@ -6,12 +6,18 @@ use std::time::Duration;
 use crdb_proto::admin::{SlowCause, Slowness};
 use crdb_proto::peer::HealthReport;
 
+use super::link::Excess;
 use super::window::{Hysteresis, WINDOW_SECONDS, Window, from_millis, median, to_millis};
 use crate::Limits;
 
 /// The measures, in the order of a report. Scheduling is first, because it delays the others too.
-const CAUSES: [SlowCause; 4] =
-    [SlowCause::Scheduling, SlowCause::DiskSync, SlowCause::DiskRead, SlowCause::RoundTrip];
+const CAUSES: [SlowCause; 5] = [
+    SlowCause::Scheduling,
+    SlowCause::DiskSync,
+    SlowCause::DiskRead,
+    SlowCause::RoundTrip,
+    SlowCause::Jitter,
+];
 
 /// A node's delays at one moment.
 #[derive(Clone, Copy, Debug, Default)]
@@ -31,10 +37,16 @@ pub struct Measurements {
 pub(super) struct Delays {
     /// The measurements of the current second.
     second: Vec<Measurements>,
-    windows: [Window; 4],
+    windows: [Window; CAUSES.len()],
+    /// The latest jitter that reached the minimum of a slow node, and the end of its report.
+    past_jitter: Option<(Duration, Duration)>,
     seconds: usize,
     verdict: Option<Slowness>,
     hysteresis: Hysteresis,
+}
+
+fn is_of_network(cause: SlowCause) -> bool {
+    matches!(cause, SlowCause::RoundTrip | SlowCause::Jitter)
 }
 
 fn threshold(cause: SlowCause, limits: &Limits) -> Duration {
@@ -55,13 +67,18 @@ impl Delays {
     }
 
     /// Ends a second, in which the round trips had the given excess.
-    pub(super) fn end_second(&mut self, round_trip: Duration) {
+    pub(super) fn end_second(&mut self, now: Duration, excess: Excess, limits: &Limits) {
+        self.past_jitter = match excess.jitter >= limits.slow_delay_min {
+            true => Some((excess.jitter, now + limits.jitter_memory)),
+            false => self.past_jitter.filter(|(_, until)| now < *until),
+        };
         let measured = || self.second.iter();
         let values = [
             Some(self.scheduling()),
             median(measured().map(|it| it.sync)),
             median(measured().map(|it| it.read)),
-            Some(round_trip),
+            Some(excess.delay),
+            Some(excess.jitter),
         ];
         for (window, value) in self.windows.iter_mut().zip(values) {
             window.push(value.unwrap_or_default());
@@ -72,19 +89,24 @@ impl Delays {
 
     /// Returns the delays for a report. A new process has none, or it would make others look slow.
     pub(super) fn reported(&self) -> Vec<u32> {
-        let full = self.windows.iter().filter(|_| self.seconds == WINDOW_SECONDS);
-        full.map(|it| to_millis(it.recurring())).collect()
+        let mut delays = self.windows.map(Window::recurring);
+        let [.., jitter] = &mut delays;
+        *jitter = self.past_jitter.map_or(*jitter, |it| it.0.max(*jitter));
+        delays.into_iter().filter(|_| self.seconds == WINDOW_SECONDS).map(to_millis).collect()
     }
 
     /// Compares the delays with those of each group of peers: all, and those in the region, which
-    /// may share a load that the others lack.
+    /// may share a load that the others lack. Round trips count only with two or more `links`,
+    /// because the delay of one may be due to either end.
     pub(super) fn judge(
         &mut self,
         now: Duration,
         groups: [&[&HealthReport]; 2],
+        links: usize,
         limits: &Limits,
     ) -> Option<Slowness> {
-        let mut measures = CAUSES.into_iter().zip(self.windows).enumerate();
+        let measures = CAUSES.into_iter().zip(self.windows).enumerate();
+        let mut measures = measures.filter(|(_, it)| !is_of_network(it.0) || links > 1);
         let found = measures.find_map(|(at, (cause, window))| {
             let upper_median = |peers: &[&HealthReport]| {
                 let fast = peers.iter().filter(|it| it.slowness.is_none_or(|it| it.recovering));

@@ -353,5 +353,49 @@ fn retransmissions_on_all_links_make_a_node_slow() {
         cluster.link(&[1], &[peer], Some(0));
         cluster.run(800);
     }
+    assert_eq!(cluster.slowness(1).map(|it| it.cause()), Some(SlowCause::Jitter));
     assert_eq!(cluster.ever_slow, [1].into());
+}
+
+#[test]
+fn packet_loss_on_all_links_makes_no_node_slow_and_hides_no_delay() {
+    let mut cluster = Cluster::settled("aaa");
+    // By chance the loss hits all links once, and then only those of one node.
+    for second in 0..20 {
+        let hit: &[u32] = if second == 0 { &[1, 2] } else { &[1] };
+        cluster.link(hit, &[2, 3], Some(150));
+        cluster.run(200);
+        cluster.link(hit, &[2, 3], Some(0));
+        cluster.run(800);
+    }
+    assert!(cluster.ever_slow.is_empty());
+    cluster.link(&[1], &[2, 3], Some(150));
+    cluster.run(6_000);
+    assert_eq!(cluster.slowness(1).map(|it| it.cause()), Some(SlowCause::RoundTrip));
+}
+
+#[test]
+fn a_restart_does_not_hide_a_slow_network() {
+    for regions in ["aaa", "abc"] {
+        let mut cluster = Cluster::settled(regions);
+        cluster.link(&[1], &[2, 3], Some(70));
+        cluster.run(10_000);
+        cluster.node(1).monitor = HealthMonitor::new(NodeId(1), Limits::default());
+        cluster.run(10_000);
+        assert_eq!(cluster.slowness(1).map(|it| it.cause()), Some(SlowCause::RoundTrip));
+        assert_eq!(cluster.ever_slow, [1].into());
+        // Between regions the new distance becomes the usual one in the end.
+        cluster.run(1_900_000);
+        assert_eq!(cluster.slowness(1).is_some(), regions == "aaa");
+    }
+}
+
+#[test]
+fn retransmissions_on_the_only_link_blame_neither_end() {
+    let mut cluster = Cluster::settled("aaa");
+    cluster.node(3).is_paused = true;
+    cluster.run(3_000);
+    cluster.delays.insert((1, 2), Some(ms(100)));
+    cluster.run(10_000);
+    assert!(cluster.ever_slow.is_empty());
 }
