@@ -32,6 +32,10 @@ crdb_settings::limits! {
         /// Time for which a node reports a jitter that it has measured. Packet loss on all links hits
         /// each node only now and then, and must make none slow.
         pub jitter_memory: Duration = Duration::from_secs(60), min Duration::from_secs(30);
+        /// Duration from which a pause of the process costs its leases.
+        pub long_pause_min: Duration = Duration::from_secs(1), min Duration::from_millis(900);
+        /// Time within which a second long pause makes a node slow.
+        pub long_pause_memory: Duration = Duration::from_secs(20), min Duration::from_secs(10);
         /// Age up to which a peer's report or relay offer counts.
         pub report_validity: Duration = Duration::from_secs(2), min Duration::from_millis(1500);
     }

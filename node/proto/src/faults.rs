@@ -55,7 +55,9 @@ impl fmt::Display for Slowness {
             SlowCause::DiskRead => compared("disk reads"),
             SlowCause::RoundTrip => compared("an added network delay"),
             SlowCause::Jitter => compared("a network jitter"),
-            SlowCause::Unreachable => "is unreachable for most of its peers".to_owned(),
+            SlowCause::Unreachable => {
+                "is unreachable for most of its peers, or of its region".to_owned()
+            }
             SlowCause::DiskStall => format!("has a disk that stalls, last for {own} ms"),
         })?;
         f.write_str(match self.sheds {

@@ -32,6 +32,8 @@ pub(super) struct Offer {
     pub(super) heard: Duration,
     pub(super) round_trip: Duration,
     pub(super) received: Duration,
+    /// Whether the peer is ready for clients, and not slow.
+    pub(super) healthy: bool,
 }
 
 /// The times by which round trips exceed the usual one.
@@ -137,6 +139,11 @@ impl Link {
     /// The peer's report, unless it is outdated.
     pub(super) fn fresh_report(&self, limits: &Limits) -> Option<&HealthReport> {
         (self.answered.is_some() && self.silence() < limits.report_validity).then_some(&self.report)
+    }
+
+    /// Whether a third node vouches for the peer.
+    pub(super) fn is_reported_healthy(&self, now: Duration, limits: &Limits) -> bool {
+        self.offers.values().any(|it| it.healthy && self.shows_life(now, it.heard, limits))
     }
 
     /// Whether `heard` is recent, and so long after the last pong that the peer did not stop then.

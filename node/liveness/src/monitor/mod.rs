@@ -69,6 +69,8 @@ pub struct HealthMonitor {
     /// The rounds since any peer's last ping; `None` before the first.
     unpinged_rounds: Option<u32>,
     report: HealthReport,
+    /// The time of the last round.
+    now: Duration,
 }
 
 impl HealthMonitor {
@@ -83,6 +85,7 @@ impl HealthMonitor {
             second_ends: Duration::ZERO,
             unpinged_rounds: None,
             report: HealthReport::default(),
+            now: Duration::ZERO,
         }
     }
 
@@ -109,7 +112,9 @@ impl HealthMonitor {
         let regional = || self.links.values().filter(|it| it.region == PeerRegion::Same);
         let mut reports = regional().filter_map(|it| it.fresh_report(&self.limits));
         let Some(own) = self.report.slowness.filter(|it| it.sheds) else { return false };
-        regional().next().is_none() || reports.any(|it| it.serves && !is_as_slow(it, own))
+        regional().next().is_none()
+            || reports.any(|it| it.serves && !is_as_slow(it, own))
+            || regional().any(|it| it.is_reported_healthy(self.now, &self.limits))
     }
 
     /// Whether `peer` has stopped answering and no relay reaches it, or its store is blocked.
@@ -130,6 +135,7 @@ impl HealthMonitor {
                 node: *node,
                 age_millis: to_millis(now.saturating_sub(link.answered?)),
                 round_trip_millis: to_millis(link.round_trips.recurring()),
+                healthy: link.report.serves && link.report.slowness.is_none(),
             })
         });
         let shortest = self.links.get(&from).and_then(Link::shortest);
@@ -152,11 +158,11 @@ impl HealthMonitor {
         if let Some(report) = pong.report {
             link.report = report;
         }
-        for RelayOffer { node, age_millis, round_trip_millis } in pong.offers {
+        for RelayOffer { node, age_millis, round_trip_millis, healthy } in pong.offers {
             let heard = sent.checked_sub(from_millis(age_millis));
             if let (Some(heard), Some(link)) = (heard, self.links.get_mut(&NodeId(node))) {
                 let round_trip = from_millis(round_trip_millis);
-                link.offers.insert(from, Offer { heard, round_trip, received: now });
+                link.offers.insert(from, Offer { heard, round_trip, received: now, healthy });
             }
         }
     }
@@ -172,6 +178,7 @@ impl HealthMonitor {
     /// Runs a round. It is due every [`PING_INTERVAL`], and missed ones are not made up for.
     pub fn round(&mut self, now: Duration, measured: Measurements, around: Surroundings) -> Round {
         let Surroundings { peers, serves, may_shed, may_leave_region } = around;
+        self.now = now;
         let gone = self
             .links
             .iter()
@@ -235,12 +242,24 @@ impl HealthMonitor {
         self.delays.end_second(now, excess, &self.limits);
     }
 
+    /// Whether the links to most peers in the region are broken, and have no relay within it. A
+    /// single one says nothing about its ends.
+    fn is_cut_off_from_region(&self) -> bool {
+        let is_regional = |link: &&Link| link.region == PeerRegion::Same;
+        let regional = || self.links.values().filter(is_regional);
+        let is_cut = |link: &&Link| {
+            let relay = link.relay().and_then(|it| self.links.get(&it));
+            link.fault.is_some_and(|it| it.broken) && relay.filter(is_regional).is_none()
+        };
+        regional().filter(is_cut).count() > (regional().count() / 2).max(1)
+    }
+
     fn judge(&mut self, now: Duration, may_shed: bool) -> Option<Slowness> {
         let peers =
             Vec::from_iter(self.links.values().filter_map(|it| it.fresh_report(&self.limits)));
         let is_cut = |it: &LinkFault| it.peer == self.own.get() && it.broken && it.relay == 0;
         let cut_off = peers.iter().filter(|it| it.link_faults.iter().any(is_cut)).count();
-        let unreachable = (cut_off * 2 > peers.len())
+        let unreachable = (cut_off * 2 > peers.len() || self.is_cut_off_from_region())
             .then(|| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
         let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
         let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));

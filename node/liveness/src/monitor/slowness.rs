@@ -7,7 +7,7 @@ use crdb_proto::admin::{SlowCause, Slowness};
 use crdb_proto::peer::HealthReport;
 
 use super::link::Excess;
-use super::window::{Hysteresis, WINDOW_SECONDS, Window, from_millis, median, to_millis};
+use super::window::{Hysteresis, Peak, WINDOW_SECONDS, Window, from_millis, median, to_millis};
 use crate::Limits;
 
 /// The measures, in the order of a report. Scheduling is first, because it delays the others too.
@@ -38,8 +38,8 @@ pub(super) struct Delays {
     /// The measurements of the current second.
     second: Vec<Measurements>,
     windows: [Window; CAUSES.len()],
-    /// The latest jitter that reached the minimum of a slow node, and the end of its report.
-    past_jitter: Option<(Duration, Duration)>,
+    pause: Peak,
+    jitter: Peak,
     seconds: usize,
     verdict: Option<Slowness>,
     hysteresis: Hysteresis,
@@ -68,10 +68,8 @@ impl Delays {
 
     /// Ends a second, in which the round trips had the given excess.
     pub(super) fn end_second(&mut self, now: Duration, excess: Excess, limits: &Limits) {
-        self.past_jitter = match excess.jitter >= limits.slow_delay_min {
-            true => Some((excess.jitter, now + limits.jitter_memory)),
-            false => self.past_jitter.filter(|(_, until)| now < *until),
-        };
+        self.pause.record(now, self.scheduling(), limits.long_pause_min, limits.long_pause_memory);
+        self.jitter.record(now, excess.jitter, limits.slow_delay_min, limits.jitter_memory);
         let measured = || self.second.iter();
         let values = [
             Some(self.scheduling()),
@@ -90,8 +88,9 @@ impl Delays {
     /// Returns the delays for a report. A new process has none, or it would make others look slow.
     pub(super) fn reported(&self) -> Vec<u32> {
         let mut delays = self.windows.map(Window::recurring);
-        let [.., jitter] = &mut delays;
-        *jitter = self.past_jitter.map_or(*jitter, |it| it.0.max(*jitter));
+        let [scheduling, .., jitter] = &mut delays;
+        (*scheduling, *jitter) =
+            (self.pause.delay.max(*scheduling), self.jitter.delay.max(*jitter));
         delays.into_iter().filter(|_| self.seconds == WINDOW_SECONDS).map(to_millis).collect()
     }
 
@@ -105,20 +104,28 @@ impl Delays {
         links: usize,
         limits: &Limits,
     ) -> Option<Slowness> {
-        let measures = CAUSES.into_iter().zip(self.windows).enumerate();
+        let mut delays = self.windows.map(Window::sustained);
+        let [scheduling, ..] = &mut delays;
+        *scheduling = self.pause.repeated().max(*scheduling);
+        let measures = CAUSES.into_iter().zip(delays).enumerate();
         let mut measures = measures.filter(|(_, it)| !is_of_network(it.0) || links > 1);
-        let found = measures.find_map(|(at, (cause, window))| {
-            let upper_median = |peers: &[&HealthReport]| {
+        let found = measures.find_map(|(at, (cause, own))| {
+            let known = self.verdict.filter(|it| it.cause() == cause);
+            let typical = |peers: &[&HealthReport]| {
                 let fast = peers.iter().filter(|it| it.slowness.is_none_or(|it| it.recovering));
-                Some(*median(fast.filter_map(|it| it.delays_millis.get(at)).map(Reverse))?.0)
+                let delays = fast.filter_map(|it| it.delays_millis.get(at).copied());
+                match known {
+                    // A verdict must not end because a further node slows down.
+                    Some(Slowness { recovering: false, .. }) => delays.min(),
+                    _ => Some(median(delays.map(Reverse))?.0),
+                }
             };
-            let others = from_millis(groups.into_iter().filter_map(upper_median).max()?);
+            let others = from_millis(groups.into_iter().filter_map(typical).max()?);
             let limit = threshold(cause, limits).max(others.saturating_mul(limits.slow_factor));
             // A node near the limit must not cross it back and forth.
-            let is_known = self.verdict.is_some_and(|it| it.cause() == cause);
-            (window.sustained() >= if is_known { limit / 2 } else { limit }).then(|| Slowness {
+            (own >= if known.is_some() { limit / 2 } else { limit }).then(|| Slowness {
                 cause: cause.into(),
-                own_millis: to_millis(window.sustained()),
+                own_millis: to_millis(own),
                 peers_millis: to_millis(others),
                 ..Slowness::default()
             })

@@ -399,3 +399,50 @@ fn retransmissions_on_the_only_link_blame_neither_end() {
     cluster.run(10_000);
     assert!(cluster.ever_slow.is_empty());
 }
+
+#[test]
+fn a_second_long_pause_makes_a_node_slow_unless_all_have_them() {
+    for paused in [&[1][..], &[1, 2, 3]] {
+        let mut cluster = Cluster::settled("aaa");
+        cluster.run(5_000);
+        for cycle in 0..12 {
+            paused.iter().for_each(|id| cluster.node(*id).is_paused = true);
+            cluster.run(2_000);
+            paused.iter().for_each(|id| cluster.node(*id).is_paused = false);
+            cluster.run(4_000);
+            let is_slow = cluster.slowness(1).is_some_and(|it| it.sheds && !it.recovering);
+            assert_eq!(is_slow, cycle > 0 && paused.len() == 1, "{paused:?} {cycle}");
+        }
+        cluster.run(55_000);
+        assert_eq!(cluster.slowness(1), None);
+    }
+}
+
+#[test]
+fn a_second_slow_disk_does_not_end_the_first_verdict() {
+    let mut cluster = Cluster::settled("aaa");
+    for id in [1, 3] {
+        cluster.node(id).measured.sync = ms(300);
+        cluster.run(8_000);
+    }
+    cluster.run(60_000);
+    let states = [1, 2, 3].map(|id| cluster.slowness(id).map(|it| (it.recovering, it.sheds)));
+    assert_eq!(states, [Some((false, false)), None, Some((false, false))]);
+}
+
+#[test]
+fn a_node_that_is_cut_off_from_its_region_sheds_its_work() {
+    for may_leave_region in [true, false] {
+        let mut cluster = Cluster::settled("aaabb");
+        cluster.nodes.values_mut().for_each(|it| it.around.may_leave_region = may_leave_region);
+        cluster.link(&[1], &[2, 3], None);
+        cluster.run(3_000);
+        assert_eq!(cluster.slowness(1).map(|it| it.cause()), Some(SlowCause::Unreachable));
+        assert_eq!(cluster.ever_slow, [1].into());
+        assert!(cluster.node(1).monitor.sheds_clients());
+        // If no node of the region is better, all keep their clients.
+        cluster.link(&[2], &[3], None);
+        cluster.run(3_000);
+        assert!([1, 2, 3].iter().all(|id| !cluster.node(*id).monitor.sheds_clients()));
+    }
+}

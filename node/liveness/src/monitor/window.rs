@@ -31,6 +31,38 @@ impl Window {
     }
 }
 
+/// The latest peak of a delay that is too rare for a [`Window`].
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Peak {
+    /// The delay, or zero once it is forgotten.
+    pub(super) delay: Duration,
+    /// Whether the peak before it was still remembered.
+    is_repeat: bool,
+    until: Duration,
+}
+
+impl Peak {
+    /// Remembers `delay` for the time `memory` if it reaches `min`, and forgets an old peak.
+    pub(super) fn record(
+        &mut self,
+        now: Duration,
+        delay: Duration,
+        min: Duration,
+        memory: Duration,
+    ) {
+        if delay >= min {
+            *self = Self { delay, is_repeat: now < self.until, until: now + memory };
+        } else if now >= self.until {
+            *self = Self::default();
+        }
+    }
+
+    /// The delay if it is not the first of its kind, and otherwise zero.
+    pub(super) fn repeated(self) -> Duration {
+        if self.is_repeat { self.delay } else { Duration::ZERO }
+    }
+}
+
 /// A fault that ends only after a recovery period, which doubles with each relapse.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Hysteresis {
