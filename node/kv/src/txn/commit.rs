@@ -15,7 +15,7 @@ use prost::Message as _;
 use super::buffer::IntentBatch;
 use super::committer::{CommitEvent, CommitStep, Committer};
 use super::coordinator::{CommitGuard, Txn, TxnState, after};
-use super::error::{TxnError, aborted};
+use super::error::{RetryCause, TxnError, aborted};
 use super::footprint::in_flight_writes;
 use super::metrics::add;
 use super::options::SavepointId;
@@ -89,8 +89,8 @@ impl Txn {
                 }
                 Err(SendError::Ambiguous { message }) => {
                     // The intent may or may not exist, so the transaction cannot commit.
-                    let message = format!("a write of the transaction was lost: {message}");
-                    return Err(self.fail(TxnError::Unavailable { message }));
+                    let reason = format!("a write of the transaction was lost: {message}");
+                    return Err(self.fail(TxnError::Retry { cause: RetryCause::Aborted(reason) }));
                 }
                 // Overwritten intents count towards the command size too. Retry in halves; intents
                 // that were already written count as replays.
@@ -178,8 +178,8 @@ impl Txn {
             let header = self.write_header(self.sequence);
             let batch = BatchRequest { header: Some(header), requests: requests.to_vec() };
             if let Err(error) = self.client.sender().send(batch).await {
-                let message = format!("a rollback to a savepoint was lost: {error}");
-                return Err(self.fail(TxnError::Unavailable { message }));
+                let reason = format!("a rollback to a savepoint was lost: {error}");
+                return Err(self.fail(TxnError::Retry { cause: RetryCause::Aborted(reason) }));
             }
         }
         self.state = TxnState::Active;

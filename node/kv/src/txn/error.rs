@@ -19,7 +19,7 @@ pub enum RetryCause {
     Serializable,
     /// A read found a value in its uncertainty interval.
     Uncertainty,
-    /// Another transaction aborted it, for the reason that the range reported.
+    /// It cannot commit for this reason: another transaction aborted it, or a write was lost.
     Aborted(String),
 }
 

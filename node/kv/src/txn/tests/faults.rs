@@ -486,3 +486,37 @@ async fn a_batch_that_missed_an_extended_deadline_is_resent() {
         }
     }
 }
+
+/// A sender that loses the response to each write.
+struct LosesWriteResponses(LocalSender);
+
+impl Sender for LosesWriteResponses {
+    fn send(
+        &self,
+        batch: BatchRequest,
+    ) -> BoxFuture<'_, Result<crdb_proto::kv::BatchResponse, SendError>> {
+        let writes = batch.requests.iter().any(|it| matches!(it.kind, Some(request::Kind::Put(_))));
+        Box::pin(async move {
+            let response = self.0.send(batch).await;
+            if writes { Err(SendError::Ambiguous { message: "lost".to_owned() }) } else { response }
+        })
+    }
+}
+
+#[tokio::test]
+async fn a_lost_write_restarts_its_transaction() {
+    let world = world();
+    let client = TxnClient::new(TxnClientConfig {
+        sender: Arc::new(LosesWriteResponses(world.local.clone())),
+        clock: world.local.clock().clone(),
+        node_id: NodeId(1),
+        seed: 9,
+        limits: crate::Limits::default(),
+    });
+    let mut txn = client.begin(TxnOptions::default());
+    txn.put(key("a"), "new".into()).unwrap();
+    let error = txn.flush().await.unwrap_err();
+    assert!(matches!(error, TxnError::Retry { .. }) && !error.may_continue(), "{error}");
+    txn.rollback().await;
+    assert_eq!(world.read("a").await, None);
+}
