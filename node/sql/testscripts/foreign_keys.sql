@@ -287,3 +287,17 @@ ALTER TABLE to_letters ALTER t TYPE CHAR(2);
 ALTER TABLE to_letters ALTER c TYPE CHAR(1);
 
 ALTER TABLE letters ALTER c TYPE TEXT;
+
+-- A VARCHAR is compared with a CHAR(n) as its foreign key compares it, and a TEXT exactly.
+CREATE TABLE pads (k CHAR(4) PRIMARY KEY);
+
+CREATE TABLE to_pads (id INT PRIMARY KEY, k VARCHAR(6) REFERENCES pads);
+
+INSERT INTO pads VALUES ('a');
+
+INSERT INTO to_pads VALUES (1, 'a'), (2, 'a ');
+
+SELECT id FROM to_pads JOIN pads ON pads.k = to_pads.k ORDER BY id;
+
+SELECT c.k IN (p.k), p.k IN (c.k), c.k = ANY (ARRAY[p.k]), p.k = ANY (ARRAY[c.k]), c.k IN (SELECT k FROM pads), c.k::TEXT = p.k
+FROM to_pads c, pads p WHERE id = 2;

@@ -379,7 +379,7 @@ impl Analyzer<'_> {
                     .with_position(pos.0));
             }
         }
-        let (l, r) = (self.coerce_char_literal(l, rt)?, self.coerce_char_literal(r, lt)?);
+        let (l, r) = (self.coerce_to_char(l, rt)?, self.coerce_to_char(r, lt)?);
         let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);
         let right = self.coerce(r, TypeSpec::plain(ty), CastContext::Assignment);
@@ -389,10 +389,10 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Types a literal as `char(n)` if the other operand is one, so that trailing spaces are
-    /// ignored.
-    fn coerce_char_literal(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
-        if (typed.ty(), other) != (SqlType::Unknown, SqlType::Bpchar) {
+    /// Types a literal or a `varchar` as `char(n)` if the other operand is one, so that trailing
+    /// spaces are ignored.
+    pub(super) fn coerce_to_char(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
+        if !matches!((typed.ty(), other), (SqlType::Unknown | SqlType::Varchar, SqlType::Bpchar)) {
             return Ok(typed);
         }
         Ok(Typed::new(self.coerce_implicit(typed, other)?, other))
@@ -510,10 +510,11 @@ impl Analyzer<'_> {
                 .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;
         }
         let others = value.ty();
-        items = items
-            .into_iter()
-            .map(|i| self.coerce_char_literal(i, others))
-            .collect::<Result<_>>()?;
+        let value = match items.iter().all(|it| it.ty() == SqlType::Bpchar) {
+            true => self.coerce_to_char(value, SqlType::Bpchar)?,
+            false => value,
+        };
+        items = items.into_iter().map(|i| self.coerce_to_char(i, others)).collect::<Result<_>>()?;
         ty = op::comparison_type(ty, SqlType::Unknown).unwrap_or(ty);
         let to = TypeSpec::plain(ty);
         let expr = self.coerce(value, to, CastContext::Assignment)?;

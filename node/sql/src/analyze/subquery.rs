@@ -123,10 +123,10 @@ impl Analyzer<'_> {
             ast::Quantifier::Array(array) => {
                 let left = self.expr(scope, &q.left, clause)?;
                 let array = self.expr(scope, array, clause)?;
-                // An array literal compared with a `char(n)` has that type, so trailing spaces are
-                // ignored.
+                // An array literal or a `varchar[]` compared with a `char(n)` gets that type, so
+                // trailing spaces are ignored.
                 let array = match (left.ty(), array.ty()) {
-                    (SqlType::Bpchar, SqlType::Unknown) => {
+                    (SqlType::Bpchar, SqlType::Unknown | SqlType::Array(SqlType::Varchar)) => {
                         let ty = SqlType::Array(&SqlType::Bpchar);
                         Typed::new(self.coerce_implicit(array, ty)?, ty)
                     }
@@ -144,6 +144,7 @@ impl Analyzer<'_> {
                     SqlType::Unknown => left.ty(),
                     _ => return Err(not_array()),
                 };
+                let left = self.coerce_to_char(left, elem)?;
                 let ty = op::comparison_type(left.ty(), elem).ok_or_else(|| {
                     SqlError::new(
                         SqlState::UNDEFINED_FUNCTION,
