@@ -170,6 +170,11 @@ impl SessionSequences {
         self.0.lock().current.by_sequence.get(&sequence).copied()
     }
 
+    /// Lists the sequences that the running statement has drawn from.
+    pub(crate) fn drawn_by_statement(&self) -> Vec<u64> {
+        self.0.lock().statement.runs.iter().map(|(sequence, _)| *sequence).collect()
+    }
+
     /// Returns the sequence that the session last drew from.
     pub(crate) fn last_sequence(&self) -> Option<u64> {
         self.0.lock().current.last_sequence

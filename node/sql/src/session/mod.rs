@@ -47,6 +47,7 @@ mod temporary;
 mod timeout;
 mod truncate;
 mod txn;
+mod unpinned_draws;
 mod user_types;
 mod utility;
 mod version;

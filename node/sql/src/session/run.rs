@@ -152,6 +152,8 @@ impl Session {
         };
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         let ran = run.plan(&plan, &mut open.kv, Some(&mut open.deferred)).await;
+        self.record_unpinned_draws(&plan.tables.uses);
+        let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         if !self.info.effects.is_repeatable() {
             open.log = None;
         }
@@ -187,6 +189,7 @@ impl Session {
         tables: &PlanTables,
         cancel: &CancelFlag,
     ) -> Result<()> {
+        self.check_unpinned_draws(&snapshot, &tables.uses)?;
         let (session, version) = (self.registration.id(), snapshot.version());
         let open = self.open_transaction()?;
         open.pin(&snapshot, session, &tables.uses);

@@ -25,7 +25,7 @@
 //! 2. The results that a client saw in a committed transaction are those of the attempt that
 //!    committed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
@@ -176,6 +176,8 @@ pub(super) struct OpenTxn {
     pins: Vec<TablePin>,
     /// The uses that `pins` cover.
     pinned: BTreeSet<TableUse>,
+    /// The sequences that it has drawn from by a computed name, with their counters.
+    pub(super) unpinned_draws: BTreeMap<u64, u64>,
     /// A catalog version that was published before the transaction's read timestamp.
     pub(super) read_version: Option<u64>,
     pub(super) savepoints: Vec<Savepoint>,
@@ -212,6 +214,7 @@ impl OpenTxn {
             micros,
             pins: Vec::new(),
             pinned: BTreeSet::new(),
+            unpinned_draws: BTreeMap::new(),
             read_version: None,
             savepoints: Vec::new(),
             log: Some(ReplayLog::default()),
@@ -341,6 +344,7 @@ impl OpenTxn {
     pub(super) fn unpin(&mut self) {
         self.pins.clear();
         self.pinned.clear();
+        self.unpinned_draws.clear();
         self.read_version = None;
     }
 

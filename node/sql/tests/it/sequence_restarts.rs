@@ -236,3 +236,20 @@ fn a_dump_reads_the_counter_that_belongs_to_its_rows() {
         assert_eq!(block_on(rows(&mut dump, "SELECT last_value FROM pg_sequences")), [last]);
     }
 }
+
+#[test]
+fn an_id_from_a_computed_name_is_not_inserted_after_a_restart() {
+    let in_transaction = format!("SET autocommit_before_ddl = off; BEGIN; {TRUNCATE}; COMMIT");
+    let draw = "SELECT nextval(pg_get_serial_sequence('t', 'id'))";
+    let insert = "INSERT INTO t OVERRIDING SYSTEM VALUE VALUES (1002, 0)";
+    for truncate in [TRUNCATE, &in_transaction] {
+        let cluster = cluster(TABLE);
+        let mut session = cluster.session(0);
+        assert_eq!(block_on(rows(&mut session, &format!("BEGIN; {draw}"))), ["1002"]);
+        sql(&cluster, truncate);
+        assert_eq!(block_on(run(&mut session, insert)).unwrap_err().code.0, "40001", "{truncate}");
+    }
+    // A transaction's own restart is no conflict.
+    let own = format!("BEGIN; {draw}; {TRUNCATE}; {draw}; {insert}; COMMIT");
+    sql(&cluster(TABLE), &format!("SET autocommit_before_ddl = off; {own}"));
+}
