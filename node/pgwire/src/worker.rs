@@ -95,11 +95,11 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         if !std::mem::take(&mut self.is_counted) {
             self.server.counters.record_statement();
         }
+        let error = Box::pin(self.session.fail_with(error.clone())).await;
         self.server.counters.record_error(error.code);
-        Box::pin(self.session.fail()).await;
         let notices = self.session.take_notices();
         self.send_notices(&notices, &[]);
-        self.output.error(error_fields(error, "ERROR"));
+        self.output.error(error_fields(&error, "ERROR"));
     }
 
     /// Commits the implicit transaction at the end of a simple query or at a Sync. If the commit

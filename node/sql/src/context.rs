@@ -37,13 +37,28 @@ pub(crate) struct SessionEffects {
     pub(crate) locks: AdvisoryLocks,
     /// The schema changes of the open transaction, which owns them.
     pub(crate) schema: Mutex<Weak<SchemaTxn>>,
+    /// The running statement's online schema change, once it may have been published.
+    pub(crate) published: Mutex<Option<PublishedChange>>,
     pub(crate) statements: NamedStatements,
     pub(crate) cursors: CursorList,
     /// Whether the running statement did something that must not be repeated by an automatic retry.
     irreversible: AtomicBool,
 }
 
+/// An online schema change that outlasts an interruption of its statement.
+pub(crate) enum PublishedChange {
+    /// It has taken effect, or any node finishes it.
+    Final,
+    /// A TRUNCATE has taken `tables` offline in the catalog `version`, and can still be undone.
+    Truncation { tables: Vec<u64>, version: u64 },
+}
+
 impl SessionEffects {
+    /// Records that the statement is about to publish a change that it cannot take back.
+    pub(crate) fn mark_published(&self) {
+        *self.published.lock() = Some(PublishedChange::Final);
+    }
+
     pub(crate) fn mark_irreversible(&self) {
         self.irreversible.store(true, Ordering::Relaxed);
     }
@@ -61,6 +76,11 @@ impl SessionEffects {
 }
 
 impl SessionInfo {
+    /// Returns the variable `lock_timeout`, which is zero for none.
+    pub(crate) fn lock_timeout(&self) -> Result<std::time::Duration> {
+        self.env.vars.milliseconds("lock_timeout").map(std::time::Duration::from_millis)
+    }
+
     /// Returns the schema changes of the open transaction, if it has any.
     pub(crate) fn schema_txn(&self) -> Option<Arc<SchemaTxn>> {
         self.effects.schema.lock().upgrade()

@@ -125,7 +125,12 @@ impl SqlNode {
 
     /// Gives up the claim `token` of a statement that was canceled, and cancels its job if it can
     /// still be reverted. A paused job stays as it is.
-    pub(crate) async fn abandon_job(&self, id: i64, token: u64) -> Result<()> {
+    ///
+    /// Returns whether the job fails, or `None` if it does not exist.
+    pub(crate) async fn abandon_job(&self, id: i64, token: u64) -> Result<Option<bool>> {
+        if self.read_job(id).await?.is_none() {
+            return Ok(None);
+        }
         self.edit_job(id, |job| {
             if job.is_revertible && job.status() == JobStatus::Running {
                 job.revert(&canceled_error());
@@ -133,7 +138,11 @@ impl SqlNode {
             job.claim = job.claim.filter(|claim| claim.token != token);
             Ok(())
         })
-        .await
+        .await?;
+        let fails = |status| {
+            matches!(status, JobStatus::Reverting | JobStatus::Failed | JobStatus::Canceled)
+        };
+        Ok(self.read_job(id).await?.map(|(job, _)| fails(job.status())))
     }
 
     /// Moves the record of a finished job out of the active ones.

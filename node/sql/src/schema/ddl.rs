@@ -1,7 +1,6 @@
-//! DROP and TRUNCATE of databases and tables, each as a sequence of catalog changes.
+//! DROP of databases and tables as a sequence of catalog changes, whose last TRUNCATE shares.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use crdb_keys::layout;
 use crdb_value::{Result, SqlError, SqlState};
@@ -12,8 +11,8 @@ use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
 use crate::analyze::Caller;
 use crate::catalog::{
-    CatalogData, DatabaseDesc, DescState, Object, ROOT, SequenceDesc, Snapshot, TableDesc,
-    TableName, undefined_table,
+    CatalogData, DatabaseDesc, DescState, Object, ROOT, Snapshot, TableDesc, TableName,
+    undefined_table,
 };
 use crate::node::SqlNode;
 
@@ -81,130 +80,72 @@ impl SqlNode {
         if_exists: bool,
         restrict: bool,
     ) -> Result<bool> {
-        let ((found, _), _) = self
-            .change_catalog(|snapshot, now| {
-                caller.authorize(snapshot)?;
-                let Some(database) = snapshot.database(name) else {
-                    if if_exists {
-                        return Ok(Decision::Done((None, Vec::new())));
-                    }
-                    return Err(SqlError::new(
-                        SqlState::INVALID_CATALOG_NAME,
-                        format!("database \"{name}\" does not exist"),
-                    ));
-                };
-                // One version marks the database and all its tables, so none can be created in
-                // between.
-                let mut edits = TableEdits::new(snapshot, now);
-                let sequences: Vec<_> = snapshot.sequences(database.id).map(|it| &**it).collect();
-                let mut objects = snapshot.objects(database.id);
-                if restrict && objects.any(|it| matches!(it, Object::Relation(_) | Object::Type(_)))
-                {
-                    let message =
-                        format!("database \"{name}\" is not empty and RESTRICT was specified");
-                    return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message));
+        let decide = |snapshot: &Snapshot, now| {
+            caller.authorize(snapshot)?;
+            let Some(database) = snapshot.database(name) else {
+                if if_exists {
+                    return Ok(Decision::Done((None, Vec::new())));
                 }
-                snapshot
-                    .tables(database.id)
-                    .for_each(|table| edits.edit(table).state = DescState::Dropping);
-                snapshot.views(database.id).for_each(|view| edits.remove_view(view));
-                snapshot.enums(database.id).for_each(|ty| edits.change.remove_enum(ty));
-                edits.drop_sequences(&sequences, true)?;
-                for schema in snapshot.schemas(database.id).filter(|it| !it.is_initial()) {
-                    edits.change.writes.push((layout::descriptor_key(schema.id), None));
-                }
-                let ids: Vec<u64> =
-                    snapshot.all_tables(database.id).map(|table| table.id).collect();
-                edits.change.put_database(&DatabaseDesc {
-                    state: DescState::Dropping,
-                    modified: snapshot.version() + 1,
-                    modified_nanos: now,
-                    ..DatabaseDesc::clone(database)
-                });
-                Ok(edits.decide(Some((database.id, ids))))
-            })
-            .await?;
+                return Err(SqlError::new(
+                    SqlState::INVALID_CATALOG_NAME,
+                    format!("database \"{name}\" does not exist"),
+                ));
+            };
+            // One version marks the database and all its tables, so none can be created in
+            // between.
+            let mut edits = TableEdits::new(snapshot, now);
+            let sequences: Vec<_> = snapshot.sequences(database.id).map(|it| &**it).collect();
+            let mut objects = snapshot.objects(database.id);
+            if restrict && objects.any(|it| matches!(it, Object::Relation(_) | Object::Type(_))) {
+                let message =
+                    format!("database \"{name}\" is not empty and RESTRICT was specified");
+                return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message));
+            }
+            snapshot
+                .tables(database.id)
+                .for_each(|table| edits.edit(table).state = DescState::Dropping);
+            snapshot.views(database.id).for_each(|view| edits.remove_view(view));
+            snapshot.enums(database.id).for_each(|ty| edits.change.remove_enum(ty));
+            edits.drop_sequences(&sequences, true)?;
+            for schema in snapshot.schemas(database.id).filter(|it| !it.is_initial()) {
+                edits.change.writes.push((layout::descriptor_key(schema.id), None));
+            }
+            let ids: Vec<u64> = snapshot.all_tables(database.id).map(|table| table.id).collect();
+            edits.change.put_database(&DatabaseDesc {
+                state: DescState::Dropping,
+                modified: snapshot.version() + 1,
+                modified_nanos: now,
+                ..DatabaseDesc::clone(database)
+            });
+            Ok(edits.decide(Some((database.id, ids))))
+        };
+        let publishing = |_: &_, _| caller.info.effects.mark_published();
+        let ((found, _), _) =
+            self.change_unlocked(self.limits.schema_change_wait, decide, publishing).await?;
         let Some((id, tables)) = found else { return Ok(false) };
         self.finish_tables(&tables).await?;
         self.finish_database(id).await?;
         Ok(true)
     }
 
-    /// Runs TRUNCATE for several tables at once. With `restarts`, which needs `Version::V0_2`, the
-    /// catalog version that empties them also restarts their sequences.
-    pub(crate) async fn truncate_tables(
-        &self,
-        caller: Caller<'_>,
-        names: &[TableName],
-        restarts: bool,
-    ) -> Result<()> {
-        let started = self.clock.wall_nanos();
-        loop {
-            let tables = self.take_offline(caller, names, restarts).await?;
-            let finished = self.finish_tables(&Vec::from_iter(tables.iter().map(|it| it.id))).await;
-            finished.map_err(|error| match error.code {
-                SqlState::LOCK_NOT_AVAILABLE if restarts => error.with_hint(
-                    "The TRUNCATE goes on in the background once these transactions have ended, \
-                     but is undone if one of its sequences is locked then. Check its tables.",
-                ),
-                _ => error,
-            })?;
-            let catalog = self.catalog().pin().await?.data();
-            let has_old_rows = tables.iter().any(|old| {
-                catalog.table_by_id(old.id).is_some_and(|it| it.primary.id == old.primary.id)
-            });
-            // A restart may have been undone; see `blocked_truncations`.
-            if !(restarts && has_old_rows) {
-                return Ok(());
-            }
-            self.pause_for_change(started).await?;
-        }
-    }
-
-    /// Runs the first step of TRUNCATE, and returns its tables.
-    async fn take_offline(
-        &self,
-        caller: Caller<'_>,
-        names: &[TableName],
-        restarts: bool,
-    ) -> Result<Vec<Arc<TableDesc>>> {
-        let ((tables, _), _) = self
-            .change_catalog(|snapshot, now| {
-                caller.authorize(snapshot)?;
-                let (mut edits, tables) =
-                    (TableEdits::new(snapshot, now), truncated_tables(snapshot, names, false)?);
-                if tables
-                    .iter()
-                    .any(|table| table.state == DescState::Creating || table.elements.job.is_some())
-                {
-                    return Ok(Decision::Wait);
-                }
-                for table in &tables {
-                    let offline = edits.edit(table);
-                    offline.state = DescState::Offline;
-                    offline.elements.restarts_sequences = restarts;
-                    // These writes make the step wait for the locks on the sequences.
-                    for sequence in snapshot.owned_sequences(table).filter(|_| restarts) {
-                        edits.change.put_sequence(snapshot, SequenceDesc::clone(sequence));
-                    }
-                }
-                Ok(edits.decide(tables))
-            })
-            .await?;
-        Ok(tables)
-    }
-
-    /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
-    pub(crate) async fn finish_tables(&self, ids: &[u64]) -> Result<()> {
+    /// Returns the wait between the two steps of DROP and TRUNCATE, with the version of the first,
+    /// unless the tables are finished.
+    pub(super) async fn wait_for_users(&self, ids: &[u64]) -> Result<Option<(CatalogWait, u64)>> {
         self.catalog().adopt_latest().await?;
         let catalog = self.catalog().pin().await?.data();
         let tables = || ids.iter().filter_map(|id| catalog.table_by_id(*id));
         let unfinished =
             tables().filter(|t| matches!(t.state, DescState::Offline | DescState::Dropping));
-        let Some(started) = unfinished.map(|t| t.modified).max() else { return Ok(()) };
         // A transaction that has drawn an id may still insert it.
-        let used = Vec::from_iter(tables().flat_map(|it| catalog.with_restarted_sequences(it)));
-        CatalogWait::new(started).users_of(used).run(self).await?;
+        let used = tables().flat_map(|it| catalog.with_restarted_sequences(it));
+        let started = unfinished.map(|t| t.modified).max();
+        Ok(started.map(|started| (CatalogWait::new(started).users_of(used), started)))
+    }
+
+    /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
+    pub(crate) async fn finish_tables(&self, ids: &[u64]) -> Result<()> {
+        let Some((wait, started)) = self.wait_for_users(ids).await? else { return Ok(()) };
+        wait.run(self).await?;
         let retains = self.may_retain().await?;
         self.change_catalog(|snapshot, now| {
             let (mut change, blocked) = (Change::new(snapshot), blocked_truncations(snapshot));
@@ -307,45 +248,4 @@ fn blocked_truncations(catalog: &CatalogData) -> BTreeSet<u64> {
 /// Returns the error for a relation that is not of the `kind` that the statement needs.
 pub(super) fn wrong_kind_error(name: &TableName, kind: &str) -> SqlError {
     SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("\"{}\" is not a {kind}", name.shown))
-}
-
-/// Returns the tables that a TRUNCATE empties: the named ones and, with `cascade`, all that
-/// reference them. Without it, fails if another table references one of them.
-pub(crate) fn truncated_tables(
-    catalog: &CatalogData,
-    names: &[TableName],
-    cascade: bool,
-) -> Result<Vec<Arc<TableDesc>>> {
-    let mut tables: Vec<Arc<TableDesc>> = Vec::new();
-    for name in names {
-        let table =
-            catalog.table(name.schema, &name.name).filter(|it| it.state != DescState::Dropping);
-        let table = table.ok_or_else(|| undefined_table(&name.shown))?;
-        if table.is_view() {
-            return Err(wrong_kind_error(name, "table"));
-        }
-        tables.extend(tables.iter().all(|it| it.id != table.id).then(|| Arc::clone(table)));
-    }
-    let mut next = 0;
-    while let Some(parent) = tables.get(next).cloned() {
-        next += 1;
-        for (child, _) in catalog.foreign_keys_to(parent.id) {
-            if tables.iter().any(|it| it.id == child.id) {
-                continue;
-            }
-            if !cascade {
-                return Err(SqlError::new(
-                    SqlState::FEATURE_NOT_SUPPORTED,
-                    "cannot truncate a table referenced in a foreign key constraint",
-                )
-                .with_detail(format!("Table \"{}\" references \"{}\".", child.name, parent.name))
-                .with_hint(format!(
-                    "Truncate table \"{}\" at the same time, or use TRUNCATE ... CASCADE.",
-                    child.name
-                )));
-            }
-            tables.push(Arc::clone(child));
-        }
-    }
-    Ok(tables)
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use crdb_value::Result;
 
-use super::change::Decision;
+use super::change::{Change, Decision};
 use super::wait::CatalogWait;
 use crate::activity::CancelFlag;
-use crate::catalog::{Draft, Snapshot};
+use crate::catalog::{Draft, SchemaLock, Snapshot};
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
 use crate::schema_txn::LockWaitPolicy;
@@ -39,14 +39,16 @@ impl SqlNode {
         &self,
         decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, u64)> {
-        self.change_unlocked(self.limits.schema_change_wait, decide).await
+        self.change_unlocked(self.limits.schema_change_wait, decide, |_, _| {}).await
     }
 
-    /// Like [`Self::change_catalog`], with a timeout for the locks that is zero for none.
-    async fn change_unlocked<T>(
+    /// Like [`Self::change_catalog`], with a timeout for the locks that is zero for none. It passes
+    /// the value and the version of each attempt to `publishing` before it writes them.
+    pub(super) async fn change_unlocked<T>(
         &self,
         timeout: Duration,
         mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
+        publishing: impl Fn(&T, u64),
     ) -> Result<(T, u64)> {
         let wait = LockWaitPolicy { timeout, nowait: false, cancel: CancelFlag::new() };
         let started = self.clock.wall_nanos();
@@ -55,16 +57,13 @@ impl SqlNode {
                 Ok(match decide(snapshot, now)? {
                     Decision::Wait | Decision::WaitFor(_) => Decision::Wait,
                     Decision::Done(value) => Decision::Done(Ok(value)),
-                    Decision::Publish(change, value) if snapshot.locks().next().is_none() => {
-                        Decision::Publish(change, Ok(value))
-                    }
-                    Decision::Publish(change, value) => {
-                        let needed = Draft::of(&change.writes)?.needed_locks(snapshot);
-                        match snapshot.locks().find(|it| needed.keys().any(|id| it.is_on(*id))) {
-                            Some(lock) => Decision::Done(Err(Arc::clone(lock))),
-                            None => Decision::Publish(change, Ok(value)),
+                    Decision::Publish(change, value) => match blocking_lock(snapshot, &change)? {
+                        Some(lock) => Decision::Done(Err(lock)),
+                        None => {
+                            publishing(&value, snapshot.version() + 1);
+                            Decision::Publish(change, Ok(value))
                         }
-                    }
+                    },
                 })
             });
             match attempt.await? {
@@ -88,8 +87,18 @@ impl SqlNode {
         if let Some(txn) = info.schema_txn() {
             return Box::pin(txn.stage(decide)).await.map(|value| (value, Applied::Staged));
         }
-        let timeout = Duration::from_millis(info.env.vars.milliseconds("lock_timeout")?);
-        let (value, version) = self.change_unlocked(timeout, decide).await?;
+        let publishing = |_: &T, _| info.effects.mark_published();
+        let (value, version) =
+            self.change_unlocked(info.lock_timeout()?, decide, publishing).await?;
         Ok((value, Applied::Published(version)))
     }
+}
+
+/// Finds a lock on an object that `change` needs.
+fn blocking_lock(snapshot: &Snapshot, change: &Change) -> Result<Option<Arc<SchemaLock>>> {
+    if snapshot.locks().next().is_none() {
+        return Ok(None);
+    }
+    let needed = Draft::of(&change.writes)?.needed_locks(snapshot);
+    Ok(snapshot.locks().find(|it| needed.keys().any(|id| it.is_on(*id))).cloned())
 }

@@ -54,6 +54,14 @@ impl Session {
             self.running_job = None;
         } else if outcome.as_ref().is_ok() || cancel.check().is_ok() {
             self.running_job = None;
+            match &outcome {
+                Ok(_) => self.info.effects.mark_published(),
+                // CANCEL JOB has reverted the change.
+                Err(error) if error.code == SqlState::QUERY_CANCELED => {
+                    *self.info.effects.published.lock() = None;
+                }
+                Err(_) => {}
+            }
             node.delete_dropped_rows(started).await;
         }
         outcome.map(|notices| with_notices(tag, notices))
@@ -285,6 +293,7 @@ impl Session {
             let owner = resolve_role(env, &snapshot.roles, &rights, spec)?;
             rights.check(&[Need::Member(owner)]).map(|()| owner)
         };
+        self.info.effects.mark_published();
         let created = self.info.node.create_database(name, create.if_not_exists, &owner).await?;
         Ok(Vec::from_iter(match &create.owner {
             _ if !created => Some(format!("database \"{name}\" already exists, skipping")),

@@ -20,7 +20,7 @@ impl Session {
     /// `last` has no effect.
     ///
     /// Dropping the future cancels the statement. Check [`Self::write_flag`] before doing so, and
-    /// call [`Self::fail`] afterwards.
+    /// call [`Self::fail_with`] afterwards.
     pub async fn execute(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -93,6 +93,7 @@ impl Session {
         match execution {
             Ok((mut execution, changed)) => {
                 let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut execution;
+                result.committed |= self.info.effects.published.lock().take().is_some();
                 result.parameters.extend(changed);
                 // Pending reports are older, so they go first.
                 result.parameters.splice(0..0, self.pending_parameters.drain(..));
@@ -107,8 +108,7 @@ impl Session {
             }
             Err(error) => {
                 let error = self.with_schema_field(error, &prepared.plan().tables.uses);
-                Box::pin(self.fail()).await;
-                Err(error)
+                Err(Box::pin(self.fail_with(error)).await)
             }
         }
     }
@@ -243,6 +243,7 @@ impl Session {
     /// Handles the failure of a statement at any stage: marks an explicit transaction as aborted,
     /// rolls back an implicit one, and cancels the job that the statement was waiting for.
     pub async fn fail(&mut self) {
+        *self.info.effects.published.lock() = None;
         if let Some((job, token)) = self.running_job.take() {
             // If this fails, the claim expires and the job is finished instead.
             drop(Box::pin(self.info.node.abandon_job(job, token)).await);

@@ -27,6 +27,7 @@ mod declare;
 mod dump;
 mod execute;
 mod inspect;
+mod interruption;
 mod jobs;
 mod modes;
 mod open_result;

@@ -93,6 +93,7 @@ impl Session {
             types.map(|(it, ty)| it.to_text(*ty, self.format_settings())).collect();
         let event = event.with("PlaceholderValues", values.join(", "));
         let author = ZoneAuthor::User(&self.info.env.user);
+        self.info.effects.mark_published();
         let known = node.configure_zone(&object, &change, author, Some(&event)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {

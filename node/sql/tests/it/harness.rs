@@ -531,10 +531,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
     };
     match ended {
         Some(result) => result,
-        None => {
-            session.fail().await;
-            Err(flag.error())
-        }
+        None => Err(session.fail_with(flag.error()).await),
     }
 }
 

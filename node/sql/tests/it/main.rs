@@ -21,6 +21,7 @@ mod harness;
 mod hostile;
 mod index_equivalence;
 mod inspect;
+mod interrupted_changes;
 mod jobs;
 mod late_writes;
 mod limits;
