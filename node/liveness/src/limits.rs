@@ -36,6 +36,8 @@ crdb_settings::limits! {
         pub long_pause_min: Duration = Duration::from_secs(1), min Duration::from_millis(900);
         /// Time within which a second long pause makes a node slow.
         pub long_pause_memory: Duration = Duration::from_secs(20), min Duration::from_secs(10);
+        /// Time for which a node must be unreachable to be slow. Overload breaks links for moments.
+        pub unreachable_min: Duration = Duration::from_secs(4), min Duration::from_secs(3);
         /// Age up to which a peer's report or relay offer counts.
         pub report_validity: Duration = Duration::from_secs(2), min Duration::from_millis(1500);
     }

@@ -69,6 +69,7 @@ pub struct HealthMonitor {
     /// The rounds since any peer's last ping; `None` before the first.
     unpinged_rounds: Option<u32>,
     report: HealthReport,
+    unreachable_since: Option<Duration>,
     /// The time of the last round.
     now: Duration,
 }
@@ -85,6 +86,7 @@ impl HealthMonitor {
             second_ends: Duration::ZERO,
             unpinged_rounds: None,
             report: HealthReport::default(),
+            unreachable_since: None,
             now: Duration::ZERO,
         }
     }
@@ -259,8 +261,12 @@ impl HealthMonitor {
             Vec::from_iter(self.links.values().filter_map(|it| it.fresh_report(&self.limits)));
         let is_cut = |it: &LinkFault| it.peer == self.own.get() && it.broken && it.relay == 0;
         let cut_off = peers.iter().filter(|it| it.link_faults.iter().any(is_cut)).count();
-        let unreachable = (cut_off * 2 > peers.len() || self.is_cut_off_from_region())
-            .then(|| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
+        let is_unreachable = cut_off * 2 > peers.len() || self.is_cut_off_from_region();
+        self.unreachable_since = is_unreachable.then(|| self.unreachable_since.unwrap_or(now));
+        let unreachable =
+            self.unreachable_since.filter(|it| now >= *it + self.limits.unreachable_min);
+        let unreachable = unreachable
+            .map(|_| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
         let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
         let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));
         let delayed = self.delays.judge(now, [&peers, &regional], peers.len(), &self.limits);

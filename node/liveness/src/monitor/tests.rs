@@ -437,12 +437,14 @@ fn a_node_that_is_cut_off_from_its_region_sheds_its_work() {
         cluster.nodes.values_mut().for_each(|it| it.around.may_leave_region = may_leave_region);
         cluster.link(&[1], &[2, 3], None);
         cluster.run(3_000);
+        assert!(cluster.ever_slow.is_empty());
+        cluster.run(3_000);
         assert_eq!(cluster.slowness(1).map(|it| it.cause()), Some(SlowCause::Unreachable));
         assert_eq!(cluster.ever_slow, [1].into());
         assert!(cluster.node(1).monitor.sheds_clients());
         // If no node of the region is better, all keep their clients.
         cluster.link(&[2], &[3], None);
-        cluster.run(3_000);
+        cluster.run(6_000);
         assert!([1, 2, 3].iter().all(|id| !cluster.node(*id).monitor.sheds_clients()));
     }
 }
