@@ -61,6 +61,8 @@ async fn start() -> Result<Cluster> {
     let options = ClusterOptions { spares: NODES - 3, ..ClusterOptions::default() };
     Cluster::start_configured(&options, |n, node, links| {
         node.push_arg(format!("--locality=region=r{},zone=z{n}", n / 3));
+        // The proxies in this process are the network, which must not wait for the nodes' load.
+        node.set_launcher(["nice", "-n", "15"].map(str::to_owned).into());
         for peer in 0..n {
             if let Some((_, millis)) = DISTANCES.iter().find(|it| it.0 == [peer / 3, n / 3]) {
                 links.set_distance(peer, n, Duration::from_millis(*millis));
