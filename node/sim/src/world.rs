@@ -107,7 +107,7 @@ pub(crate) struct World {
     pub(crate) delayed_node: Option<usize>,
     /// The time of the last collection of abandoned transaction records.
     pub(crate) collected_at: u64,
-    /// Whether a write of a cancelled request arrived since the sweep began. The sweep may have
+    /// Whether a write of a cancelled request ran since the sweep began. The sweep may have
     /// missed its intent, which only the next reader would resolve.
     pub(crate) is_written_late: bool,
     /// The time of the last check whether the run has settled.
@@ -362,6 +362,9 @@ impl World {
                     self.send_call(from, to, call, caller);
                 }
                 TaskRequest::Response { from, response, caller } => {
+                    // A write may have waited for the sweep's own lock.
+                    self.is_written_late |=
+                        response.write_timestamp.is_some() && caller.reply.strong_count() == 0;
                     let answer = Box::new(Ok(*response));
                     let answer = Event::Response { answer, caller: caller.clone() };
                     self.send_call(from, caller.node, answer, caller);
