@@ -29,8 +29,8 @@ crdb_settings::limits! {
             Duration::from_millis(100), min Duration::from_millis(50);
         /// Time after which a longer round trip between two regions becomes the usual one.
         pub round_trip_memory: Duration = Duration::from_secs(1800), min Duration::from_secs(600);
-        /// Time for which a node reports a jitter that it has measured. Packet loss on all links hits
-        /// each node only now and then, and must make none slow.
+        /// Time for which a node reports a jitter that it has measured. Packet loss on all links
+        /// hits each node only now and then, and must make none slow.
         pub jitter_memory: Duration = Duration::from_secs(60), min Duration::from_secs(30);
         /// Duration from which a pause of the process costs its leases.
         pub long_pause_min: Duration = Duration::from_secs(1), min Duration::from_millis(900);

@@ -92,8 +92,8 @@ impl Link {
         }
     }
 
-    /// Adopts the peer's shortest round trip once, so that a restart does not make a delay the usual
-    /// one. Without regions a restart must do that: nothing else could, after a node has moved.
+    /// Adopts the peer's shortest round trip once, so that a restart does not make a delay
+    /// usual. Without regions a restart must do that: nothing else could, after a node has moved.
     pub(super) fn inherit_shortest(&mut self, now: Duration, theirs: Duration) {
         if self.region != PeerRegion::Unknown && !std::mem::replace(&mut self.has_inherited, true) {
             self.shortest = Some((self.shortest().map_or(theirs, |it| it.min(theirs)), now));
