@@ -336,7 +336,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_demo_stops_and_starts_nodes_and_regions() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let mut arguments = vec!["demo", "--regions=us,eu,ap", "--format=tsv"];
+    let mut arguments = vec!["demo", "--regions=us,eu,ap", "--format=tsv", "--sql-port=0"];
     // The shell's own node is stopped first.
     let commands = ["CREATE TABLE t AS SELECT 7 AS k", "\\demo stop us", "\\demo ls", "TABLE t"];
     let more = ["\\demo start n1", "\\demo stop 2", "TABLE t", "\\demo stop us ap"];

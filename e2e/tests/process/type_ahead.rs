@@ -124,16 +124,18 @@ async fn a_suspended_shell_restores_the_terminal_and_keeps_its_line() -> Result<
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_file_or_paste_ends_when_its_session_is_lost() -> Result<()> {
     let dir = tempfile::tempdir()?;
-    let script = |node| format!("BEGIN;\n\\demo stop {node}\nDELETE FROM t;\nCOMMIT;\n");
-    std::fs::write(dir.path().join("stop.sql"), script(1))?;
-    let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo")?;
-    terminal.enter("", &[PROMPT]).await?;
-    terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
-    terminal.enter("\\i stop.sql\r", &["the rest of stop.sql is not run", PROMPT]).await?;
-    terminal.enter("\\demo start 1\r", &["is running", PROMPT]).await?;
-    let paste = format!("\x1b[200~{}\x1b[201~\r", script(2));
-    terminal.enter(&paste, &["the rest of the paste is not run", PROMPT]).await?;
-    terminal.enter(COUNT, &["<1>"]).await
+    let script = "BEGIN;\n\\demo stop 1\nDELETE FROM t;\nCOMMIT;\n";
+    std::fs::write(dir.path().join("stop.sql"), script)?;
+    let paste = format!("\x1b[200~{script}\x1b[201~\r");
+    // Each has its own demo, because another test may take the port of a stopped node.
+    for (keys, source) in [("\\i stop.sql\r", "stop.sql"), (paste.as_str(), "the paste")] {
+        let mut terminal = Terminal::open(dir.path(), "exec $CRDB demo")?;
+        terminal.enter("", &[PROMPT]).await?;
+        terminal.enter("CREATE TABLE t AS SELECT 1 AS k;\r", &["Time:", PROMPT]).await?;
+        terminal.enter(keys, &[&format!("the rest of {source} is not run"), PROMPT]).await?;
+        terminal.enter(COUNT, &["<1>"]).await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
