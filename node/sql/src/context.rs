@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::advisory::AdvisoryLocks;
-use crate::catalog::{CatalogData, Snapshot, VirtualDesc};
+use crate::catalog::{CatalogData, Rights, Snapshot, VirtualDesc};
 use crate::expr::Env;
 use crate::memory::SessionMemory;
 use crate::named::{CursorList, NamedStatements};
@@ -90,6 +90,11 @@ impl SessionInfo {
     pub(crate) fn pushes_down(&self) -> bool {
         self.node.settings.get(CLUSTER_VERSION) >= Version::SCALE
             && self.env.vars.get("enable_scan_pushdown") == Ok("on")
+    }
+
+    /// Returns the rights of the current user at the catalog version that a statement changes.
+    pub(crate) fn rights_at(&self, snapshot: &Snapshot) -> Rights {
+        self.env.rights_at(&snapshot.data())
     }
 
     /// Pins the current catalog as this session sees it.

@@ -6,15 +6,13 @@ use crdb_sqlfront::ast::CommentObject;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::enums::{find_enum, undefined_type};
-use super::names::{
-    NamedRelation, column_id, display_name, index_name, lookup_table, undefined_database,
-};
-use super::needs::resolve_schema;
+use super::names::{NamedRelation, column_id, display_name, index_name, lookup_table};
+use super::objects::{resolve_database, resolve_schema};
 use crate::catalog::acl::CREATE;
 use crate::catalog::comment::TablePart;
 use crate::catalog::{
-    CatalogData, DatabaseDesc, EnumDesc, Need, Object, SchemaDesc, SequenceDesc, TableDesc,
-    undefined_index, undefined_table,
+    Access, CatalogData, DatabaseDesc, EnumDesc, ResolvedTable, Rights, SchemaDesc, SequenceDesc,
+    TableDesc, undefined_index, undefined_table,
 };
 use crate::context::SessionInfo;
 
@@ -32,29 +30,15 @@ pub(crate) enum Commented<'a> {
     Extension(&'a DatabaseDesc, &'a str),
 }
 
-impl Commented<'_> {
-    pub(super) fn need(self) -> Need {
-        match self {
-            Self::Table(table, ..) => Need::Owner(Object::Relation(table.id)),
-            Self::Sequence(sequence) => Need::Owner(Object::Relation(sequence.id)),
-            Self::Database(database) => Need::Owner(Object::Database(database.id)),
-            Self::Public(database) => Need::Owner(Object::Schema(database.id)),
-            Self::Schema(schema) => Need::Owner(Object::Schema(schema.id)),
-            Self::Type(ty) => Need::Owner(Object::Type(ty.id)),
-            // Whoever can restore a dump's CREATE EXTENSION can restore its comment.
-            Self::Extension(database, _) => Need::Privilege(Object::Database(database.id), CREATE),
-        }
-    }
-}
-
-/// Resolves the object of a COMMENT ON.
+/// Resolves the object of a COMMENT ON, which its owner may change.
 pub(crate) fn commented<'a>(
     info: &SessionInfo,
     catalog: &'a CatalogData,
+    rights: &Rights,
     object: &'a CommentObject,
 ) -> Result<Commented<'a>> {
-    let database = |name: &str| catalog.database(name).ok_or_else(|| undefined_database(name));
-    let relation = |name| relation(info, catalog, name);
+    let database = |name: &str, access| resolve_database(catalog, name)?.check(rights, access);
+    let relation = |name| relation(info, catalog, rights, name);
     let table = |name, kind| match relation(name)? {
         Commented::Table(table, ..) => Ok(table),
         _ => Err(wrong_kind_error(name, kind)),
@@ -74,7 +58,7 @@ pub(crate) fn commented<'a>(
             found @ Commented::Sequence(_) => found,
             _ => return Err(wrong_kind_error(name, "a sequence")),
         },
-        CommentObject::Index(name) => index(info, catalog, name)?,
+        CommentObject::Index(name) => index(info, catalog, rights, name)?,
         CommentObject::Column { table: name, column } => {
             let table = table(name, "a table or view")?;
             let role = format!("of relation \"{}\" ", display_name(name));
@@ -82,7 +66,8 @@ pub(crate) fn commented<'a>(
         }
         CommentObject::Constraint { table: of, name } => constraint(table(of, "a table")?, name)?,
         CommentObject::Schema(name) => {
-            let schema = resolve_schema(catalog, &info.env.path, name)?;
+            let schema =
+                resolve_schema(catalog, &info.env.path, name)?.check(rights, Access::Owner)?;
             catalog
                 .database_by_id(schema.id)
                 .map_or(Commented::Schema(schema), |it| Commented::Public(it))
@@ -91,11 +76,17 @@ pub(crate) fn commented<'a>(
             Err(error) if error.code == SqlState::WRONG_OBJECT_TYPE => {
                 return Err(SqlError::unsupported("COMMENT ON a built-in type"));
             }
-            found => Commented::Type(found?.ok_or_else(|| undefined_type(name))?),
+            found => {
+                let found = found?.ok_or_else(|| undefined_type(name))?;
+                Commented::Type(found.check(rights, Access::Owner)?)
+            }
         },
-        CommentObject::Database(name) => Commented::Database(database(name.as_str())?),
+        CommentObject::Database(name) => {
+            Commented::Database(database(name.as_str(), Access::Owner)?)
+        }
         CommentObject::Extension(name) => {
-            let database = database(&info.env.database)?;
+            // Whoever can restore a dump's CREATE EXTENSION can restore its comment.
+            let database = database(&info.env.database, Access::Privilege(CREATE))?;
             Commented::Extension(database, &database.extension(name.as_str())?.name)
         }
     })
@@ -109,33 +100,34 @@ fn wrong_kind_error(name: &ast::ObjectName, kind: &str) -> SqlError {
 fn relation<'a>(
     info: &SessionInfo,
     catalog: &'a CatalogData,
+    rights: &Rights,
     name: &ast::ObjectName,
 ) -> Result<Commented<'a>> {
-    let found = match lookup_table(info, catalog, name)? {
+    Ok(match lookup_table(info, catalog, name)? {
         NamedRelation::Table(it, _) => {
-            catalog.table_by_id(it.id).map(|it| Commented::Table(it, TablePart::Whole, 0))
+            Commented::Table(it.check(rights, Access::Owner)?, TablePart::Whole, 0)
         }
-        NamedRelation::Sequence(it) => {
-            catalog.sequence_by_id(it.id).map(|it| Commented::Sequence(it))
-        }
+        NamedRelation::Sequence(it) => Commented::Sequence(it.check(rights, Access::Owner)?),
         _ => return Err(SqlError::unsupported("COMMENT ON a system catalog")),
-    };
-    found.ok_or_else(|| undefined_table(&display_name(name)))
+    })
 }
 
 fn index<'a>(
     info: &SessionInfo,
     catalog: &'a CatalogData,
+    rights: &Rights,
     written: &ast::TableOrIndex,
 ) -> Result<Commented<'a>> {
     let name = written.index.as_ref().unwrap_or(written.table.last()).as_str();
-    let tables: Vec<&TableDesc> = match (relation(info, catalog, &written.table), &written.index) {
+    let named = relation(info, catalog, rights, &written.table);
+    let tables: Vec<&TableDesc> = match (named, &written.index) {
         (Ok(Commented::Table(table, ..)), Some(_)) => vec![table],
         (Err(error), Some(_)) => return Err(error),
         (Ok(_), _) => return Err(wrong_kind_error(&written.table, "an index")),
         (Err(_), None) => {
             let schema = index_name(info, catalog, &written.table)?.schema;
-            catalog.tables_with_index(schema, name).map(|it| &**it).collect()
+            let tables = catalog.tables_with_index(schema, name).map(ResolvedTable::of);
+            tables.map(|it| Ok(&**it.check(rights, Access::Owner)?)).collect::<Result<_>>()?
         }
     };
     let mut found = tables.into_iter().filter_map(|table| {

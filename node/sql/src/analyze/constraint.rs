@@ -10,8 +10,9 @@ use super::enums::with_qualified_types;
 use super::index::add_index;
 use super::names::{column_id, display_name, generated_name, object_name};
 use super::raw::{Unplanned, lower};
+use crate::catalog::acl::REFERENCES;
 use crate::catalog::elements::{Check, ForeignKey, IndexState, KeyAction, Validity};
-use crate::catalog::{CatalogData, DescState, OnCommit, TableDesc, undefined_table};
+use crate::catalog::{Access, CatalogData, DescState, OnCommit, TableDesc, undefined_table};
 use crate::context::SessionInfo;
 use crate::expr::Expr;
 
@@ -147,9 +148,10 @@ fn referenced_table<'a>(
     if is_child(resolved.schema, &resolved.name) {
         return Ok(child);
     }
+    let found = catalog.table(resolved.schema, &resolved.name);
     let found =
-        catalog.table(resolved.schema, &resolved.name).filter(|it| it.state != DescState::Dropping);
-    Ok(found.ok_or_else(|| undefined_table(&display_name(name)).with_position(name.pos().0))?)
+        found.ok_or_else(|| undefined_table(&display_name(name)).with_position(name.pos().0))?;
+    Ok(found.check(&info.env.rights, Access::Privilege(REFERENCES))?)
 }
 
 fn foreign_key(

@@ -18,7 +18,7 @@ use super::names::{display_name, object_name};
 use super::raw::{Raw, Typed};
 use super::scope::{Clause, Place, table_scope};
 use super::types::{built_in_type, common_type, type_spec};
-use crate::catalog::{CatalogData, EnumDesc, SearchPath, TableDesc};
+use crate::catalog::{CatalogData, EnumDesc, Resolved, SearchPath, TableDesc};
 use crate::context::SessionInfo;
 use crate::expr::FuncRef;
 use crate::func::enums::{ENUM_FIRST, ENUM_LAST, ENUM_RANGE};
@@ -33,15 +33,15 @@ pub(crate) fn find_enum<'c>(
     path: &SearchPath,
     catalog: &'c CatalogData,
     name: &ast::ObjectName,
-) -> Result<Option<&'c EnumDesc>> {
-    let has = |schema, name: &str| catalog.enum_named(schema, name).is_some();
+) -> Result<Option<Resolved<&'c EnumDesc>>> {
+    let has = |schema, name: &str| catalog.resolve_enum(schema, name).is_some();
     let resolved = object_name(path, catalog, name, has)?;
-    let found = catalog.enum_named(resolved.schema, &resolved.name);
+    let found = catalog.resolve_enum(resolved.schema, &resolved.name);
     match name.parts.as_slice() {
         [only] if found.is_none() => built_in_type(only).map_or(Ok(None), |ty| {
             Err(SqlError::new(SqlState::WRONG_OBJECT_TYPE, format!("{ty} is not an enum")))
         }),
-        _ => Ok(found.map(|it| &**it)),
+        _ => Ok(found),
     }
 }
 

@@ -14,7 +14,6 @@ use super::raw::{Raw, Typed, lower, lower_all};
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope};
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
-use crate::catalog::Need;
 use crate::catalog::acl::SELECT;
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
@@ -101,31 +100,22 @@ impl Analyzer<'_> {
         alias: Option<&ast::TableAlias>,
     ) -> Result<(Plan, Scope)> {
         let relation = self.lookup(name)?;
-        match &relation {
-            NamedRelation::Table(table, _) => self.needs.extend([Need::relation(table.id, SELECT)]),
-            NamedRelation::Sequence(it) => self.needs.extend([Need::relation(it.id, SELECT)]),
-            NamedRelation::Virtual(table) => {
-                self.needs.extend(virtual_needs(self.info, self.snapshot, table));
-            }
-            NamedRelation::Cte(_) => {}
-        }
-        let id = match &relation {
-            NamedRelation::Table(table, _) => Some(table.id),
-            NamedRelation::Sequence(sequence) => Some(sequence.id),
-            NamedRelation::Virtual(_) | NamedRelation::Cte(_) => None,
-        };
+        let id = relation.id();
         let (mut plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
+                let table = table.require(&mut self.needs, SELECT);
                 let plan = match &table.view {
-                    Some(view) => self.view_plan(&table, view)?,
-                    None => Plan::Scan(Box::new(self.table_scan(&table)?)),
+                    Some(view) => self.view_plan(table, view)?,
+                    None => Plan::Scan(Box::new(self.table_scan(table)?)),
                 };
-                (plan, table_scope(&table, &database))
+                (plan, table_scope(table, &database))
             }
             NamedRelation::Sequence(sequence) => {
-                relation_scope(sequence_relation(&sequence), Some(sequence.name.clone()))
+                let sequence = sequence.require(&mut self.needs, SELECT);
+                relation_scope(sequence_relation(sequence), Some(sequence.name.clone()))
             }
             NamedRelation::Virtual(table) => {
+                self.needs.extend(virtual_needs(self.info, self.snapshot, &table));
                 let place = (name.pos(), (table.database.clone(), table.schema));
                 self.bind(|it| it.virtual_tables.extend([place]));
                 let hidden = table.has_tableoid().then_some(&TABLEOID);

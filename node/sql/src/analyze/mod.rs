@@ -25,6 +25,7 @@ mod locking;
 mod mutability;
 mod names;
 mod needs;
+mod objects;
 mod partition;
 mod query;
 mod raw;
@@ -44,7 +45,6 @@ mod with;
 mod write;
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::Arc;
 
 pub(crate) use alter::{
     TableDraft, draft_alteration, not_valid_error, rename_index, undefined_constraint,
@@ -66,8 +66,9 @@ pub(crate) use names::{
     display_name, index_name, inspected_table, new_name, object_name, table_name,
     undefined_database, user_relation, user_table,
 };
-pub(crate) use needs::{
-    Caller, grant_objects, resolve_schema, schema_database, show_needs, target_schema,
+pub(crate) use needs::{show_needs, statement_needs};
+pub(crate) use objects::{
+    grant_objects, resolve_database, resolve_schema, schema_database, target_schema,
 };
 pub(crate) use partition::apply_partitioning;
 pub(crate) use rules::{job_rules, verified_rules};
@@ -81,7 +82,7 @@ use self::raw::{Raw, Typed, lower};
 use self::scope::{Clause, Cte, OuterQuery, Place, Scope, find_column, undefined_column};
 use self::types::coerce;
 use self::view::{Expansion, view_write_error};
-use crate::catalog::{CatalogData, Need, TableDesc, TableUse};
+use crate::catalog::{CatalogData, Need, ResolvedTable, TableUse};
 use crate::context::{Params, SessionInfo};
 use crate::expr::{EvalCtx, Expr, SortKey};
 use crate::plan::{Column, Plan, PlanTables, SlotPlan, StagedPart, StatementPlan};
@@ -243,7 +244,7 @@ pub(crate) fn eval_constant(
     lower(expr)?.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
 }
 
-impl Analyzer<'_> {
+impl<'a> Analyzer<'a> {
     fn statement(
         &mut self,
         statement: &ast::Statement,
@@ -285,24 +286,24 @@ impl Analyzer<'_> {
     }
 
     /// Resolves the target table of an INSERT, UPDATE or DELETE.
-    fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, Place)> {
+    fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(ResolvedTable<'a>, Place)> {
         // A WITH query does not hide the target.
         let ctes = std::mem::take(&mut self.ctes);
         let relation = self.lookup(name);
         self.ctes = ctes;
         match relation? {
-            NamedRelation::Table(view, _) if view.is_view() => Err(view_write_error(&view)),
+            NamedRelation::Table(view, _) if view.is_view() => Err(view_write_error(view.name())),
             NamedRelation::Table(table, database) => {
-                self.uses.insert(TableUse { table: table.id, writes: true });
+                self.uses.insert(TableUse { table: table.id(), writes: true });
                 Ok((table, database))
             }
             NamedRelation::Virtual(table) => Err(SqlError::new(
                 SqlState::WRONG_OBJECT_TYPE,
                 format!("\"{}\" is a virtual table and cannot be changed", table.name),
             )),
-            NamedRelation::Sequence(sequence) => Err(SqlError::new(
+            NamedRelation::Sequence(_) => Err(SqlError::new(
                 SqlState::WRONG_OBJECT_TYPE,
-                format!("cannot change sequence \"{}\"", sequence.name),
+                format!("cannot change sequence \"{}\"", name.last().value),
             )),
             NamedRelation::Cte(_) => Err(SqlError::new(
                 SqlState::UNDEFINED_TABLE,
@@ -314,19 +315,14 @@ impl Analyzer<'_> {
         }
     }
 
-    fn lookup(&mut self, name: &ast::ObjectName) -> Result<NamedRelation> {
+    fn lookup(&mut self, name: &ast::ObjectName) -> Result<NamedRelation<'a>> {
         if let [only] = name.parts.as_slice()
             && let Some(relation) = self.cte(only)?
         {
             return Ok(NamedRelation::Cte(relation));
         }
         let relation = lookup_except(self.info, self.snapshot, name, self.new_table)?;
-        let used = match &relation {
-            NamedRelation::Table(table, _) => Some(table.id),
-            NamedRelation::Sequence(sequence) => Some(sequence.id),
-            NamedRelation::Virtual(_) | NamedRelation::Cte(_) => None,
-        };
-        self.uses.extend(used.map(|table| TableUse { table, writes: false }));
+        self.uses.extend(relation.id().map(|table| TableUse { table, writes: false }));
         Ok(relation)
     }
 

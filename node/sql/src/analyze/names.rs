@@ -7,17 +7,28 @@ use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::scope::{Place, Relation};
 use crate::catalog::{
-    CatalogData, DescState, SchemaRef, SearchPath, SequenceDesc, TableDesc, TableName, VirtualDesc,
-    denied, undefined_schema, undefined_table,
+    CatalogData, Object, Resolved, ResolvedTable, SchemaRef, SearchPath, SequenceDesc, TableDesc,
+    TableName, VirtualDesc, denied, undefined_schema, undefined_table,
 };
 use crate::context::SessionInfo;
 
 /// The relation that a name in FROM resolves to.
-pub(super) enum NamedRelation {
-    Table(Arc<TableDesc>, Place),
-    Sequence(Arc<SequenceDesc>),
+pub(super) enum NamedRelation<'a> {
+    Table(ResolvedTable<'a>, Place),
+    Sequence(Resolved<&'a Arc<SequenceDesc>>),
     Virtual(VirtualDesc),
     Cte(Relation),
+}
+
+impl NamedRelation<'_> {
+    /// Returns the id of a table, view or sequence.
+    pub(super) fn id(&self) -> Option<u64> {
+        match self {
+            Self::Table(table, _) => Some(table.id()),
+            Self::Sequence(sequence) => Some(sequence.id()),
+            Self::Virtual(_) | Self::Cte(_) => None,
+        }
+    }
 }
 
 /// Returns the database of a name, and its schema if it has one.
@@ -57,8 +68,8 @@ fn foreign_temporary_error() -> SqlError {
 
 /// Resolves the database and schema of a table or sequence, which need not exist.
 ///
-/// The schema is chosen in the catalog that the statement began with. A schema change resolves its
-/// names again at each version, and must not check one object's privileges and change another.
+/// The schema is chosen in the catalog that the statement began with, so that a schema change stays
+/// with it when it is computed again for a later version.
 pub(crate) fn table_name(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -109,40 +120,45 @@ pub(crate) fn object_name(
     Ok(TableName { database: found.id, schema, name: object.to_owned(), shown: display_name(name) })
 }
 
-/// Resolves the name of an object to create. Without a schema, it gets the first one in the path.
+/// Resolves the name of an object to create, which the privileges on its schema guard. Without a
+/// schema, it gets the first one in the path.
 pub(crate) fn new_name(
     info: &SessionInfo,
     snapshot: &CatalogData,
     name: &ast::ObjectName,
-) -> Result<TableName> {
+) -> Result<Resolved<TableName>> {
     let (path, catalog) = (&*info.env.path, info.env.catalog.as_deref().unwrap_or(snapshot));
     let at_name = |error: SqlError| error.with_position(name.pos().0);
-    let resolved = object_name(path, catalog, name, |_, _| false).map_err(at_name)?;
-    if resolved.schema != TableName::NO_SCHEMA {
-        return Ok(resolved);
+    // Only the statements that can create a temporary object have created its schema by now.
+    if path.is_temporary_target(name) && path.temporary.is_none() {
+        return Err(at_name(SqlError::unsupported("this kind of object in a temporary schema")));
     }
-    let first = path.explicit().first().ok_or_else(|| {
-        let message = "no schema has been selected to create in";
-        at_name(SqlError::new(SqlState::INVALID_SCHEMA_NAME, message))
-    })?;
-    Ok(TableName { schema: changeable(path, catalog, *first)?, ..resolved })
+    let mut resolved = object_name(path, catalog, name, |_, _| false).map_err(at_name)?;
+    if resolved.schema == TableName::NO_SCHEMA {
+        let first = path.explicit().first().ok_or_else(|| {
+            let message = "no schema has been selected to create in";
+            at_name(SqlError::new(SqlState::INVALID_SCHEMA_NAME, message))
+        })?;
+        resolved.schema = changeable(path, catalog, *first)?;
+    }
+    Ok(Resolved::new(Object::Schema(resolved.schema), resolved))
 }
 
-pub(super) fn lookup_table(
+pub(super) fn lookup_table<'a>(
     info: &SessionInfo,
-    snapshot: &CatalogData,
+    snapshot: &'a CatalogData,
     name: &ast::ObjectName,
-) -> Result<NamedRelation> {
+) -> Result<NamedRelation<'a>> {
     lookup_except(info, snapshot, name, None)
 }
 
 /// Like [`lookup_table`], but the search through the path passes over the table `hidden`.
-pub(super) fn lookup_except(
+pub(super) fn lookup_except<'a>(
     info: &SessionInfo,
-    snapshot: &CatalogData,
+    snapshot: &'a CatalogData,
     name: &ast::ObjectName,
     hidden: Option<u64>,
-) -> Result<NamedRelation> {
+) -> Result<NamedRelation<'a>> {
     let (path, object) = (&*info.env.path, name.last().as_str());
     let (database, written) = qualifier(path, snapshot, name)?;
     let has_database =
@@ -160,37 +176,36 @@ pub(super) fn lookup_except(
             return Err(foreign_temporary_error());
         }
         if let Some(sequence) = snapshot.sequence(schema, object) {
-            return Ok(NamedRelation::Sequence(Arc::clone(sequence)));
+            return Ok(NamedRelation::Sequence(sequence));
         }
         // The session waits for an offline table before it runs the plan.
-        if let Some(table) =
-            snapshot.table(schema, object).filter(|it| it.state != DescState::Dropping)
-            && (written.is_some() || hidden != Some(table.id))
+        if let Some(table) = snapshot.table(schema, object)
+            && (written.is_some() || hidden != Some(table.id()))
         {
             let schema = path.schema_alias(snapshot, schema).to_owned();
             let place = Place { database: database.to_owned(), schema };
-            return Ok(NamedRelation::Table(Arc::clone(table), place));
+            return Ok(NamedRelation::Table(table, place));
         }
     }
     Err(undefined_table(&display_name(name)).with_position(name.pos().0))
 }
 
 /// Resolves the name of a user table.
-pub(crate) fn user_table(
+pub(crate) fn user_table<'a>(
     info: &SessionInfo,
-    snapshot: &CatalogData,
+    snapshot: &'a CatalogData,
     name: &ast::ObjectName,
-) -> Result<Arc<TableDesc>> {
+) -> Result<ResolvedTable<'a>> {
     let found = user_relation(info, snapshot, name)?;
     if found.is_view() { Err(not_a_table_error(name)) } else { Ok(found) }
 }
 
 /// Like [`user_table`], but accepts an offline table, since INSPECT reads at a fixed time.
-pub(crate) fn inspected_table(
+pub(crate) fn inspected_table<'a>(
     info: &SessionInfo,
-    snapshot: &CatalogData,
+    snapshot: &'a CatalogData,
     name: &ast::ObjectName,
-) -> Result<Arc<TableDesc>> {
+) -> Result<ResolvedTable<'a>> {
     match lookup_table(info, snapshot, name)? {
         NamedRelation::Table(table, _) if !table.is_view() => Ok(table),
         _ => Err(not_a_table_error(name)),
@@ -202,14 +217,14 @@ fn not_a_table_error(name: &ast::ObjectName) -> SqlError {
 }
 
 /// Resolves the name of a user table or a view.
-pub(crate) fn user_relation(
+pub(crate) fn user_relation<'a>(
     info: &SessionInfo,
-    snapshot: &CatalogData,
+    snapshot: &'a CatalogData,
     name: &ast::ObjectName,
-) -> Result<Arc<TableDesc>> {
+) -> Result<ResolvedTable<'a>> {
     match lookup_table(info, snapshot, name)? {
-        NamedRelation::Table(table, _) if table.state == DescState::Offline => {
-            Err(SqlError::retry(Retry::Offline, "the table is offline").with_table(&table.name))
+        NamedRelation::Table(table, _) if table.is_offline() => {
+            Err(SqlError::retry(Retry::Offline, "the table is offline").with_table(table.name()))
         }
         NamedRelation::Table(table, _) => Ok(table),
         _ => Err(not_a_table_error(name)),

@@ -8,7 +8,9 @@ use super::names::{column_id, user_table};
 use super::raw::Raw;
 use super::scope::Relation;
 use super::types::type_spec;
-use crate::catalog::{CatalogData, Need, SequenceDesc, SequenceOwner, TableUse, dropped_schema};
+use crate::catalog::{
+    Access, CatalogData, Need, SequenceDesc, SequenceOwner, TableUse, dropped_schema,
+};
 use crate::context::SessionInfo;
 use crate::expr::{CmpOp, Expr};
 use crate::plan::{ApplyItem, ApplyKind, BlockingFn, Column, Plan};
@@ -216,6 +218,7 @@ fn owner(
             .with_hint("Specify OWNED BY table.column or OWNED BY NONE."));
     }
     let table = user_table(info, catalog, &ast::ObjectName { parts: column.qualifier().to_vec() })?;
+    let table = table.check(&info.env.rights, Access::Owner)?;
     if table.schema != sequence.schema() {
         return Err(SqlError::new(
             SqlState::OBJECT_NOT_IN_STATE,
@@ -223,5 +226,5 @@ fn owner(
         ));
     }
     let role = format!("of relation \"{}\" ", table.name);
-    Ok(SequenceOwner { table: table.id, column: column_id(&table, column.column(), &role)? })
+    Ok(SequenceOwner { table: table.id, column: column_id(table, column.column(), &role)? })
 }

@@ -12,10 +12,11 @@ use super::index::is_name_taken;
 use super::names::{column_id, generated_name, new_name};
 use super::table_source::{Like, query_columns};
 use super::{Analyzer, apply_partitioning};
+use crate::catalog::acl::CREATE;
 use crate::catalog::elements::{Elements, IndexState, SecondaryIndex, Validity};
 use crate::catalog::{
-    CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning, SequenceDesc,
-    TableDesc, TableName, duplicate_relation,
+    Access, CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning,
+    SequenceDesc, TableDesc, TableName, duplicate_relation,
 };
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
@@ -34,6 +35,7 @@ pub(crate) fn new_table(
     }
     check_column_count(info, create.columns.len() + result.len())?;
     let name = new_name(info, snapshot, &create.name)?;
+    let name = name.check(&info.env.rights, Access::Privilege(CREATE))?;
     let likes = create.like.iter().map(|clause| Like::resolve(info, snapshot, clause));
     let likes: Vec<Like<'_>> = likes.collect::<Result<_>>()?;
     let (mut columns, sequences) = new_columns(info, snapshot, (create, &likes), &name, result)?;

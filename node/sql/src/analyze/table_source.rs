@@ -10,11 +10,13 @@ use super::column::attach_sequence;
 use super::constraint::add_constraint;
 use super::index::parse_stored;
 use super::names::{NamedRelation, lookup_table};
+use crate::catalog::acl::SELECT;
 use crate::catalog::columns::translate_sql;
 use crate::catalog::comment::{NamedComment, TablePart};
 use crate::catalog::elements::{IndexKeyPart, IndexState, SecondaryIndex, Validity};
 use crate::catalog::{
-    CatalogData, ColumnDesc, IdentityKind, KeyColumn, SequenceDesc, TableDesc, TableName, index_oid,
+    Access, CatalogData, ColumnDesc, IdentityKind, KeyColumn, SequenceDesc, TableDesc, TableName,
+    index_oid,
 };
 use crate::context::SessionInfo;
 use crate::plan::Column;
@@ -81,8 +83,9 @@ impl<'a> Like<'a> {
     ) -> Result<Self> {
         let (columns, table) = match lookup_table(info, catalog, &clause.source)? {
             NamedRelation::Table(table, _) => {
+                let table = table.check(&info.env.rights, Access::Privilege(SELECT))?;
                 let columns = table.columns.iter().filter(|it| it.is_public() && !it.is_row_id());
-                (columns.cloned().collect(), Some(table))
+                (columns.cloned().collect(), Some(Arc::clone(table)))
             }
             NamedRelation::Virtual(table) => {
                 let columns = table.columns.iter();

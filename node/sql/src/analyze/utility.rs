@@ -153,9 +153,7 @@ impl Analyzer<'_> {
 
     /// Returns the types of the primary key columns.
     fn key_types(&self, of: &ast::TableOrIndex) -> Result<Vec<SqlType>> {
-        let table = user_table(self.info, self.snapshot, &of.table)?;
-        let columns = table.primary.key.iter().filter_map(|part| table.columns.get(part.column));
-        Ok(columns.map(|column| column.spec.ty).collect())
+        Ok(user_table(self.info, self.snapshot, &of.table)?.key_types())
     }
 
     fn key_params(&mut self, of: &ast::TableOrIndex, values: &[ast::Expr]) -> Result<()> {

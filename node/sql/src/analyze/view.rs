@@ -110,7 +110,7 @@ impl Analyzer<'_> {
 }
 
 /// Returns the error for a statement that would write the rows of a view.
-pub(super) fn view_write_error(view: &TableDesc) -> SqlError {
-    SqlError::unsupported(format!("writing to the view \"{}\"", view.name))
+pub(super) fn view_write_error(view: &str) -> SqlError {
+    SqlError::unsupported(format!("writing to the view \"{view}\""))
         .with_hint("Write to its tables.")
 }

@@ -12,7 +12,7 @@ use super::raw::{Raw, Typed, lower};
 use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope, table_scope};
 use crate::catalog::acl::{DELETE, INSERT, Mask, SELECT, TRUNCATE, UPDATE};
-use crate::catalog::{ColumnDesc, IdentityKind, Need, OnCommit, TableDesc};
+use crate::catalog::{ColumnDesc, IdentityKind, Need, TableDesc};
 use crate::expr::Expr;
 use crate::plan::{
     Column, ColumnDefault, Conflict, DeletePlan, InsertPlan, Join, JoinKind, Plan, QueryPlan,
@@ -94,7 +94,7 @@ impl Analyzer<'_> {
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Output> {
         if insert.fills_new_table {
-            self.new_table = Some(self.writable_table(&insert.table)?.0.id);
+            self.new_table = Some(self.writable_table(&insert.table)?.0.id());
         }
         let scoped = self.with(insert.with.as_ref())?;
         let result = self.insert_inner(insert);
@@ -106,6 +106,8 @@ impl Analyzer<'_> {
 
     fn insert_inner(&mut self, insert: &ast::Insert) -> Result<Output> {
         let (table, database) = self.writable_table(&insert.table)?;
+        let privilege = if insert.fills_new_table { 0 } else { INSERT };
+        let table = Arc::clone(table.require(&mut self.needs, privilege));
         let mut targets = Vec::new();
         for name in &insert.columns {
             let at = target(&table, name)?;
@@ -139,7 +141,7 @@ impl Analyzer<'_> {
         let conflict = self.conflict(insert, &table, &database)?;
         let updates = matches!(conflict, Conflict::Upsert { .. } | Conflict::DoUpdate { .. });
         let reads = updates || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some());
-        let needed = [(INSERT, !insert.fills_new_table), (UPDATE, updates), (SELECT, reads)];
+        let needed = [(UPDATE, updates), (SELECT, reads)];
         let needed = needed.into_iter().filter(|(_, is_needed)| *is_needed);
         self.needs.extend(needed.map(|(privilege, _)| Need::relation(table.id, privilege)));
         let updated: Vec<usize> = match &conflict {
@@ -158,7 +160,7 @@ impl Analyzer<'_> {
             let mut scope = table_scope(&table, &database);
             rename_scope(&mut scope, insert.alias.as_ref());
             let (exprs, columns) = self.returning(&mut scope, &insert.returning)?;
-            self.need_write(&table, INSERT, &scope);
+            self.need_reads(&table, &scope);
             (Some(exprs), Some(columns))
         };
         // Last, because ON CONFLICT and RETURNING may add subqueries.
@@ -342,8 +344,13 @@ impl Analyzer<'_> {
         &mut self,
         target: &ast::TableRef,
         extra: &[ast::TableExpr],
+        privilege: Mask,
     ) -> Result<(Arc<TableDesc>, Plan, Scope)> {
         let (table, database) = self.writable_table(&target.name)?;
+        // A commit empties such a table, whoever the current user is by then.
+        let is_exempt = privilege == TRUNCATE && table.is_emptied_at_commit();
+        let table = table.require(&mut self.needs, if is_exempt { 0 } else { privilege });
+        let table = Arc::clone(table);
         let mut scan = self.table_scan(&table)?;
         scan.lock = Some(RowLock::WRITE);
         let (mut plan, mut scope) = (Plan::Scan(Box::new(scan)), table_scope(&table, &database));
@@ -401,7 +408,8 @@ impl Analyzer<'_> {
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {
         let scoped = self.with(update.with.as_ref())?;
-        let (table, plan, mut scope) = self.plan_target_rows(&update.table, &update.from)?;
+        let (table, plan, mut scope) =
+            self.plan_target_rows(&update.table, &update.from, UPDATE)?;
         let plan = self.apply_where(plan, &mut scope, update.filter.as_ref())?;
         let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
         let plan =
@@ -409,7 +417,7 @@ impl Analyzer<'_> {
         let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
         let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
-        self.need_write(&table, UPDATE, &scope);
+        self.need_reads(&table, &scope);
         mark_all_columns_used(&mut plan, &scope);
         optimize_from(&mut plan)?;
         if scoped {
@@ -425,15 +433,14 @@ impl Analyzer<'_> {
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Output> {
         let scoped = self.with(delete.with.as_ref())?;
-        let (table, plan, mut scope) = self.plan_target_rows(&delete.table, &delete.using)?;
+        let privilege = if delete.truncates { TRUNCATE } else { DELETE };
+        let (table, plan, mut scope) =
+            self.plan_target_rows(&delete.table, &delete.using, privilege)?;
         let plan = self.apply_where(plan, &mut scope, delete.filter.as_ref())?;
         let mut plan =
             self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
         let (returning, columns) = self.write_returning(&mut scope, &delete.returning)?;
-        // A commit empties such a table, whoever the current user is by then.
-        if !(delete.truncates && table.on_commit == OnCommit::DeleteRows) {
-            self.need_write(&table, if delete.truncates { TRUNCATE } else { DELETE }, &scope);
-        }
+        self.need_reads(&table, &scope);
         mark_all_columns_used(&mut plan, &scope);
         optimize_from(&mut plan)?;
         if scoped {
@@ -448,10 +455,9 @@ impl Analyzer<'_> {
         Ok((StatementPlan::Delete(Box::new(plan)), columns))
     }
 
-    /// Records the need for a write to `table`, whose columns come first in `scope`. A statement
-    /// that refers to one of them also needs SELECT.
-    fn need_write(&mut self, table: &TableDesc, privilege: Mask, scope: &Scope) {
-        self.needs.insert(Need::relation(table.id, privilege));
+    /// Records the need for SELECT if a write refers to a column of `table`, whose columns come
+    /// first in `scope`.
+    fn need_reads(&mut self, table: &TableDesc, scope: &Scope) {
         if scope.columns.iter().take(table.columns.len()).any(|column| column.used) {
             self.needs.insert(Need::relation(table.id, SELECT));
         }

@@ -155,7 +155,7 @@ impl TableTarget {
             Some(name) => catalog
                 .schemas(database)
                 .filter(|it| is_searched(it.id) && catalog.has_live_relation(it.id, name))
-                .filter_map(|it| catalog.relation_id(it.id, name).copied())
+                .filter_map(|it| catalog.relation_id(it.id, name))
                 .collect(),
             None => catalog
                 .objects(database)

@@ -47,6 +47,7 @@ mod relation;
 mod remap;
 mod reservation;
 mod reserved_names;
+mod resolved;
 mod retained;
 mod rights;
 pub(crate) mod role;
@@ -100,6 +101,7 @@ pub(crate) use relation::{
 };
 pub(crate) use remap::IdMap;
 pub use reserved_names::Reservation;
+pub(crate) use resolved::{Access, Resolved, ResolvedTable};
 pub(crate) use retained::Retained;
 pub(crate) use rights::{Identity, NO_ROLE, Need, Object, ObjectInfo, Rights, denied};
 pub use role::RoleDesc;

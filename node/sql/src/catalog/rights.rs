@@ -74,6 +74,8 @@ pub(crate) enum Need {
 }
 
 impl Need {
+    pub(crate) const VIEW_CLUSTER: Self = Self::system(SystemPrivilege::ViewClusterMetadata);
+
     pub(crate) const VIEW_ZONES: Self = Self::System(
         system_mask(SystemPrivilege::ViewClusterMetadata)
             | system_mask(SystemPrivilege::ModifyZoneConfig),
@@ -421,6 +423,10 @@ impl RoleRights {
             None => denied("permission denied for an object that was dropped"),
         };
         match need {
+            Need::Privilege(Object::Schema(id), CREATE) if self.catalog.is_temporary(id) => {
+                let database = self.catalog.schema_by_id(id).map_or(0, |it| it.database);
+                self.denial(Need::Privilege(Object::Database(database), TEMPORARY))
+            }
             Need::Privilege(Object::Database(id), TEMPORARY) => {
                 let name = self.catalog.database_by_id(id).map_or("", |it| &it.name);
                 denied(format!(

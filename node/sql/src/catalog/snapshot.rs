@@ -159,20 +159,15 @@ impl CatalogData {
     }
 
     /// Returns the id of the table or sequence with this schema and name, in any state.
-    pub(crate) fn relation_id(&self, schema: u64, name: &str) -> Option<&u64> {
-        self.names.get(&(self.schemas.get(&schema)?.database, name.into(), schema))
+    #[must_use]
+    pub fn relation_id(&self, schema: u64, name: &str) -> Option<u64> {
+        self.names.get(&(self.schemas.get(&schema)?.database, name.into(), schema)).copied()
     }
 
     /// Lists the ids of the tables and sequences with this name in all schemas of a database.
     pub(crate) fn relations_named(&self, database: u64, name: &str) -> impl Iterator<Item = u64> {
         let key = |schema| (database, Arc::from(name), schema);
         self.names.range(key(0)..=key(u64::MAX)).map(|(_, id)| *id)
-    }
-
-    /// Finds a table or view by schema and name, in any state.
-    #[must_use]
-    pub fn table(&self, schema: u64, name: &str) -> Option<&Arc<TableDesc>> {
-        self.tables.get(self.relation_id(schema, name)?)
     }
 
     /// Finds a table or view by id, in any state.
@@ -205,11 +200,6 @@ impl CatalogData {
     fn relations(&self, database: u64) -> impl Iterator<Item = &u64> {
         let names = self.names.range((database, Arc::from(""), 0)..);
         names.take_while(move |((db, ..), _)| *db == database).map(|(_, id)| id)
-    }
-
-    /// Finds a sequence by schema and name.
-    pub(crate) fn sequence(&self, schema: u64, name: &str) -> Option<&Arc<SequenceDesc>> {
-        self.sequences.get(self.relation_id(schema, name)?)
     }
 
     pub(crate) fn sequence_by_id(&self, id: u64) -> Option<&Arc<SequenceDesc>> {
@@ -254,7 +244,7 @@ impl CatalogData {
     /// Like [`Self::has_relation`], without the tables that are being dropped.
     pub(crate) fn has_live_relation(&self, schema: u64, name: &str) -> bool {
         let is_dropping =
-            |id| self.tables.get(id).is_some_and(|it| it.state == DescState::Dropping);
+            |id| self.tables.get(&id).is_some_and(|it| it.state == DescState::Dropping);
         self.relation_id(schema, name).is_some_and(|id| !is_dropping(id))
     }
 

@@ -7,7 +7,7 @@ use crdb_value::names::quote_ident;
 use crdb_value::{Result, SqlType};
 
 use super::enums::{EnumDesc, duplicate_type};
-use super::{CatalogData, SearchPath};
+use super::{CatalogData, Object, Resolved, SearchPath};
 
 impl CatalogData {
     pub(crate) fn enum_by_id(&self, id: u64) -> Option<&Arc<EnumDesc>> {
@@ -25,7 +25,11 @@ impl CatalogData {
     }
 
     /// Finds an enum by schema and name.
-    pub(crate) fn enum_named(&self, schema: u64, name: &str) -> Option<&Arc<EnumDesc>> {
+    pub(crate) fn resolve_enum(&self, schema: u64, name: &str) -> Option<Resolved<&EnumDesc>> {
+        self.enum_named(schema, name).map(|it| Resolved::new(Object::Type(it.id), &**it))
+    }
+
+    fn enum_named(&self, schema: u64, name: &str) -> Option<&Arc<EnumDesc>> {
         self.enums.get(self.enum_names.get(&(schema, name.into()))?)
     }
 

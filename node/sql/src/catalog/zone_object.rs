@@ -314,8 +314,9 @@ impl CatalogData {
         let splits =
             name.match_indices('.').filter_map(|(at, _)| name.get(..at).zip(name.get(at + 1..)));
         let mut names = [(PUBLIC, name)].into_iter().chain(splits);
-        let found =
-            names.find_map(|(schema, name)| self.table(self.schema(database.id, schema)?.id, name));
+        let found = names.find_map(|(schema, name)| {
+            self.table_by_id(self.relation_id(self.schema(database.id, schema)?.id, name)?)
+        });
         found.ok_or_else(|| undefined_table(name))
     }
 

@@ -10,17 +10,17 @@ use crdb_sqlfront::ast::AlterTableAction as Action;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::change::Decision;
-use super::ddl::wrong_kind_error;
+use super::ddl::find_table;
 use super::publish::Applied;
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
 use crate::activity::CancelFlag;
 use crate::analyze::{
-    Caller, add_constraint, add_index, dependent_keys, not_valid_error, undefined_constraint,
+    add_constraint, add_index, dependent_keys, not_valid_error, undefined_constraint,
     validate_constraint,
 };
 use crate::catalog::elements::{IndexState, Validity};
-use crate::catalog::{DescState, TableDesc, TableName, undefined_index, undefined_table};
+use crate::catalog::{Access, DescState, TableDesc, TableName, undefined_index, undefined_table};
 use crate::context::SessionInfo;
 use crate::jobs::{Claim, JobKind, JobRecord, JobWrite};
 use crate::node::SqlNode;
@@ -29,7 +29,8 @@ use crate::planted::PlantedSqlBug;
 /// A statement that may start a schema change job.
 pub(crate) struct SchemaStatement<'a> {
     pub(crate) info: &'a SessionInfo,
-    pub(crate) statement: &'a ast::Statement,
+    /// The authority by which it changes its table.
+    pub(crate) access: Access,
     pub(crate) text: &'a str,
     /// The id for its job.
     pub(crate) job: i64,
@@ -63,24 +64,13 @@ impl SqlNode {
         let mut new_parents = Vec::new();
         let (((has_job, has_zones), mut notices), applied) = self
             .apply_change(statement.info, |snapshot, now| {
-                Caller { info: statement.info, statement: statement.statement }
-                    .authorize(snapshot)?;
-                let table = match snapshot
-                    .table(name.schema, &name.name)
-                    .filter(|it| it.state != DescState::Dropping)
-                {
-                    Some(table)
-                        if table.state == DescState::Offline || table.elements.job.is_some() =>
-                    {
-                        return Ok(Decision::WaitFor(vec![table.id]));
-                    }
-                    Some(view) if view.is_view() => return Err(wrong_kind_error(name, "table")),
-                    Some(table) => table,
-                    None if snapshot.sequence(name.schema, &name.name).is_some() => {
-                        return Err(wrong_kind_error(name, "table"));
-                    }
-                    None => return Err(undefined_table(&name.shown)),
-                };
+                let rights = statement.info.rights_at(snapshot);
+                let table = find_table(snapshot, name)?;
+                let table = table.ok_or_else(|| undefined_table(&name.shown))?;
+                let table = table.check(&rights, statement.access)?;
+                if table.state == DescState::Offline || table.elements.job.is_some() {
+                    return Ok(Decision::WaitFor(vec![table.id]));
+                }
                 let mut edits = TableEdits::new(snapshot, now);
                 edit(&mut edits, table)?;
                 let Some(new) = edits.edited(table.id) else {

@@ -4,22 +4,23 @@ use crdb_settings::Version;
 use crdb_sqlfront::ast;
 use crdb_value::Result;
 
-use crate::analyze::{Caller, Commented, commented};
+use crate::analyze::{Commented, commented};
 use crate::catalog::{EnumDesc, SchemaDesc, SequenceDesc};
+use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
 impl SqlNode {
     /// Runs COMMENT ON, and returns the notices.
     pub(crate) async fn comment(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         comment: &ast::Comment,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "comments").await?;
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             let (snapshot, text) =
                 (edits.snapshot, comment.text.clone().filter(|it| !it.is_empty()));
-            match commented(caller.info, snapshot, &comment.object)? {
+            match commented(info, snapshot, rights, &comment.object)? {
                 Commented::Table(table, part, id) => edits.edit(table).set_comment(part, id, text),
                 Commented::Sequence(sequence) => {
                     let sequence = SequenceDesc { comment: text, ..sequence.clone() };

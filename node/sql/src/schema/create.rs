@@ -17,13 +17,14 @@ use super::publish::Applied;
 use super::rekey::implicit_notice;
 use super::wait::{CatalogWait, waiting_error};
 use crate::activity::format_id;
-use crate::analyze::Caller;
-use crate::catalog::acl::ObjectKind;
+use crate::analyze::resolve_database;
+use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::role::{ADMIN_ROLE, ROOT_ROLE, RoleId};
 use crate::catalog::{
-    Acl, CatalogData, DatabaseAccess, DatabaseDesc, DescState, InitialSchema, NewTable, ROOT,
-    Snapshot, TableDesc, dropped_schema, duplicate_relation,
+    Access, Acl, CatalogData, DatabaseAccess, DatabaseDesc, DescState, InitialSchema, Need,
+    NewTable, Object, ROOT, Snapshot, TableDesc, dropped_schema, duplicate_relation,
 };
+use crate::context::SessionInfo;
 use crate::kv::txn_error;
 use crate::node::SqlNode;
 
@@ -142,22 +143,16 @@ impl SqlNode {
     /// Edits the defaults of session variables in a database.
     pub(crate) async fn alter_database_defaults(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         name: &str,
         edit: impl Fn(&mut BTreeMap<String, String>),
     ) -> Result<()> {
         self.require_version(Version::INDEXES, "defaults of a database").await?;
         let ((), applied) = self
-            .apply_change(caller.info, |snapshot, now| {
-                caller.authorize(snapshot)?;
-                let missing = || {
-                    SqlError::new(
-                        SqlState::INVALID_CATALOG_NAME,
-                        format!("database \"{name}\" does not exist"),
-                    )
-                };
+            .apply_change(info, |snapshot, now| {
+                let database = resolve_database(snapshot, name)?;
                 let mut database =
-                    DatabaseDesc::clone(snapshot.database(name).ok_or_else(missing)?);
+                    database.check(&info.rights_at(snapshot), Access::Owner)?.clone();
                 edit(&mut database.defaults);
                 let mut change = Change::new(snapshot);
                 change.put_database(&DatabaseDesc {
@@ -175,11 +170,11 @@ impl SqlNode {
     /// version.
     pub(crate) async fn create_table(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         analyze: &(dyn Fn(&CatalogData) -> Result<NewTable> + Sync),
         if_not_exists: bool,
     ) -> Result<Vec<String>> {
-        let draft = analyze(&*caller.info.pin_catalog().await?)?;
+        let draft = analyze(&*info.pin_catalog().await?)?;
         if draft.desc.needs_indexes_version() || !draft.sequences.is_empty() {
             self.require_version(Version::INDEXES, "indexes, constraints and sequences").await?;
         }
@@ -194,9 +189,13 @@ impl SqlNode {
         let partitioned = !primary.partitioning.partitions.is_empty();
         let placement = if partitioned { Some(self.placement().await?) } else { None };
         let ((notices, creating), applied) = self
-            .apply_change(caller.info, |snapshot, now| {
-                let owner = caller.authorize(snapshot)?.role()?;
-                if let Some(old) = snapshot.table(*schema, name)
+            .apply_change(info, |snapshot, now| {
+                let rights = info.rights_at(snapshot);
+                let owner = rights.role()?;
+                // The right may have been revoked while the statement waited.
+                rights.check(&[Need::Privilege(Object::Schema(*schema), CREATE)])?;
+                if let Some(old) =
+                    snapshot.relation_id(*schema, name).and_then(|id| snapshot.table_by_id(id))
                     && old.state == DescState::Dropping
                 {
                     return Ok(Decision::WaitFor(vec![old.id]));

@@ -9,41 +9,37 @@ use super::change::{Change, Decision, mark_table};
 use super::publish::Applied;
 use super::table_edits::TableEdits;
 use super::wait::CatalogWait;
-use crate::analyze::Caller;
+use crate::analyze::resolve_database;
 use crate::catalog::{
-    CatalogData, DatabaseDesc, DescState, Object, ROOT, Snapshot, TableDesc, TableName,
-    undefined_table,
+    Access, CatalogData, DatabaseDesc, DescState, Object, ROOT, ResolvedTable, Snapshot, TableDesc,
+    TableName, undefined_table,
 };
+use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
 impl SqlNode {
     /// Runs DROP TABLE for several tables at once, and returns the notices.
     pub(crate) async fn drop_tables(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         names: &[TableName],
         if_exists: bool,
         cascade: bool,
     ) -> Result<Vec<String>> {
         let ((ids, notices), applied) = self
-            .apply_change(caller.info, |snapshot, now| {
-                caller.authorize(snapshot)?;
+            .apply_change(info, |snapshot, now| {
+                let rights = info.rights_at(snapshot);
                 let (mut edits, mut tables) = (TableEdits::new(snapshot, now), BTreeMap::new());
                 for name in names {
-                    match snapshot
-                        .table(name.schema, &name.name)
-                        .filter(|it| it.state != DescState::Dropping)
-                    {
-                        Some(view) if view.is_view() => {
-                            let error = wrong_kind_error(name, "table");
-                            return Err(error.with_hint("Use DROP VIEW to remove a view."));
-                        }
+                    if snapshot.table(name.schema, &name.name).is_some_and(|it| it.is_view()) {
+                        let error = wrong_kind_error(name, "table");
+                        return Err(error.with_hint("Use DROP VIEW to remove a view."));
+                    }
+                    match find_table(snapshot, name)? {
                         Some(table) => {
+                            let table = table.check(&rights, Access::Drop)?;
                             edits.edit(table).state = DescState::Dropping;
                             tables.insert(table.id, table);
-                        }
-                        None if snapshot.sequence(name.schema, &name.name).is_some() => {
-                            return Err(wrong_kind_error(name, "table"));
                         }
                         None if if_exists => edits
                             .notices
@@ -75,21 +71,15 @@ impl SqlNode {
     /// Drops a database with its tables. Returns false if IF EXISTS skipped it.
     pub(crate) async fn drop_database(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         name: &str,
         if_exists: bool,
         restrict: bool,
     ) -> Result<bool> {
         let decide = |snapshot: &Snapshot, now| {
-            caller.authorize(snapshot)?;
-            let Some(database) = snapshot.database(name) else {
-                if if_exists {
-                    return Ok(Decision::Done((None, Vec::new())));
-                }
-                return Err(SqlError::new(
-                    SqlState::INVALID_CATALOG_NAME,
-                    format!("database \"{name}\" does not exist"),
-                ));
+            let database = match resolve_database(snapshot, name) {
+                Err(_) if if_exists => return Ok(Decision::Done((None, Vec::new()))),
+                found => found?.check(&info.rights_at(snapshot), Access::Owner)?,
             };
             // One version marks the database and all its tables, so none can be created in
             // between.
@@ -119,7 +109,7 @@ impl SqlNode {
             });
             Ok(edits.decide(Some((database.id, ids))))
         };
-        let publishing = |_: &_, _| caller.info.effects.mark_published();
+        let publishing = |_: &_, _| info.effects.mark_published();
         let ((found, _), _) =
             self.change_unlocked(self.limits.schema_change_wait, decide, publishing).await?;
         let Some((id, tables)) = found else { return Ok(false) };
@@ -243,6 +233,20 @@ fn blocked_truncations(catalog: &CatalogData) -> BTreeSet<u64> {
     let owners = locks.filter_map(|lock| catalog.sequence_by_id(lock.object)?.owner);
     let tables = owners.filter_map(|owner| catalog.table_by_id(owner.table));
     tables.filter(|it| it.elements.restarts_sequences).map(|it| it.modified).collect()
+}
+
+/// Finds a table, and fails if the name is that of another relation.
+pub(super) fn find_table<'a>(
+    catalog: &'a CatalogData,
+    name: &TableName,
+) -> Result<Option<ResolvedTable<'a>>> {
+    match catalog.table(name.schema, &name.name) {
+        Some(table) if !table.is_view() => Ok(Some(table)),
+        _ if catalog.has_live_relation(name.schema, &name.name) => {
+            Err(wrong_kind_error(name, "table"))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Returns the error for a relation that is not of the `kind` that the statement needs.

@@ -4,26 +4,26 @@ use crdb_value::Result;
 
 use super::publish::Applied;
 use super::table_edits::TableEdits;
-use crate::analyze::Caller;
+use crate::catalog::Rights;
+use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
-/// A schema change as a function of the catalog. It may be called for several catalog versions, so
-/// it must resolve its names each time and have no other effect.
-pub(super) type SchemaEdit<'a> = &'a (dyn Fn(&mut TableEdits<'_>) -> Result<()> + Sync);
+/// A schema change as a function of the catalog, and of the user's rights in it. It may be called
+/// for several versions, so it must resolve its names each time and have no other effect.
+pub(super) type SchemaEdit<'a> = &'a (dyn Fn(&mut TableEdits<'_>, &Rights) -> Result<()> + Sync);
 
 impl SqlNode {
-    /// Authorizes and applies an edit, and removes the tables that it marks as dropping. Outside a
+    /// Applies an edit, and removes the tables that it marks as dropping. Outside a
     /// transaction, waits until all nodes know it. Returns the notices.
     pub(super) async fn edit_schema(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         edit: SchemaEdit<'_>,
     ) -> Result<Vec<String>> {
         let ((dropped, notices), applied) = self
-            .apply_change(caller.info, |snapshot, now| {
-                caller.authorize(snapshot)?;
+            .apply_change(info, |snapshot, now| {
                 let mut edits = TableEdits::new(snapshot, now);
-                edit(&mut edits)?;
+                edit(&mut edits, &info.rights_at(snapshot))?;
                 let dropped = edits.dropped_tables();
                 Ok(edits.decide(dropped))
             })

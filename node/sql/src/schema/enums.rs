@@ -12,10 +12,10 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::change::Change;
 use super::table_edits::TableEdits;
 use super::views::unless_missing;
-use crate::analyze::{Caller, display_name, find_enum, new_name, undefined_type};
-use crate::catalog::acl::ObjectKind;
+use crate::analyze::{display_name, find_enum, new_name, undefined_type};
+use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::enums::EnumValue;
-use crate::catalog::{CatalogData, EnumDesc, duplicate_type};
+use crate::catalog::{Access, CatalogData, EnumDesc, Rights, duplicate_type};
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
@@ -64,30 +64,32 @@ fn duplicate_label(label: &str) -> SqlError {
 
 /// Whether a new type cannot have this name. In PostgreSQL every table is also a type.
 fn is_taken(catalog: &CatalogData, schema: u64, name: &str) -> bool {
-    catalog.enum_named(schema, name).is_some() || catalog.table(schema, name).is_some()
+    let table = catalog.relation_id(schema, name).and_then(|id| catalog.table_by_id(id));
+    catalog.resolve_enum(schema, name).is_some() || table.is_some()
 }
 
 impl SqlNode {
     /// Runs a statement about types, and returns the notices.
     pub(crate) async fn change_types(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         statement: &TypeStatement,
     ) -> Result<Vec<String>> {
         if matches!(statement, TypeStatement::Create { .. }) {
             self.require_version(Version::MIGRATIONS, "enums").await?;
         }
-        let info = caller.info;
-        self.edit_schema(caller, &|edits| match statement {
+        self.edit_schema(info, &|edits, rights| match statement {
             TypeStatement::Create { name, if_not_exists, labels } => {
-                self.create_enum(edits, caller, name, *if_not_exists, labels)
+                self.create_enum(edits, (info, rights), name, *if_not_exists, labels)
             }
             TypeStatement::Alter { name, action } => {
                 let ty = find_enum(&info.env.path, edits.snapshot, name)?;
-                edits.alter_enum(info, ty.ok_or_else(|| undefined_type(name))?, action)
+                let ty = ty.ok_or_else(|| undefined_type(name))?;
+                edits.alter_enum(info, ty.check(rights, Access::Owner)?, action)
             }
             TypeStatement::Drop { names, if_exists, behavior } => {
-                edits.drop_types(info, names, *if_exists, *behavior == ast::DropBehavior::Cascade)
+                let cascade = *behavior == ast::DropBehavior::Cascade;
+                edits.drop_types(info, rights, names, *if_exists, cascade)
             }
         })
         .await
@@ -96,13 +98,13 @@ impl SqlNode {
     fn create_enum(
         &self,
         edits: &mut TableEdits<'_>,
-        caller: Caller<'_>,
+        (info, rights): (&SessionInfo, &Rights),
         name: &ast::ObjectName,
         if_not_exists: bool,
         labels: &[String],
     ) -> Result<()> {
-        let (info, snapshot) = (caller.info, edits.snapshot);
-        let name = new_name(info, snapshot, name)?;
+        let snapshot = edits.snapshot;
+        let name = new_name(info, snapshot, name)?.check(rights, Access::Privilege(CREATE))?;
         if snapshot.is_temporary(name.schema) {
             return Err(SqlError::unsupported("temporary types"));
         }
@@ -110,7 +112,7 @@ impl SqlNode {
             edits.notices.push(format!("type \"{}\" already exists, skipping", name.name));
             return if if_not_exists { Ok(()) } else { Err(duplicate_type(&name.name)) };
         }
-        let owner = caller.authorize(snapshot)?.role()?;
+        let owner = rights.role()?;
         let mut ty = EnumDesc {
             id: edits.change.take_enum_id(),
             acl: self.new_acl(snapshot, name.schema, ObjectKind::Type, owner)?,
@@ -209,6 +211,7 @@ impl TableEdits<'_> {
     fn drop_types(
         &mut self,
         info: &SessionInfo,
+        rights: &Rights,
         names: &[ast::ObjectName],
         if_exists: bool,
         cascade: bool,
@@ -218,7 +221,9 @@ impl TableEdits<'_> {
             match unless_missing(find_enum(&info.env.path, self.snapshot, name), if_exists)?
                 .flatten()
             {
-                Some(ty) if seen.insert(ty.id) => self.drop_enum(ty, cascade)?,
+                Some(ty) if seen.insert(ty.id()) => {
+                    self.drop_enum(ty.check(rights, Access::Drop)?, cascade)?
+                }
                 Some(_) => {}
                 None if if_exists => {
                     let name = display_name(name);

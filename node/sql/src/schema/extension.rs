@@ -5,15 +5,12 @@ use crdb_sqlfront::ast;
 use crdb_value::system_names::{PG_CATALOG, PG_CATALOG_OID};
 use crdb_value::{Result, SqlError, SqlState};
 
-use crate::analyze::{Caller, new_name, undefined_database};
+use crate::analyze::{new_name, resolve_database};
+use crate::catalog::acl::{CONNECT, CREATE};
 use crate::catalog::extension::{AVAILABLE, AvailableExtension};
-use crate::catalog::{CatalogData, DatabaseDesc};
+use crate::catalog::{Access, CatalogData};
+use crate::context::SessionInfo;
 use crate::node::SqlNode;
-
-fn current_database<'a>(caller: Caller<'_>, catalog: &'a CatalogData) -> Result<&'a DatabaseDesc> {
-    let name = &caller.info.env.database;
-    Ok(catalog.database(name).ok_or_else(|| undefined_database(name))?)
-}
 
 fn available(create: &ast::CreateExtension) -> Result<&'static AvailableExtension> {
     let name = create.name.as_str();
@@ -31,7 +28,7 @@ fn available(create: &ast::CreateExtension) -> Result<&'static AvailableExtensio
 
 /// Returns the OID of the schema for a new extension.
 fn target_schema(
-    caller: Caller<'_>,
+    info: &SessionInfo,
     catalog: &CatalogData,
     extension: &AvailableExtension,
     schema: Option<&ast::Ident>,
@@ -48,8 +45,8 @@ fn target_schema(
         )),
         _ => {
             let parts = schema.cloned().into_iter().chain([ast::Ident::synthetic(extension.name)]);
-            let name = new_name(caller.info, catalog, &ast::ObjectName { parts: parts.collect() })?;
-            Ok(catalog.schema_oid(name.schema))
+            let name = new_name(info, catalog, &ast::ObjectName { parts: parts.collect() })?;
+            Ok(catalog.schema_oid(name.id()))
         }
     }
 }
@@ -58,7 +55,7 @@ impl SqlNode {
     /// Runs CREATE EXTENSION, and returns the notices.
     pub(crate) async fn create_extension(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         create: &ast::CreateExtension,
     ) -> Result<Vec<String>> {
         let extension = available(create)?;
@@ -68,9 +65,10 @@ impl SqlNode {
                 "CREATE EXTENSION has no effect before cluster version {version}"
             )]);
         }
-        self.edit_schema(caller, &|edits| {
-            let database = current_database(caller, edits.snapshot)?;
-            if database.extension(extension.name).is_ok() {
+        self.edit_schema(info, &|edits, rights| {
+            let database = resolve_database(edits.snapshot, &info.env.database)?;
+            if database.check(rights, Access::Privilege(CONNECT))?.extension(extension.name).is_ok()
+            {
                 let message = format!("extension \"{}\" already exists", extension.name);
                 if !create.if_not_exists {
                     return Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message));
@@ -78,7 +76,8 @@ impl SqlNode {
                 edits.notices.push(format!("{message}, skipping"));
                 return Ok(());
             }
-            let schema = target_schema(caller, edits.snapshot, extension, create.schema.as_ref())?;
+            let database = database.check(rights, Access::Privilege(CREATE))?;
+            let schema = target_schema(info, edits.snapshot, extension, create.schema.as_ref())?;
             let installed = extension.installed_in(schema);
             edits.edit_database(database, |it| it.installed_extensions_mut().push(installed));
             Ok(())
@@ -89,12 +88,13 @@ impl SqlNode {
     /// Runs DROP EXTENSION, and returns the notices.
     pub(crate) async fn drop_extensions(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         drop: &ast::DropExtension,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "extensions").await?;
-        self.edit_schema(caller, &|edits| {
-            let (database, mut dropped) = (current_database(caller, edits.snapshot)?, Vec::new());
+        self.edit_schema(info, &|edits, rights| {
+            let database = resolve_database(edits.snapshot, &info.env.database)?;
+            let (database, mut dropped) = (database.check(rights, Access::Owner)?, Vec::new());
             for name in &drop.names {
                 match database.extension(name.as_str()) {
                     Ok(extension) => dropped.push(extension),

@@ -44,8 +44,8 @@ impl SqlNode {
     /// repeated right after it was canceled.
     pub(super) async fn finish_abandoned_job(self: &Arc<Self>, name: &TableName) -> Result<()> {
         let catalog = self.catalog().pin().await?.data();
-        let Some(id) = catalog.table(name.schema, &name.name).and_then(|table| table.elements.job)
-        else {
+        let table = catalog.relation_id(name.schema, &name.name);
+        let Some(id) = table.and_then(|id| catalog.table_by_id(id)?.elements.job) else {
             return Ok(());
         };
         match self.read_job(id).await? {

@@ -30,6 +30,7 @@ use crdb_settings::Version;
 use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfigs;
 
+use super::alter::SchemaStatement;
 use super::auto_zones::Placement;
 use super::change::{Change, Decision, mark_table};
 use super::wait::CatalogWait;
@@ -77,20 +78,21 @@ impl SqlNode {
     /// computes the new descriptor; `placement` is given if the partitions change.
     pub(super) async fn rewrite_offline(
         &self,
+        &SchemaStatement { info, access, cancel, .. }: &SchemaStatement<'_>,
         name: &TableName,
         new_key: NewKey<'_>,
         placement: Option<&Placement>,
-        cancel: &CancelFlag,
     ) -> Result<Vec<String>> {
         let started = self.clock.wall_nanos();
         let zoning = ZoneHandling { placement, retains: self.may_retain().await? };
         let (begun, version) = self
             .change_catalog(|snapshot, now| {
-                let table = match snapshot.table(name.schema, &name.name) {
-                    Some(table) if table.state == DescState::Offline => return Ok(Decision::Wait),
-                    Some(table) if table.state == DescState::Public => table,
-                    _ => return Err(undefined_table(&name.shown)),
-                };
+                let table = snapshot.table(name.schema, &name.name);
+                let table = table.ok_or_else(|| undefined_table(&name.shown))?;
+                let table = table.check(&info.rights_at(snapshot), access)?;
+                if table.state != DescState::Public {
+                    return Ok(Decision::Wait);
+                }
                 let new = new_key(table)?;
                 if new.needs_indexes_version() {
                     return Err(self.version_error(

@@ -9,11 +9,12 @@ use crdb_value::names::quote_ident;
 
 use super::alter::SchemaStatement;
 use super::table_edits::TableEdits;
-use crate::analyze::{Caller, is_index_name, rename_index};
+use crate::analyze::{is_index_name, rename_index};
+use crate::catalog::acl::CREATE;
 use crate::catalog::columns::edit_sql;
 use crate::catalog::{
-    CatalogData, SequenceDesc, TableDesc, TableName, duplicate_relation, split_relation_name,
-    undefined_table,
+    Access, CatalogData, Need, Object, SequenceDesc, TableDesc, TableName, duplicate_relation,
+    split_relation_name, undefined_table,
 };
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -104,7 +105,7 @@ pub(crate) enum Renamed<'a> {
 }
 
 impl SqlNode {
-    /// Renames a relation, and returns the notices.
+    /// Renames a relation, which also needs CREATE on its schema, and returns the notices.
     pub(crate) async fn rename_relation(
         self: &Arc<Self>,
         statement: &SchemaStatement<'_>,
@@ -113,6 +114,7 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "renames").await?;
         let info = statement.info;
+        info.env.rights.check(&[Need::Privilege(Object::Schema(name.schema), CREATE)])?;
         match kind {
             Renamed::Table => {
                 self.alter_table(statement, name, &|edits, table| {
@@ -132,10 +134,11 @@ impl SqlNode {
                 .await
             }
             Renamed::Sequence => {
-                self.edit_schema(Caller { info, statement: statement.statement }, &|edits| {
+                self.edit_schema(info, &|edits, rights| {
                     let snapshot = edits.snapshot;
                     let sequence = snapshot.sequence(name.schema, &name.name);
                     let sequence = sequence.ok_or_else(|| undefined_table(&name.shown))?;
+                    let sequence = sequence.check(rights, Access::Owner)?;
                     check_name(info, snapshot, name.schema, new)?;
                     edits.rename_sequence(sequence, new)
                 })

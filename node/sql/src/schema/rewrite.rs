@@ -67,8 +67,7 @@ impl SqlNode {
         placement: Option<&Placement>,
     ) -> Result<Vec<String>> {
         if !self.has_version(Version::INDEXES).await? {
-            return Box::pin(self.rewrite_offline(name, new_key, placement, statement.cancel))
-                .await;
+            return Box::pin(self.rewrite_offline(statement, name, new_key, placement)).await;
         }
         self.alter_table(statement, name, &|edits, table| {
             self.begin_rewrite(edits, table, new_key(table)?, placement)

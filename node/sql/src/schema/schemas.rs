@@ -11,11 +11,13 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::access::resolve_role;
 use super::table_edits::TableEdits;
-use crate::analyze::{Caller, resolve_schema, schema_database, undefined_database};
+use crate::analyze::{resolve_database, resolve_schema, schema_database};
+use crate::catalog::acl::CREATE;
 use crate::catalog::{
-    Acl, BUILT_IN_SCHEMAS, CatalogData, DatabaseDesc, DescState, InitialSchema, Need, ROOT,
-    SchemaDesc, SequenceDesc, TableDesc, denied,
+    Access, Acl, BUILT_IN_SCHEMAS, CatalogData, DatabaseDesc, DescState, InitialSchema, Need,
+    Object, ROOT, Rights, SchemaDesc, SequenceDesc, TableDesc, denied,
 };
+use crate::context::SessionInfo;
 use crate::node::SqlNode;
 
 const DUPLICATE_SCHEMA: SqlState = SqlState("42P06");
@@ -38,31 +40,32 @@ fn check_schema_name(catalog: &CatalogData, database: u64, name: &str) -> Result
 
 /// Resolves a schema to drop or rename.
 fn changed_schema<'a>(
-    caller: Caller<'_>,
+    info: &SessionInfo,
     catalog: &'a CatalogData,
+    rights: &Rights,
     name: &ast::ObjectName,
 ) -> Result<&'a SchemaDesc> {
     let last = name.last().as_str();
-    let database = schema_database(catalog, &caller.info.env.path, name)?;
+    let database = schema_database(&info.env.path, name)?;
     // The virtual tables of `system` are in its `public`.
-    if BUILT_IN_SCHEMAS.contains(&last) || database.name == SYSTEM && last == PUBLIC {
+    if BUILT_IN_SCHEMAS.contains(&last) || database == SYSTEM && last == PUBLIC {
         let message =
             format!("cannot change schema {last} because it is required by the database system");
         return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message));
     }
-    resolve_schema(catalog, &caller.info.env.path, name)
+    resolve_schema(catalog, &info.env.path, name)?.check(rights, Access::Owner)
 }
 
 /// Describes the objects in a schema, without the sequences that belong to columns.
-fn contents(caller: Caller<'_>, catalog: &CatalogData, schema: &SchemaDesc) -> Vec<String> {
-    let text = |name| caller.info.env.path.relation_text(catalog, schema.id, name);
+fn contents(info: &SessionInfo, catalog: &CatalogData, schema: &SchemaDesc) -> Vec<String> {
+    let text = |name| info.env.path.relation_text(catalog, schema.id, name);
     let tables = catalog.tables(schema.database).chain(catalog.views(schema.database));
     let tables = tables.filter(|it| it.schema == schema.id).map(|it| {
         (it.id, format!("{} {}", if it.is_view() { "view" } else { "table" }, text(&it.name)))
     });
     let types = catalog.enums(schema.database).filter(|it| it.schema == schema.id);
     let types = types.filter_map(|it| {
-        Some((it.id, format!("type {}", caller.info.env.path.type_text(catalog, it.oid())?)))
+        Some((it.id, format!("type {}", info.env.path.type_text(catalog, it.oid())?)))
     });
     let sequences = catalog.sequences(schema.database);
     let sequences = sequences.filter(|it| it.schema() == schema.id && it.owner.is_none());
@@ -160,21 +163,21 @@ impl SqlNode {
     /// Runs CREATE SCHEMA, and returns the notices.
     pub(crate) async fn create_schema(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         create: &ast::CreateSchema,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "schemas").await?;
-        let env = &caller.info.env;
-        self.edit_schema(caller, &|edits| {
+        let env = &info.env;
+        self.edit_schema(info, &|edits, rights| {
             let snapshot = edits.snapshot;
-            let rights = env.rights_at(&snapshot.data());
             let spec = create.owner.as_ref().unwrap_or(&ast::RoleSpec::CurrentUser);
-            let owner = resolve_role(env, &snapshot.roles, &rights, spec)?;
+            let owner = resolve_role(env, &snapshot.roles, rights, spec)?;
             rights.check(&[Need::Member(owner)])?;
             let name = create.name.clone().unwrap_or_else(|| {
                 ast::ObjectName::unqualified(ast::Ident::synthetic(snapshot.roles.name(owner)))
             });
-            let database = schema_database(snapshot, &env.path, &name)?.id;
+            let database = resolve_database(snapshot, schema_database(&env.path, &name)?)?;
+            let database = database.check(rights, Access::Privilege(CREATE))?.id;
             match check_schema_name(snapshot, database, name.last().as_str()) {
                 Ok(()) => {
                     edits.create_schema(database, name.last().as_str(), Acl::of_new_schema(owner))
@@ -192,14 +195,14 @@ impl SqlNode {
     /// Runs DROP SCHEMA, and returns the notices.
     pub(crate) async fn drop_schemas(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         drop: &ast::DropSchema,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "schemas").await?;
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             let mut schemas = BTreeMap::new();
             for name in &drop.names {
-                match changed_schema(caller, edits.snapshot, name) {
+                match changed_schema(info, edits.snapshot, rights, name) {
                     Ok(schema) => schemas.extend([(schema.id, schema)]),
                     Err(error) if drop.if_exists && error.code == SqlState::INVALID_SCHEMA_NAME => {
                         edits.notices.push(format!("{}, skipping", error.message));
@@ -208,7 +211,7 @@ impl SqlNode {
                 }
             }
             for schema in schemas.values() {
-                let contents = contents(caller, edits.snapshot, schema);
+                let contents = contents(info, edits.snapshot, schema);
                 if !contents.is_empty() && drop.behavior != ast::DropBehavior::Cascade {
                     return Err(not_empty_error(schema, &contents));
                 }
@@ -222,13 +225,14 @@ impl SqlNode {
     /// Runs ALTER SCHEMA ... RENAME TO.
     pub(crate) async fn rename_schema(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         rename: &ast::RenameSchema,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "schemas").await?;
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             let (snapshot, name) = (edits.snapshot, rename.to.as_str());
-            let schema = changed_schema(caller, snapshot, &rename.name)?;
+            let schema = changed_schema(info, snapshot, rights, &rename.name)?;
+            rights.check(&[Need::Privilege(Object::Database(schema.database), CREATE)])?;
             if schema.is_temporary() {
                 return Err(SqlError::unsupported("renaming a temporary schema"));
             }
@@ -253,14 +257,14 @@ impl SqlNode {
     /// Runs ALTER DATABASE ... RENAME TO.
     pub(crate) async fn rename_database(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         rename: &ast::RenameDatabase,
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "renames of databases").await?;
         let (old, new) = (rename.name.as_str(), rename.to.as_str());
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             let snapshot = edits.snapshot;
-            let database = snapshot.database(old).ok_or_else(|| undefined_database(old))?;
+            let database = resolve_database(snapshot, old)?.check(rights, Access::Owner)?;
             if old == SYSTEM {
                 return Err(denied("the database \"system\" cannot be renamed"));
             }
@@ -268,7 +272,7 @@ impl SqlNode {
                 let message = format!("database \"{new}\" already exists");
                 return Err(SqlError::new(SqlState::DUPLICATE_DATABASE, message));
             }
-            if old == caller.info.env.database {
+            if old == info.env.database {
                 let message = "current database cannot be renamed";
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
             }

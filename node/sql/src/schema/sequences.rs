@@ -10,10 +10,11 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::change::{Change, Decision};
 use super::ddl::wrong_kind_error;
-use crate::analyze::{Caller, apply_options, new_sequence};
-use crate::catalog::acl::ObjectKind;
+use crate::analyze::{apply_options, new_name, new_sequence};
+use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::{
-    DescState, LockMode, SequenceDesc, Snapshot, TableName, duplicate_relation, undefined_table,
+    Access, LockMode, Rights, SequenceDesc, Snapshot, TableName, duplicate_relation,
+    undefined_table,
 };
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -49,27 +50,33 @@ fn check_owner(snapshot: &Snapshot, old: &SequenceDesc, new: &SequenceDesc) -> R
     Ok(())
 }
 
-fn find<'a>(snapshot: &'a Snapshot, name: &TableName) -> Result<Option<&'a SequenceDesc>> {
-    match snapshot.table(name.schema, &name.name) {
-        Some(table) if table.state != DescState::Dropping => {
-            Err(wrong_kind_error(name, "sequence"))
-        }
-        _ => Ok(snapshot.sequence(name.schema, &name.name).map(|it| &**it)),
+fn find<'a>(
+    snapshot: &'a Snapshot,
+    rights: &Rights,
+    name: &TableName,
+    access: Access,
+) -> Result<Option<&'a SequenceDesc>> {
+    if snapshot.table(name.schema, &name.name).is_some() {
+        return Err(wrong_kind_error(name, "sequence"));
     }
+    let found = snapshot.sequence(name.schema, &name.name);
+    found.map(|it| Ok(&**it.check(rights, access)?)).transpose()
 }
 
 impl SqlNode {
     /// Runs CREATE SEQUENCE, and returns the notices.
     pub(crate) async fn create_sequence(
         &self,
-        caller: Caller<'_>,
-        name: &TableName,
+        info: &SessionInfo,
         create: &ast::CreateSequence,
     ) -> Result<Vec<String>> {
         self.require_version(Version::INDEXES, "sequences").await?;
         let (notices, applied) = self
-            .apply_change(caller.info, |snapshot, _| {
-                let owner = caller.authorize(snapshot)?.role()?;
+            .apply_change(info, |snapshot, _| {
+                let rights = info.rights_at(snapshot);
+                let name = new_name(info, snapshot, &create.name)?;
+                let name = name.check(&rights, Access::Privilege(CREATE))?;
+                let owner = rights.role()?;
                 let acl = self.new_acl(snapshot, name.schema, ObjectKind::Sequence, owner)?;
                 if snapshot.has_relation(name.schema, &name.name) {
                     let skipped =
@@ -81,7 +88,7 @@ impl SqlNode {
                     };
                 }
                 let sequence = new_sequence(
-                    caller.info,
+                    info,
                     snapshot,
                     (name.schema, &name.name),
                     SqlType::Int8,
@@ -100,16 +107,16 @@ impl SqlNode {
     /// and the session has none open.
     pub(crate) async fn try_alter_sequence(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         name: &TableName,
         options: &ast::SequenceOptions,
     ) -> Result<bool> {
-        let (txn, mut locked) = (caller.info.schema_txn(), None);
+        let (txn, mut locked) = (info.schema_txn(), None);
         let ((last, is_called), copies_counter) = loop {
-            let catalog = caller.info.pin_catalog().await?;
-            caller.authorize(&catalog)?;
-            let old = find(&catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?.clone();
-            let new = apply_options(caller.info, &catalog, &old, options)?;
+            let catalog = info.pin_catalog().await?;
+            let old = find(&catalog, &info.rights_at(&catalog), name, Access::Owner)?;
+            let old = old.ok_or_else(|| undefined_table(&name.shown))?.clone();
+            let new = apply_options(info, &catalog, &old, options)?;
             let is_published = catalog.published().sequence_by_id(old.id).is_some();
             drop(catalog);
             // A counter means one value under one increment only, and a transaction must not move
@@ -129,10 +136,10 @@ impl SqlNode {
         let restart = |new: &SequenceDesc| options.restart.map(|it| it.unwrap_or(new.start));
         let switches = txn.is_none() && self.has_version(Version::V0_2).await?;
         let (new, applied) = self
-            .apply_change(caller.info, |snapshot, _| {
-                caller.authorize(snapshot)?;
-                let old = find(snapshot, name)?.ok_or_else(|| undefined_table(&name.shown))?;
-                let new = apply_options(caller.info, snapshot, old, options)?;
+            .apply_change(info, |snapshot, _| {
+                let old = find(snapshot, &info.rights_at(snapshot), name, Access::Owner)?;
+                let old = old.ok_or_else(|| undefined_table(&name.shown))?;
+                let new = apply_options(info, snapshot, old, options)?;
                 check_owner(snapshot, old, &new)?;
                 if options.restart.is_none() && !new.contains(last.into()) {
                     let message = format!(
@@ -152,9 +159,9 @@ impl SqlNode {
             .await?;
         applied.wait_for_nodes(self).await?;
         if let Some(value) = restart(&new).filter(|_| !switches) {
-            self.restart_sequence(caller.info, &new, (value, false)).await?;
+            self.restart_sequence(info, &new, (value, false)).await?;
         } else if copies_counter {
-            self.restart_sequence(caller.info, &new, (last, is_called)).await?;
+            self.restart_sequence(info, &new, (last, is_called)).await?;
         }
         Ok(true)
     }
@@ -186,16 +193,16 @@ impl SqlNode {
     /// Runs DROP SEQUENCE, and returns the notices.
     pub(crate) async fn drop_sequences(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         names: &[TableName],
         if_exists: bool,
         cascade: bool,
     ) -> Result<Vec<String>> {
         self.has_version(Version::INDEXES).await?;
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             for (at, name) in names.iter().enumerate() {
                 let missing = format!("sequence \"{}\" does not exist", name.shown);
-                match find(edits.snapshot, name)? {
+                match find(edits.snapshot, rights, name, Access::Drop)? {
                     _ if names
                         .iter()
                         .take(at)

@@ -11,9 +11,11 @@ use super::alter::SchemaStatement;
 use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
 use super::views::find_view;
-use crate::analyze::{Caller, find_enum, target_schema, undefined_type};
+use crate::analyze::{find_enum, target_schema, undefined_type};
+use crate::catalog::acl::CREATE;
 use crate::catalog::{
-    CatalogData, EnumDesc, SchemaDesc, SequenceDesc, TableDesc, TableName, undefined_table,
+    Access, CatalogData, EnumDesc, Rights, SchemaDesc, SequenceDesc, TableDesc, TableName,
+    undefined_table,
 };
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -22,10 +24,12 @@ use crate::node::SqlNode;
 fn destination<'a>(
     info: &SessionInfo,
     catalog: &'a CatalogData,
+    rights: &Rights,
     name: &TableName,
     set: &ast::SetSchema,
 ) -> Result<Option<&'a SchemaDesc>> {
     let schema = target_schema(catalog, &info.env.path, name.database, &set.schema)?;
+    let schema = schema.check(rights, Access::Privilege(CREATE))?;
     if schema.is_temporary() || catalog.is_temporary(name.schema) {
         let message = "cannot move objects into or out of temporary schemas";
         return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message));
@@ -58,21 +62,28 @@ impl TableEdits<'_> {
     fn move_view(
         &mut self,
         info: &SessionInfo,
+        rights: &Rights,
         name: &TableName,
         set: &ast::SetSchema,
     ) -> Result<()> {
         let view = find_view(self.snapshot, name)?.ok_or_else(|| undefined_table(&name.shown))?;
-        let Some(to) = destination(info, self.snapshot, name, set)? else { return Ok(()) };
+        let view = view.check(rights, Access::Owner)?;
+        let Some(to) = destination(info, self.snapshot, rights, name, set)? else { return Ok(()) };
         self.edit(view).schema = to.id;
         self.move_name(view.id, &view.name, view.schema, to)
     }
 
-    fn move_type(&mut self, info: &SessionInfo, set: &ast::SetSchema) -> Result<()> {
+    fn move_type(
+        &mut self,
+        info: &SessionInfo,
+        rights: &Rights,
+        set: &ast::SetSchema,
+    ) -> Result<()> {
         let ty = find_enum(&info.env.path, self.snapshot, &set.name)?;
-        let ty = ty.ok_or_else(|| undefined_type(&set.name))?;
+        let ty = ty.ok_or_else(|| undefined_type(&set.name))?.check(rights, Access::Owner)?;
         let (name, shown) = (ty.name.clone(), ty.name.clone());
         let name = TableName { database: ty.database, schema: ty.schema, name, shown };
-        let Some(to) = destination(info, self.snapshot, &name, set)? else { return Ok(()) };
+        let Some(to) = destination(info, self.snapshot, rights, &name, set)? else { return Ok(()) };
         let moved = EnumDesc { schema: to.id, ..ty.clone() };
         self.change.put_enum(&moved);
         self.move_enum(&moved)
@@ -105,15 +116,18 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         self.require_version(Version::MIGRATIONS, "schemas").await?;
         let info = statement.info;
-        let caller = Caller { info, statement: statement.statement };
         let known = info.env.catalog.as_ref().and_then(|it| it.table(name.schema, &name.name));
         if set.kind == MovedKind::Type {
-            return self.edit_schema(caller, &|edits| edits.move_type(info, set)).await;
+            return self
+                .edit_schema(info, &|edits, rights| edits.move_type(info, rights, set))
+                .await;
         }
         if set.kind == MovedKind::View
             || set.kind == MovedKind::Table && known.is_some_and(|it| it.is_view())
         {
-            return self.edit_schema(caller, &|edits| edits.move_view(info, name, set)).await;
+            return self
+                .edit_schema(info, &|edits, rights| edits.move_view(info, rights, name, set))
+                .await;
         }
         if known.is_some() {
             if set.kind == MovedKind::Sequence {
@@ -122,15 +136,17 @@ impl SqlNode {
             // This waits for the table's job, which may hold a copy of the descriptor.
             return self
                 .alter_table(statement, name, &|edits, table| {
-                    let to = destination(info, edits.snapshot, name, set)?;
+                    let rights = info.rights_at(edits.snapshot);
+                    let to = destination(info, edits.snapshot, &rights, name, set)?;
                     to.map_or(Ok(()), |to| edits.move_table(table, to, info.env.dialect))
                 })
                 .await;
         }
-        self.edit_schema(caller, &|edits| {
+        self.edit_schema(info, &|edits, rights| {
             let snapshot = edits.snapshot;
             let sequence = snapshot.sequence(name.schema, &name.name);
             let sequence = sequence.ok_or_else(|| undefined_table(&name.shown))?;
+            let sequence = sequence.check(rights, Access::Owner)?;
             if let Some(table) = sequence.owner.and_then(|it| snapshot.table_by_id(it.table)) {
                 let message = "cannot move an owned sequence into another schema";
                 return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(
@@ -140,7 +156,7 @@ impl SqlNode {
                     ),
                 ));
             }
-            destination(info, snapshot, name, set)?
+            destination(info, snapshot, rights, name, set)?
                 .map_or(Ok(()), |to| edits.move_sequence(sequence, to))
         })
         .await

@@ -12,8 +12,10 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::table_edits::TableEdits;
 use crate::activity::node_of;
-use crate::analyze::{Caller, undefined_database};
-use crate::catalog::{Acl, OnCommit, SchemaDesc};
+use crate::analyze::resolve_database;
+use crate::catalog::acl::TEMPORARY;
+use crate::catalog::{Access, Acl, OnCommit, SchemaDesc};
+use crate::context::SessionInfo;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
@@ -31,14 +33,14 @@ impl SqlNode {
     /// Creates the temporary schema of a session in its current database, unless it exists.
     pub(crate) async fn create_temporary_schema(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         session: u128,
     ) -> Result<()> {
         self.require_version(Version::MIGRATIONS, "temporary tables").await?;
-        let (database, name) = (&caller.info.env.database, SchemaDesc::temporary_name(session));
-        self.edit_schema(caller, &|edits| {
-            let found =
-                edits.snapshot.database(database).ok_or_else(|| undefined_database(database))?;
+        let (database, name) = (&info.env.database, SchemaDesc::temporary_name(session));
+        self.edit_schema(info, &|edits, rights| {
+            let found = resolve_database(edits.snapshot, database)?;
+            let found = found.check(rights, Access::Privilege(TEMPORARY))?;
             if edits.snapshot.schema(found.id, &name).is_none() {
                 edits.create_schema(found.id, &name, Acl::default());
             }
@@ -51,15 +53,15 @@ impl SqlNode {
     /// Runs DISCARD TEMP.
     pub(crate) async fn discard_temporary(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         session: u128,
     ) -> Result<Vec<String>> {
-        self.edit_schema(caller, &|edits| edits.drop_temporary(session)).await
+        self.edit_schema(info, &|edits, _| edits.drop_temporary(session)).await
     }
 
     /// Drops the tables of a session that were created with ON COMMIT DROP, with their dependents.
-    pub(crate) async fn drop_at_commit(&self, caller: Caller<'_>, session: u128) -> Result<()> {
-        self.edit_schema(caller, &|edits| {
+    pub(crate) async fn drop_at_commit(&self, info: &SessionInfo, session: u128) -> Result<()> {
+        self.edit_schema(info, &|edits, _| {
             let tables = Vec::from_iter(edits.snapshot.temporary_tables(session, OnCommit::Drop));
             let owned = tables.iter().flat_map(|it| edits.snapshot.owned_sequences(it));
             let sequences = Vec::from_iter(owned.map(|it| &**it));

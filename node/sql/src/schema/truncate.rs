@@ -7,12 +7,13 @@ use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::change::{Change, Decision, mark_table};
-use super::ddl::wrong_kind_error;
+use super::ddl::find_table;
 use super::table_edits::TableEdits;
 use crate::activity::CancelFlag;
-use crate::analyze::Caller;
+use crate::catalog::acl::TRUNCATE;
 use crate::catalog::{
-    CatalogData, DescState, SequenceDesc, Snapshot, TableDesc, TableName, undefined_table,
+    Access, CatalogData, DescState, Need, Rights, SequenceDesc, Snapshot, TableDesc, TableName,
+    undefined_table,
 };
 use crate::context::{PublishedChange, SessionInfo};
 use crate::node::SqlNode;
@@ -23,15 +24,15 @@ impl SqlNode {
     /// catalog version that empties them also restarts their sequences.
     pub(crate) async fn truncate_tables(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         names: &[TableName],
         restarts: bool,
     ) -> Result<()> {
         let started = self.clock.wall_nanos();
         loop {
-            let (tables, version) = self.take_offline(caller, names, restarts).await?;
+            let (tables, version) = self.take_offline(info, names, restarts).await?;
             let ids = Vec::from_iter(tables.iter().map(|it| it.id));
-            if let Some(error) = Box::pin(self.wait_within_lock_timeout(caller.info, &ids)).await?
+            if let Some(error) = Box::pin(self.wait_within_lock_timeout(info, &ids)).await?
                 && Box::pin(self.undo_truncation(&ids, version)).await?
             {
                 return Err(error);
@@ -58,14 +59,13 @@ impl SqlNode {
     /// Runs the first step of TRUNCATE, and returns its tables and its catalog version.
     async fn take_offline(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         names: &[TableName],
         restarts: bool,
     ) -> Result<(Vec<Arc<TableDesc>>, u64)> {
         let decide = |snapshot: &Snapshot, now| {
-            caller.authorize(snapshot)?;
-            let (mut edits, tables) =
-                (TableEdits::new(snapshot, now), truncated_tables(snapshot, names, false)?);
+            let (mut edits, rights) = (TableEdits::new(snapshot, now), info.rights_at(snapshot));
+            let tables = truncated_tables(snapshot, &rights, names, false)?;
             if tables.iter().any(|it| it.state == DescState::Creating || it.elements.job.is_some())
             {
                 return Ok(Decision::Wait);
@@ -83,10 +83,9 @@ impl SqlNode {
         };
         let publishing = |(tables, _): &(Vec<Arc<TableDesc>>, _), version| {
             let tables = tables.iter().map(|it| it.id).collect();
-            *caller.info.effects.published.lock() =
-                Some(PublishedChange::Truncation { tables, version });
+            *info.effects.published.lock() = Some(PublishedChange::Truncation { tables, version });
         };
-        let timeout = Some(caller.info.lock_timeout()?).filter(|it| !it.is_zero());
+        let timeout = Some(info.lock_timeout()?).filter(|it| !it.is_zero());
         let timeout = timeout.unwrap_or(self.limits.schema_change_wait);
         let ((tables, _), version) = self.change_unlocked(timeout, decide, publishing).await?;
         Ok((tables, version))
@@ -147,17 +146,14 @@ impl SqlNode {
 /// reference them. Without it, fails if another table references one of them.
 pub(crate) fn truncated_tables(
     catalog: &CatalogData,
+    rights: &Rights,
     names: &[TableName],
     cascade: bool,
 ) -> Result<Vec<Arc<TableDesc>>> {
     let mut tables: Vec<Arc<TableDesc>> = Vec::new();
     for name in names {
-        let table =
-            catalog.table(name.schema, &name.name).filter(|it| it.state != DescState::Dropping);
-        let table = table.ok_or_else(|| undefined_table(&name.shown))?;
-        if table.is_view() {
-            return Err(wrong_kind_error(name, "table"));
-        }
+        let table = find_table(catalog, name)?.ok_or_else(|| undefined_table(&name.shown))?;
+        let table = table.check(rights, Access::Privilege(TRUNCATE))?;
         tables.extend(tables.iter().all(|it| it.id != table.id).then(|| Arc::clone(table)));
     }
     let mut next = 0;
@@ -178,6 +174,7 @@ pub(crate) fn truncated_tables(
                     child.name
                 )));
             }
+            rights.check(&[Need::relation(child.id, TRUNCATE)])?;
             tables.push(Arc::clone(child));
         }
     }

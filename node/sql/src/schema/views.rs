@@ -6,10 +6,11 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::ddl::wrong_kind_error;
 use super::table_edits::TableEdits;
-use crate::analyze::{Caller, display_name, new_name, new_view, table_name};
-use crate::catalog::acl::ObjectKind;
+use crate::analyze::{display_name, new_name, new_view, table_name};
+use crate::catalog::acl::{CREATE, ObjectKind};
 use crate::catalog::{
-    CatalogData, ColumnDesc, DescState, TableDesc, TableName, duplicate_relation, undefined_table,
+    Access, CatalogData, ColumnDesc, ResolvedTable, Rights, TableDesc, TableName,
+    duplicate_relation, undefined_table,
 };
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -18,15 +19,13 @@ use crate::node::SqlNode;
 pub(super) fn find_view<'a>(
     catalog: &'a CatalogData,
     name: &TableName,
-) -> Result<Option<&'a TableDesc>> {
-    let found = catalog.table(name.schema, &name.name).filter(|it| it.state != DescState::Dropping);
-    match found {
-        Some(table) if table.is_view() => Ok(Some(table)),
-        Some(_) => Err(wrong_kind_error(name, "view")),
-        None if catalog.sequence(name.schema, &name.name).is_some() => {
+) -> Result<Option<ResolvedTable<'a>>> {
+    match catalog.table(name.schema, &name.name) {
+        Some(view) if view.is_view() => Ok(Some(view)),
+        _ if catalog.has_live_relation(name.schema, &name.name) => {
             Err(wrong_kind_error(name, "view"))
         }
-        None => Ok(None),
+        _ => Ok(None),
     }
 }
 
@@ -69,20 +68,20 @@ impl SqlNode {
     /// Runs a statement about views, and returns the notices.
     pub(crate) async fn change_views(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         statement: &ViewStatement,
     ) -> Result<Vec<String>> {
         if matches!(statement, ViewStatement::Create(_)) {
             self.require_version(Version::MIGRATIONS, "views").await?;
         }
-        let info = caller.info;
-        self.edit_schema(caller, &|edits| match statement {
-            ViewStatement::Create(create) => self.create_view(edits, caller, create),
+        self.edit_schema(info, &|edits, rights| match statement {
+            ViewStatement::Create(create) => self.create_view(edits, info, rights, create),
             ViewStatement::Alter { name, if_exists, action } => {
-                edits.alter_view(info, name, *if_exists, action)
+                edits.alter_view(info, rights, name, *if_exists, action)
             }
             ViewStatement::Drop { names, if_exists, behavior } => {
-                edits.drop_views(info, names, *if_exists, *behavior == ast::DropBehavior::Cascade)
+                let cascade = *behavior == ast::DropBehavior::Cascade;
+                edits.drop_views(info, rights, names, *if_exists, cascade)
             }
         })
         .await
@@ -91,15 +90,18 @@ impl SqlNode {
     fn create_view(
         &self,
         edits: &mut TableEdits<'_>,
-        caller: Caller<'_>,
+        info: &SessionInfo,
+        rights: &Rights,
         create: &ast::CreateView,
     ) -> Result<()> {
-        let (info, snapshot) = (caller.info, edits.snapshot);
-        let name = new_name(info, snapshot, &create.name)?;
+        let snapshot = edits.snapshot;
+        let name =
+            new_name(info, snapshot, &create.name)?.check(rights, Access::Privilege(CREATE))?;
         if snapshot.is_temporary(name.schema) {
             return Err(SqlError::unsupported("temporary views"));
         }
         let old = if create.or_replace { find_view(snapshot, &name)? } else { None };
+        let old = old.map(|it| it.check(rights, Access::Owner)).transpose()?;
         if old.is_none() && snapshot.has_relation(name.schema, &name.name) {
             if !create.if_not_exists {
                 return Err(duplicate_relation(&name.name));
@@ -122,7 +124,7 @@ impl SqlNode {
             (new.columns, new.view) = (columns, Some(view));
             return Ok(());
         }
-        let owner = caller.authorize(snapshot)?.role()?;
+        let owner = rights.role()?;
         let acl = self.new_acl(snapshot, name.schema, ObjectKind::Table, owner)?;
         edits.change.set_name(name.schema, &name.name, Some(id));
         edits.edit(&TableDesc { acl, ..TableDesc::of_view(id, &name, columns, view) });
@@ -134,6 +136,7 @@ impl TableEdits<'_> {
     fn alter_view(
         &mut self,
         info: &SessionInfo,
+        rights: &Rights,
         written: &ast::ObjectName,
         if_exists: bool,
         action: &ViewAction,
@@ -146,6 +149,7 @@ impl TableEdits<'_> {
             self.notices.push(format!("relation \"{shown}\" does not exist, skipping"));
             return if if_exists { Ok(()) } else { Err(undefined_table(&shown)) };
         };
+        let view = view.check(rights, Access::Owner)?;
         match action {
             ViewAction::Rename(new) => self.rename_view(view, view.schema, new.as_str()),
             ViewAction::RenameColumn(old, new) => {
@@ -181,6 +185,7 @@ impl TableEdits<'_> {
     fn drop_views(
         &mut self,
         info: &SessionInfo,
+        rights: &Rights,
         names: &[ast::ObjectName],
         if_exists: bool,
         cascade: bool,
@@ -190,7 +195,7 @@ impl TableEdits<'_> {
             let name = unless_missing(table_name(info, snapshot, written), if_exists)?;
             let missing = format!("view \"{}\" does not exist", written.last().value);
             match name.map(|it| find_view(snapshot, &it)).transpose()?.flatten() {
-                Some(view) => views.push(view),
+                Some(view) => views.push(view.check(rights, Access::Drop)?),
                 None if if_exists => self.notices.push(format!("{missing}, skipping")),
                 None => return Err(SqlError::new(SqlState::UNDEFINED_TABLE, missing)),
             }

@@ -9,7 +9,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity, literal_text};
-use crate::analyze::Caller;
+use crate::analyze::statement_needs;
 use crate::audit::{Actor, AuditEvent};
 use crate::catalog::role::{ROOT_ROLE, undefined_role};
 use crate::catalog::{CatalogData, NO_ROLE, Need, denied};
@@ -53,15 +53,10 @@ impl Session {
         Ok(())
     }
 
-    /// Checks the needs of a utility statement.
+    /// Checks the needs of a utility statement on the cluster.
     pub(super) async fn authorize(&mut self, statement: &Statement) -> Result<()> {
         self.refresh_rights().await?;
-        if self.info.env.rights.is_admin() {
-            return Ok(());
-        }
-        let snapshot = self.info.pin_catalog().await?;
-        self.use_catalog(&snapshot);
-        Caller { info: &self.info, statement }.authorize(&snapshot).map(drop)
+        statement_needs(statement).map_or(Ok(()), |needs| self.info.env.rights.check(&needs))
     }
 
     /// Fails unless the session's user may take on a role.
@@ -103,7 +98,6 @@ impl Session {
     /// Runs a statement on roles, privileges or owners.
     pub(super) async fn change_access(
         &mut self,
-        parsed: &Parsed,
         statement: &AccessStatement,
         params: Params<'_>,
         cancel: &CancelFlag,
@@ -123,9 +117,8 @@ impl Session {
         // The formatted statement has no comments that could push its end past the limit.
         let event = self.audit_event(event_type(statement), &statement.to_string());
         self.lend_txn(cancel).await?;
-        let caller = Caller { info: &self.info, statement: &parsed.statement };
         let notices =
-            self.info.node.run_access_statement(caller, statement, &options, &event).await?;
+            self.info.node.run_access_statement(&self.info, statement, &options, &event).await?;
         result.notices.extend(notices.into_iter().map(|AccessNotice { message, warning }| {
             match warning {
                 Some(code) => Notice { severity: Severity::Warning, code, message, hint: None },

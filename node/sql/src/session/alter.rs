@@ -12,7 +12,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::ddl::{Source, skipped};
 use super::{CancelFlag, Session};
 use crate::analyze::{display_name, new_name};
-use crate::catalog::{TableName, undefined_table};
+use crate::catalog::{Need, Object, TableName, undefined_table};
 use crate::schema::Renamed;
 
 /// Returns the column and the options, if an action alters the sequence of an identity column.
@@ -56,7 +56,7 @@ impl Session {
         }
         if let [Action::RenameColumn(old, new)] = actions {
             let action = ViewAction::RenameColumn(old.clone(), new.clone());
-            if self.alter_if_view(&alter.table, action, source).await? {
+            if self.alter_if_view(&alter.table, action).await? {
                 return Ok(notices);
             }
         }
@@ -88,7 +88,7 @@ impl Session {
         options: &ast::SequenceOptions,
     ) -> Result<()> {
         let (node, mut commits) = (Arc::clone(&self.info.node), false);
-        while !node.try_alter_sequence(self.caller(source), name, options).await? {
+        while !node.try_alter_sequence(&self.info, name, options).await? {
             commits |=
                 self.begin_schema_transaction("changes of increments", source.cancel).await?;
         }
@@ -99,19 +99,14 @@ impl Session {
     }
 
     /// Runs a rename as an ALTER VIEW if it names a view, and returns whether it does.
-    async fn alter_if_view(
-        &mut self,
-        name: &ast::ObjectName,
-        action: ViewAction,
-        source: Source<'_>,
-    ) -> Result<bool> {
+    async fn alter_if_view(&mut self, name: &ast::ObjectName, action: ViewAction) -> Result<bool> {
         let (resolved, _) = self.altered_name(name, false).await?;
         let catalog = self.begin_statement().await?.data();
         if !catalog.table(resolved.schema, &resolved.name).is_some_and(|it| it.is_view()) {
             return Ok(false);
         }
         let statement = ast::ViewStatement::Alter { name: name.clone(), if_exists: false, action };
-        self.info.node.change_views(self.caller(source), &statement).await.map(|_| true)
+        self.info.node.change_views(&self.info, &statement).await.map(|_| true)
     }
 
     /// Waits a moment for tables that are offline or `paused`, and ends overdue pauses.
@@ -126,6 +121,7 @@ impl Session {
     async fn identity_sequence(&mut self, table: &TableName, column: &str) -> Result<TableName> {
         let snapshot = self.begin_statement().await?;
         let sequence = snapshot.table(table.schema, &table.name).and_then(|table| {
+            let table = snapshot.table_by_id(table.id())?;
             snapshot.serial_sequence(table, table.columns.get(table.column_index(column)?)?)
         });
         let name = sequence.ok_or_else(|| undefined_table(&table.shown))?.name.clone();
@@ -145,19 +141,22 @@ impl Session {
             }
             return Ok(vec![format!("relation \"{}\" does not exist, skipping", written.value)]);
         };
+        let catalog = self.begin_statement().await?.data();
         let new = match &alter.change {
-            RelationChange::Storage(clause) => return Ok(vec![format!("{clause} has no effect")]),
+            RelationChange::Storage(clause) => {
+                let id = catalog.relation_id(name.schema, &name.name);
+                let owner = id.map(|id| Need::Owner(Object::Relation(id)));
+                self.info.env.rights.check(owner.as_slice())?;
+                return Ok(vec![format!("{clause} has no effect")]);
+            }
             RelationChange::Rename(new) => new,
         };
-        let catalog = self.begin_statement().await?.data();
-        if new.parts.len() > 1 && new_name(&self.info, &catalog, new)?.schema != name.schema {
+        if new.parts.len() > 1 && new_name(&self.info, &catalog, new)?.id() != name.schema {
             return Err(SqlError::unsupported("moving a relation with RENAME TO")
                 .with_hint("Use SET SCHEMA to move it within its database."));
         }
         let action = ViewAction::Rename(new.last().clone());
-        if matches!(kind, Renamed::Table)
-            && self.alter_if_view(&alter.name.table, action, source).await?
-        {
+        if matches!(kind, Renamed::Table) && self.alter_if_view(&alter.name.table, action).await? {
             return Ok(Vec::new());
         }
         let node = Arc::clone(&self.info.node);

@@ -20,10 +20,10 @@ impl Session {
         };
         let ids = uses.iter().filter(|it| it.writes).chain(uses).map(|it| it.table);
         let used = ids.filter_map(|id| catalog.table_by_id(id)).filter(|it| it.name == name);
-        let in_path = env.path.stored().filter_map(|schema| catalog.table(schema, &name));
+        let in_path = env.path.stored().filter_map(|schema| catalog.relation_id(schema, &name));
         let database = catalog.database(&env.database).into_iter();
         let others = database.flat_map(|it| catalog.relations_named(it.id, &name));
-        let mut tables = used.chain(in_path).chain(others.filter_map(|id| catalog.table_by_id(id)));
+        let mut tables = used.chain(in_path.chain(others).filter_map(|id| catalog.table_by_id(id)));
         match tables.next() {
             Some(table) => error.with_schema(catalog.schema_name(table.schema)),
             None => error,

@@ -16,7 +16,8 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 use super::{CancelFlag, ExecResult, Execution, Notice, Session, Severity};
 use crate::activity::{StatementGuard, StatementText};
 use crate::analyze::user_table;
-use crate::catalog::{ColumnDesc, TableDesc};
+use crate::catalog::acl::INSERT;
+use crate::catalog::{Access, ColumnDesc};
 use crate::limits::Limits;
 use crate::plan::{Column, Prepared};
 use crate::yield_budget::YieldBudget;
@@ -120,8 +121,8 @@ impl CopyLines {
 }
 
 /// Lists the columns of a COPY without a list.
-fn copied_columns(table: &TableDesc) -> impl Iterator<Item = &ColumnDesc> {
-    table.columns.iter().filter(|it| !it.hidden && it.generated.is_none())
+fn copied_columns(columns: &[ColumnDesc]) -> impl Iterator<Item = &ColumnDesc> {
+    columns.iter().filter(|it| !it.hidden && it.generated.is_none())
 }
 
 fn refuse_generated(column: &ColumnDesc) -> Result<()> {
@@ -143,13 +144,14 @@ impl Session {
         let mut list: Vec<String> = named.iter().map(ToString::to_string).collect();
         // The query reports a failed transaction, or a name that is not a table's.
         let snapshot = self.begin_statement().await.ok();
-        let table = snapshot.and_then(|it| user_table(&self.info, &it, name).ok());
-        if let Some(table) = table.filter(|it| it.columns.iter().any(|it| it.generated.is_some())) {
-            let positions = named.iter().filter_map(|it| table.column_index(&it.value));
-            positions.filter_map(|at| table.columns.get(at)).try_for_each(refuse_generated)?;
+        let table = snapshot.as_ref().and_then(|it| user_table(&self.info, it, name).ok());
+        let columns = table.map_or(&[][..], |it| it.columns());
+        if columns.iter().any(|it| it.generated.is_some()) {
+            let is_named = |it: &&ColumnDesc| named.iter().any(|name| name.value == it.name);
+            columns.iter().filter(is_named).try_for_each(refuse_generated)?;
             if named.is_empty() {
                 let names =
-                    copied_columns(&table).map(|it| crdb_value::names::quote_ident(&it.name));
+                    copied_columns(columns).map(|it| crdb_value::names::quote_ident(&it.name));
                 return Ok(names.collect::<Vec<_>>().join(", "));
             }
         }
@@ -169,6 +171,7 @@ impl Session {
         self.authorize(&statement).await?;
         let snapshot = self.begin_statement().await?;
         let table = user_table(&self.info, &snapshot, name)?;
+        let table = table.check(&self.info.env.rights, Access::Privilege(INSERT))?;
         let mut columns: Vec<(String, SqlType)> = Vec::new();
         for ident in named {
             let column = table.column_index(&ident.value).and_then(|at| table.columns.get(at));
@@ -194,8 +197,9 @@ impl Session {
         }
         // A hidden row id gets its default, as in an INSERT without a list of columns.
         if named.is_empty() {
-            columns
-                .extend(copied_columns(&table).map(|column| (column.name.clone(), column.spec.ty)));
+            columns.extend(
+                copied_columns(&table.columns).map(|column| (column.name.clone(), column.spec.ty)),
+            );
         }
         if columns.is_empty() {
             return Err(SqlError::unsupported("COPY into a table without columns"));

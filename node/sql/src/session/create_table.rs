@@ -17,8 +17,9 @@ use super::ddl::with_notices;
 use super::retry::RetryState;
 use super::txn::{Modes, is_retryable};
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::{Caller, new_name, new_table};
-use crate::catalog::CatalogData;
+use crate::analyze::{new_name, new_table};
+use crate::catalog::acl::CREATE;
+use crate::catalog::{Access, CatalogData};
 use crate::context::Params;
 use crate::plan::Prepared;
 
@@ -94,11 +95,11 @@ impl Session {
         self.prepare_persistence(&parsed.statement).await?;
         let catalog = self.begin_statement().await?.data();
         let (info, name) = (&self.info, new_name(&self.info, &catalog, &create.name)?);
+        let name = name.check(&info.env.rights, Access::Privilege(CREATE))?;
         let columns = query.and_then(|it| it.columns.as_deref()).unwrap_or_default();
         let analyze = |catalog: &CatalogData| new_table(info, catalog, create, columns);
-        let caller = Caller { info, statement: &parsed.statement };
         let tag = if query.is_some() { "CREATE TABLE AS" } else { "CREATE TABLE" };
-        let created = match info.node.create_table(caller, &analyze, false).await {
+        let created = match info.node.create_table(info, &analyze, false).await {
             Err(error) if create.if_not_exists && catalog.has_relation(name.schema, &name.name) => {
                 if error.code != SqlState::DUPLICATE_TABLE {
                     return Err(error);

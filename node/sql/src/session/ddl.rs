@@ -11,10 +11,12 @@ use futures::FutureExt as _;
 use super::utility::{setting_list, tagged, unsupported_statement};
 use super::{CancelFlag, ExecResult, Notice, Session, literal_text};
 use crate::analyze::{
-    Caller, apply_partitioning, index_name, is_index_name, new_name, new_table, table_name,
-    user_table, with_primary_key,
+    apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
+    with_primary_key,
 };
-use crate::catalog::{Identity, Need, Object, Snapshot, TableDesc, TableName, undefined_index};
+use crate::catalog::{
+    Access, Identity, Need, Object, Snapshot, TableDesc, TableName, undefined_index,
+};
 use crate::expr::{DUMPED_DIALECT, Vars};
 use crate::schema::{ElementName, SchemaStatement, resolve_role};
 
@@ -45,7 +47,7 @@ impl Session {
         self.begin_statement().await?;
         self.prepare_persistence(&parsed.statement).await?;
         let (tag, outcome) = match &parsed.statement {
-            Statement::CreateTable(create) => return self.create_table(source, create).await,
+            Statement::CreateTable(create) => return self.create_table(create).await,
             // Erasing the type keeps the check for `Send` within the compiler's recursion limit.
             _ => self.run_change(source).boxed().await?,
         };
@@ -67,11 +69,7 @@ impl Session {
         outcome.map(|notices| with_notices(tag, notices))
     }
 
-    async fn create_table(
-        &self,
-        source: Source<'_>,
-        create: &ast::CreateTable,
-    ) -> Result<ExecResult> {
+    async fn create_table(&self, create: &ast::CreateTable) -> Result<ExecResult> {
         let node = &self.info.node;
         if create.columns.iter().any(|it| it.generated.is_some()) {
             node.require_version(Version::MIGRATIONS, "generated columns").await?;
@@ -79,7 +77,7 @@ impl Session {
         let (info, if_not_exists) = (&self.info, create.if_not_exists);
         let created = node
             .create_table(
-                self.caller(source),
+                &self.info,
                 &|catalog| new_table(info, catalog, create, &[]),
                 if_not_exists,
             )
@@ -94,9 +92,8 @@ impl Session {
         Ok(match &source.parsed.statement {
             Statement::DropTable(drop) => {
                 let names = self.table_names(&drop.names, drop.if_exists).await?;
-                let (caller, cascade) =
-                    (self.caller(source), drop.behavior == DropBehavior::Cascade);
-                ("DROP TABLE", node.drop_tables(caller, &names, drop.if_exists, cascade).await)
+                let cascade = drop.behavior == DropBehavior::Cascade;
+                ("DROP TABLE", node.drop_tables(&self.info, &names, drop.if_exists, cascade).await)
             }
             Statement::CreateIndex(create) => {
                 let name = self.relation_name(&create.table).await?;
@@ -118,9 +115,7 @@ impl Session {
                 self.repartition(alter, source).await,
             ),
             Statement::CreateSequence(create) => {
-                let catalog = self.begin_statement().await?.data();
-                let name = new_name(&self.info, &catalog, &create.name)?;
-                ("CREATE SEQUENCE", node.create_sequence(self.caller(source), &name, create).await)
+                ("CREATE SEQUENCE", node.create_sequence(&self.info, create).await)
             }
             Statement::AlterSequence(alter) => {
                 let (name, exists) = self.altered_name(&alter.name, alter.if_exists).await?;
@@ -133,14 +128,13 @@ impl Session {
             }
             Statement::DropSequence(drop) => {
                 let names = self.table_names(&drop.names, drop.if_exists).await?;
-                let (caller, cascade) =
-                    (self.caller(source), drop.behavior == DropBehavior::Cascade);
+                let cascade = drop.behavior == DropBehavior::Cascade;
                 (
                     "DROP SEQUENCE",
-                    node.drop_sequences(caller, &names, drop.if_exists, cascade).await,
+                    node.drop_sequences(&self.info, &names, drop.if_exists, cascade).await,
                 )
             }
-            Statement::View(it) => (it.tag(), node.change_views(self.caller(source), it).await),
+            Statement::View(it) => (it.tag(), node.change_views(&self.info, it).await),
             Statement::Type(it) => (it.tag(), self.change_types(it, source).await),
             _ => return self.change_database(source).await,
         })
@@ -151,44 +145,35 @@ impl Session {
         let node = Arc::clone(&self.info.node);
         Ok(match &source.parsed.statement {
             Statement::CreateDatabase(create) => {
-                ("CREATE DATABASE", self.create_database(source, create).await)
+                ("CREATE DATABASE", self.create_database(create).await)
             }
-            Statement::DropDatabase(drop) => {
-                ("DROP DATABASE", self.drop_database(source, drop).await)
-            }
+            Statement::DropDatabase(drop) => ("DROP DATABASE", self.drop_database(drop).await),
             Statement::SetDatabaseDefault(set) => {
-                ("ALTER DATABASE", self.set_database_default(source, set).await)
+                ("ALTER DATABASE", self.set_database_default(set).await)
             }
             Statement::RenameDatabase(it) => {
-                ("ALTER DATABASE", node.rename_database(self.caller(source), it).await)
+                ("ALTER DATABASE", node.rename_database(&self.info, it).await)
             }
             Statement::CreateSchema(it) => {
-                ("CREATE SCHEMA", node.create_schema(self.caller(source), it).await)
+                ("CREATE SCHEMA", node.create_schema(&self.info, it).await)
             }
-            Statement::DropSchema(it) => {
-                ("DROP SCHEMA", node.drop_schemas(self.caller(source), it).await)
-            }
+            Statement::DropSchema(it) => ("DROP SCHEMA", node.drop_schemas(&self.info, it).await),
             Statement::RenameSchema(it) => {
-                ("ALTER SCHEMA", node.rename_schema(self.caller(source), it).await)
+                ("ALTER SCHEMA", node.rename_schema(&self.info, it).await)
             }
             Statement::SetSchema(it) => (it.tag(), self.set_schema(it, source).await),
-            Statement::Discard(_) => (
-                "DISCARD TEMP",
-                node.discard_temporary(self.caller(source), self.registration.id()).await,
-            ),
-            Statement::Comment(it) => ("COMMENT", node.comment(self.caller(source), it).await),
+            Statement::Discard(_) => {
+                ("DISCARD TEMP", node.discard_temporary(&self.info, self.registration.id()).await)
+            }
+            Statement::Comment(it) => ("COMMENT", node.comment(&self.info, it).await),
             Statement::CreateExtension(it) => {
-                ("CREATE EXTENSION", node.create_extension(self.caller(source), it).await)
+                ("CREATE EXTENSION", node.create_extension(&self.info, it).await)
             }
             Statement::DropExtension(it) => {
-                ("DROP EXTENSION", node.drop_extensions(self.caller(source), it).await)
+                ("DROP EXTENSION", node.drop_extensions(&self.info, it).await)
             }
             other => return Err(unsupported_statement(other)),
         })
-    }
-
-    pub(super) fn caller<'a>(&'a self, source: Source<'a>) -> Caller<'a> {
-        Caller { info: &self.info, statement: &source.parsed.statement }
     }
 
     /// Describes the statement to `schema`, and remembers the job that it may start.
@@ -200,7 +185,7 @@ impl Session {
         let (job, token) = *self.running_job.insert((env.unique_row_id(), env.random_u64()));
         SchemaStatement {
             info: &self.info,
-            statement: &parsed.statement,
+            access: Access::Owner,
             text: &parsed.text,
             job,
             token,
@@ -267,18 +252,15 @@ impl Session {
         let Some(catalog) = self.info.env.catalog.as_deref().filter(|_| may_skip) else {
             return Err(error);
         };
-        let name = new_name(&self.info, catalog, &create.name)?;
-        if !catalog.has_live_relation(name.schema, &name.name) {
+        let (schema, name) =
+            (new_name(&self.info, catalog, &create.name)?.id(), create.name.last());
+        if !catalog.has_live_relation(schema, name.as_str()) {
             return Err(error);
         }
-        Ok(vec![format!("relation \"{}\" already exists, skipping", name.name)])
+        Ok(vec![format!("relation \"{}\" already exists, skipping", name.value)])
     }
 
-    async fn create_database(
-        &self,
-        source: Source<'_>,
-        create: &ast::CreateDatabase,
-    ) -> Result<Vec<String>> {
+    async fn create_database(&self, create: &ast::CreateDatabase) -> Result<Vec<String>> {
         let (name, env) = (&create.name.value, &self.info.env);
         // Without authentication any name is accepted, as a user and also as an owner.
         let is_unknown = |spec: &&ast::RoleSpec| {
@@ -288,7 +270,8 @@ impl Session {
         };
         let named = create.owner.as_ref().filter(|spec| !is_unknown(spec));
         let owner = |snapshot: &Snapshot| {
-            let rights = self.caller(source).authorize(snapshot)?;
+            let rights = self.info.rights_at(snapshot);
+            rights.check(&[Need::system(ast::SystemPrivilege::CreateDb)])?;
             let Some(spec) = named else { return rights.role() };
             let owner = resolve_role(env, &snapshot.roles, &rights, spec)?;
             rights.check(&[Need::Member(owner)]).map(|()| owner)
@@ -304,11 +287,7 @@ impl Session {
         }))
     }
 
-    async fn drop_database(
-        &self,
-        source: Source<'_>,
-        drop: &ast::DropDatabase,
-    ) -> Result<Vec<String>> {
+    async fn drop_database(&self, drop: &ast::DropDatabase) -> Result<Vec<String>> {
         let name = &drop.name.value;
         if name == "system" {
             return Err(SqlError::new(
@@ -320,7 +299,7 @@ impl Session {
             .info
             .node
             .drop_database(
-                self.caller(source),
+                &self.info,
                 name,
                 drop.if_exists,
                 drop.behavior == DropBehavior::Restrict,
@@ -331,11 +310,7 @@ impl Session {
         ))
     }
 
-    async fn set_database_default(
-        &self,
-        source: Source<'_>,
-        set: &ast::SetDatabaseDefault,
-    ) -> Result<Vec<String>> {
+    async fn set_database_default(&self, set: &ast::SetDatabaseDefault) -> Result<Vec<String>> {
         let name = set
             .name
             .as_ref()
@@ -366,7 +341,7 @@ impl Session {
         };
         self.info
             .node
-            .alter_database_defaults(self.caller(source), &set.database.value, edit)
+            .alter_database_defaults(&self.info, &set.database.value, edit)
             .await
             .map(|()| Vec::new())
     }
@@ -486,7 +461,9 @@ impl Session {
         let catalog = self.begin_statement_at(None).await?.data();
         let mut tables: Vec<_> = names
             .iter()
-            .map(|name| user_table(&self.info, &catalog, name))
+            .map(|name| {
+                user_table(&self.info, &catalog, name)?.check(&self.info.env.rights, Access::Owner)
+            })
             .collect::<Result<_>>()?;
         if let Some(database) =
             catalog.database(&self.info.env.database).filter(|_| names.is_empty())
@@ -494,10 +471,10 @@ impl Session {
             let owns = |id| self.info.env.rights.allows(Need::Owner(Object::Relation(id)));
             let is_seen = |schema| !self.info.env.path.is_foreign(&catalog, schema);
             let own = catalog.tables(database.id).filter(|it| owns(it.id) && is_seen(it.schema));
-            tables.extend(own.cloned());
+            tables.extend(own);
         }
         for table in tables {
-            node.analyze_table(&table, cancel).await?;
+            node.analyze_table(table, cancel).await?;
         }
         Ok(tagged("ANALYZE"))
     }

@@ -16,7 +16,7 @@ use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::activity::WriteFlag;
 use crate::analyze::{inspected_table, undefined_database, verified_rules};
 use crate::catalog::acl::SELECT;
-use crate::catalog::{CatalogData, Need, TableDesc};
+use crate::catalog::{Access, CatalogData, Need, ResolvedTable, TableDesc};
 use crate::context::SessionInfo;
 use crate::exec::{ExecCtx, Problem, ProblemKind, StatementTxn, Verifier};
 use crate::kv::Batch;
@@ -196,7 +196,7 @@ impl Session {
         target: &InspectTarget,
     ) -> Result<Vec<Arc<TableDesc>>> {
         let env = &self.info.env;
-        let mut tables: Vec<Arc<TableDesc>> = match target {
+        let mut tables: Vec<ResolvedTable<'_>> = match target {
             InspectTarget::Tables(names) => {
                 let tables = names.iter().map(|it| inspected_table(&self.info, catalog, it));
                 tables.collect::<Result<_>>()?
@@ -206,12 +206,17 @@ impl Session {
                 let database = database.ok_or_else(|| undefined_database(&name.value))?.id;
                 env.rights.check(&[Need::connect(database)])?;
                 let tables = catalog.tables(database);
-                tables.filter(|it| !env.path.is_foreign(catalog, it.schema)).cloned().collect()
+                tables
+                    .filter(|it| !env.path.is_foreign(catalog, it.schema))
+                    .map(ResolvedTable::of)
+                    .collect()
             }
         };
         let mut seen = BTreeSet::new();
-        tables.retain(|it| seen.insert(it.id));
-        tables.iter().try_for_each(|it| env.rights.check(&[Need::relation(it.id, SELECT)]))?;
-        Ok(tables)
+        tables.retain(|it| seen.insert(it.id()));
+        tables
+            .into_iter()
+            .map(|it| it.check(&env.rights, Access::Privilege(SELECT)).cloned())
+            .collect()
     }
 }

@@ -16,6 +16,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec}
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
+use crate::catalog::Access;
 use crate::context::Params;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
@@ -98,9 +99,10 @@ impl Session {
         Ok((columns, result.rows))
     }
 
+    /// Resolves the table whose ranges a statement changes.
     pub(super) async fn object(&mut self, of: &ast::TableOrIndex) -> Result<TableSpans> {
         let snapshot = self.begin_statement().await?;
-        table_of(&self.info, &snapshot, of)
+        table_of(&self.info, &snapshot, of, Access::Owner)
     }
 
     /// Runs a query and encodes each of its rows as a key prefix of the table.
@@ -220,7 +222,10 @@ impl Session {
                 Err(SendError::Invalid { .. }) => return Err(not_a_boundary_error(&key)),
                 answer => drop(sql(answer)?),
             }
-            rows.push(vec![bytes(&key), Datum::text(pretty(&key))]);
+            // An owner may have given up SELECT.
+            let shown =
+                if unsplit.rows.is_some() { &key } else { self.info.env.rights.visible_key(&key) };
+            rows.push(vec![bytes(shown), Datum::text(pretty(shown))]);
         }
         Ok(rows)
     }

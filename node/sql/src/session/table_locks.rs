@@ -12,7 +12,8 @@ use super::run::read_only_error;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::user_table;
-use crate::catalog::{CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
+use crate::catalog::acl::{DELETE, INSERT, SELECT, TRUNCATE, UPDATE};
+use crate::catalog::{Access, CatalogData, DescState, LockMode, SchemaLock, TableDesc, TableUse};
 use crate::schema::DeadlockCheck;
 use crate::schema_txn::LockWaitPolicy;
 
@@ -134,6 +135,12 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<()> {
         use TableLockMode as M;
+        let privileges = match mode {
+            M::AccessShare => SELECT | INSERT,
+            M::RowShare | M::RowExclusive => INSERT,
+            _ => 0,
+        };
+        let access = Access::Privilege(privileges | UPDATE | DELETE | TRUNCATE);
         let (writes, mode) = match mode {
             M::AccessShare | M::RowShare => (false, None),
             M::RowExclusive => (true, None),
@@ -150,7 +157,7 @@ impl Session {
                     Box::pin(self.wait_after_offline_error(&mut check, &error)).await?;
                     continue;
                 }
-                table => table?.id,
+                table => table?.check(&self.info.env.rights, access)?.id,
             };
             let uses = [TableUse { table, writes }];
             let excluding =

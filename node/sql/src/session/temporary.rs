@@ -8,7 +8,6 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::analyze::Caller;
 use crate::catalog::OnCommit;
 
 /// Returns the name and the persistence of the relation that a statement creates.
@@ -59,8 +58,7 @@ impl Session {
         }
         if is_temporary && self.info.env.path.temporary.is_none() {
             self.may_have_temporary = true;
-            let caller = Caller { info: &self.info, statement };
-            self.info.node.create_temporary_schema(caller, self.registration.id()).await?;
+            self.info.node.create_temporary_schema(&self.info, self.registration.id()).await?;
             self.begin_statement().await?;
         }
         Ok(())
@@ -81,16 +79,11 @@ impl Session {
         let schemas: BTreeSet<u64> = filled.map(|it| it.schema).collect();
         if !schemas.is_empty() {
             let emptied = tables(OnCommit::DeleteRows).filter(|it| schemas.contains(&it.schema));
-            let names = emptied.map(|it| catalog.full_name(it.schema, &it.name)).collect();
-            let behavior = ast::DropBehavior::Restrict;
-            self.truncate_rows(&ast::Truncate { names, restart_identity: false, behavior }, cancel)
-                .await?;
+            self.delete_all_rows(&catalog, &Vec::from_iter(emptied.cloned()), cancel).await?;
         }
         if tables(OnCommit::Drop).next().is_some() {
             self.lend_txn(cancel).await?;
-            let statement = Statement::Discard(DiscardTarget::Temp);
-            let caller = Caller { info: &self.info, statement: &statement };
-            let dropped = self.info.node.drop_at_commit(caller, session).await;
+            let dropped = self.info.node.drop_at_commit(&self.info, session).await;
             self.end_schema_change(dropped.map(|()| ExecResult::default()))?;
         }
         Ok(())

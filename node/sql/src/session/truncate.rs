@@ -10,8 +10,9 @@ use crdb_value::{Result, SqlState};
 use super::ddl::with_notices;
 use super::txn::is_retryable;
 use super::{CancelFlag, ExecResult, Session};
-use crate::analyze::Caller;
-use crate::catalog::{CatalogData, DescState, LockMode, TableDesc, TableName, ZoneObject};
+use crate::catalog::{
+    CatalogData, DescState, LockMode, Need, Object, TableDesc, TableName, ZoneObject,
+};
 use crate::schema::truncated_tables;
 
 /// The tables that a TRUNCATE empties.
@@ -26,8 +27,12 @@ impl Session {
     async fn truncate_targets(&mut self, truncate: &ast::Truncate) -> Result<Targets> {
         let names = self.table_names(&truncate.names, false).await?;
         let catalog = self.begin_statement().await?.data();
-        let tables =
-            truncated_tables(&catalog, &names, truncate.behavior == DropBehavior::Cascade)?;
+        let (rights, cascade) = (&self.info.env.rights, truncate.behavior == DropBehavior::Cascade);
+        let tables = truncated_tables(&catalog, rights, &names, cascade)?;
+        let restarted = tables.iter().filter(|_| truncate.restart_identity);
+        for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
+            rights.check(&[Need::Owner(Object::Relation(sequence.id))])?;
+        }
         let added = tables.iter().filter(|table| {
             names.iter().all(|it| (it.schema, &it.name) != (table.schema, &table.name))
         });
@@ -48,7 +53,6 @@ impl Session {
     /// Runs TRUNCATE outside a transaction.
     pub(super) async fn truncate(
         &mut self,
-        statement: &Statement,
         truncate: &ast::Truncate,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
@@ -77,9 +81,12 @@ impl Session {
         } else {
             let started = node.clock.wall_nanos();
             let name = |it: &Arc<TableDesc>| TableName::of(it);
-            let caller = Caller { info: &self.info, statement };
-            node.truncate_tables(caller, &tables.iter().map(name).collect::<Vec<_>>(), is_atomic)
-                .await?;
+            node.truncate_tables(
+                &self.info,
+                &tables.iter().map(name).collect::<Vec<_>>(),
+                is_atomic,
+            )
+            .await?;
             node.delete_dropped_rows(started).await;
         }
         for sequence in tables
@@ -120,12 +127,23 @@ impl Session {
     }
 
     /// Runs TRUNCATE as a DELETE in the open transaction.
-    pub(super) async fn truncate_rows(
+    async fn truncate_rows(
         &mut self,
         truncate: &ast::Truncate,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         let Targets { catalog, tables, notices } = self.truncate_targets(truncate).await?;
+        self.delete_all_rows(&catalog, &tables, cancel).await?;
+        Ok(with_notices("TRUNCATE TABLE", notices))
+    }
+
+    /// Empties tables in the open transaction.
+    pub(super) async fn delete_all_rows(
+        &mut self,
+        catalog: &CatalogData,
+        tables: &[Arc<TableDesc>],
+        cancel: &CancelFlag,
+    ) -> Result<()> {
         // Tables that reference others tend to come later, and emptying them first leaves less to
         // cascade.
         for table in tables.iter().rev() {
@@ -146,7 +164,7 @@ impl Session {
             let prepared = Arc::new(self.try_prepare(&parsed, &[]).await?);
             self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
         }
-        Ok(with_notices("TRUNCATE TABLE", notices))
+        Ok(())
     }
 
     /// Runs TRUNCATE in the open transaction, including its restart of sequences.

@@ -75,17 +75,13 @@ impl Session {
             Statement::Truncate(truncate) if self.txn.is_some() => {
                 Box::pin(self.truncate_in_transaction(truncate, cancel)).await
             }
-            Statement::Truncate(truncate) => {
-                Box::pin(self.truncate(statement, truncate, cancel)).await
-            }
+            Statement::Truncate(truncate) => Box::pin(self.truncate(truncate, cancel)).await,
             Statement::CreateTable(create)
                 if create.as_query.is_some() || create.on_commit.is_some() =>
             {
                 Box::pin(self.create_table_atomically(parsed, create, params, cancel)).await
             }
-            Statement::Access(access) => {
-                Box::pin(self.change_access(parsed, access, params, cancel)).await
-            }
+            Statement::Access(access) => Box::pin(self.change_access(access, params, cancel)).await,
             Statement::SetConstraints(set) => Box::pin(self.set_constraints(set, cancel)).await,
             Statement::ControlJobs(control) => {
                 Box::pin(self.control_jobs(control, params, cancel)).await

@@ -42,9 +42,8 @@ impl CatalogNames {
             SchemaRef::BuiltIn(schema) => registry::find(Some(schema), name).map(|it| it.oid),
             SchemaRef::Stored(id) if self.path.is_foreign(&self.catalog, id) => None,
             SchemaRef::Stored(id) => {
-                let table = self.catalog.table(id, name).map(|it| it.oid());
-                let sequence = || self.catalog.sequence(id, name).map(|it| it.oid());
-                table.or_else(sequence).or_else(|| self.index_oid(id, name))
+                let oid = self.catalog.relation_id(id, name).and_then(|id| u32::try_from(id).ok());
+                oid.or_else(|| self.index_oid(id, name))
             }
         }
     }

@@ -9,7 +9,7 @@ use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 use super::range_columns::{Col, RangeRow, TableSpans};
 use crate::analyze::{constant, user_table};
 use crate::catalog::acl::SELECT;
-use crate::catalog::{CatalogData, Need, TableDesc};
+use crate::catalog::{Access, CatalogData, Need, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::encoding::encode_key_datum;
 use crate::plan::Column;
@@ -134,17 +134,21 @@ pub(crate) fn row_columns() -> Vec<Column> {
     headers(&ROW_COLUMNS)
 }
 
+/// The access for listing the ranges or partitions of a table.
+pub(super) const SEE_RANGES: Access = Access::VisibleOr(Need::VIEW_CLUSTER);
+
 /// Resolves a table name, and checks the index name if there is one.
 pub(crate) fn table_of(
     info: &SessionInfo,
     catalog: &CatalogData,
     of: &TableOrIndex,
+    access: Access,
 ) -> Result<TableSpans> {
-    let table = user_table(info, catalog, &of.table)?;
+    let table = user_table(info, catalog, &of.table)?.check(&info.env.rights, access)?;
     if let Some(index) = &of.index {
         table.check_index(&index.value).map_err(|error| error.with_position(index.pos.0))?;
     }
-    Ok(TableSpans::new(catalog, &table))
+    Ok(TableSpans::new(catalog, table))
 }
 
 /// The tables whose ranges are listed, in the order of their keys.
@@ -154,7 +158,7 @@ pub(crate) fn objects(
     of: &RangesTarget,
 ) -> Result<Vec<TableSpans>> {
     let mut objects: Vec<TableSpans> = match of {
-        RangesTarget::Table(of) => vec![table_of(info, catalog, of)?],
+        RangesTarget::Table(of) => vec![table_of(info, catalog, of, SEE_RANGES)?],
         RangesTarget::Cluster => catalog
             .databases()
             .flat_map(|d| catalog.tables(d.id).map(|table| TableSpans::new(catalog, table)))
@@ -186,7 +190,8 @@ fn listed_objects(
     if let RangesTarget::Table(of) = request.of
         && let Some(name) = &of.index
     {
-        let table = table_of(info, catalog, &TableOrIndex { index: None, ..of.clone() })?;
+        let table =
+            table_of(info, catalog, &TableOrIndex { index: None, ..of.clone() }, SEE_RANGES)?;
         if let Some(index) = table.secondary().find(|it| it.index_name == name.value) {
             return Ok(vec![index]);
         }
@@ -354,9 +359,8 @@ pub(crate) async fn range_of_row(
     values: &[ast::Expr],
     params: Params<'_>,
 ) -> Result<Vec<Row>> {
-    let object = table_of(info, catalog, of)?;
     // Probing with values would reveal the split keys.
-    info.env.rights.check(&[Need::relation(object.table.id, SELECT)])?;
+    let object = table_of(info, catalog, of, Access::Privilege(SELECT))?;
     let key = &object.table.primary.key;
     if values.len() != key.len() {
         let error = SqlError::syntax(format!(

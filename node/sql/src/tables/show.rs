@@ -13,7 +13,8 @@ use super::{
     settings, zones,
 };
 use crate::analyze::{display_name, show_needs, user_relation, user_table};
-use crate::catalog::{CatalogData, Object, SchemaRef, TableDesc};
+use crate::catalog::acl::SELECT;
+use crate::catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
@@ -195,14 +196,22 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             schemas::show_rows(info, snapshot, name)
         }
         ast::Show::Tables { from } => tables(info, snapshot, from.as_ref())?,
-        ast::Show::Columns { table } => {
-            table_columns(info, snapshot, &*user_relation(info, snapshot, table)?)
-        }
-        ast::Show::Indexes { table } => indexes::show_rows(&*user_table(info, snapshot, table)?),
-        ast::Show::Constraints { table } => {
-            constraints::show_rows((snapshot, &info.env.path), &*user_table(info, snapshot, table)?)
-        }
-        ast::Show::Statistics(table) => statistics(&*user_table(info, snapshot, table)?),
+        ast::Show::Columns { table } => table_columns(
+            info,
+            snapshot,
+            user_relation(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
+        ),
+        ast::Show::Indexes { table } => indexes::show_rows(
+            user_table(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
+        ),
+        ast::Show::Constraints { table } => constraints::show_rows(
+            (snapshot, &info.env.path),
+            user_table(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
+        ),
+        ast::Show::Statistics(table) => statistics(
+            user_table(info, snapshot, table)?
+                .check(&info.env.rights, Access::Privilege(SELECT))?,
+        ),
         ast::Show::Sequences => {
             let sequences = snapshot.sequences(database_id(snapshot, &info.env.database)?);
             let sequences = sequences.filter(|it| info.env.rights.sees(it.id));
@@ -212,10 +221,11 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
                 .collect()
         }
         ast::Show::CreateTable { table } => {
-            let desc = user_relation(info, snapshot, table)?;
-            let statement = create_view(snapshot, &desc)?.unwrap_or_else(|| {
-                create_table(snapshot, &info.env.path, &desc)
-                    + &partitions::create_suffix(snapshot, &desc)
+            let desc =
+                user_relation(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?;
+            let statement = create_view(snapshot, desc)?.unwrap_or_else(|| {
+                create_table(snapshot, &info.env.path, desc)
+                    + &partitions::create_suffix(snapshot, desc)
             });
             vec![vec![text(display_name(table)), text(statement)]]
         }

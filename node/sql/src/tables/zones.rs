@@ -9,7 +9,7 @@ use crdb_zoneconfig::{NamedZone, split_zone_id};
 
 use super::virtual_table::text;
 use crate::analyze::{index_name, user_table};
-use crate::catalog::{CatalogData, TableDesc, ZoneObject, zone_error};
+use crate::catalog::{Access, CatalogData, Need, ResolvedTable, TableDesc, ZoneObject, zone_error};
 use crate::context::SessionInfo;
 use crate::tables::ranges::table_of;
 
@@ -53,10 +53,10 @@ pub(crate) fn object(
             )
             .with_position(name.pos.0)),
         },
-        ZoneTarget::Table(name) => Ok(ZoneObject::Table(user_table(info, catalog, name)?)),
+        ZoneTarget::Table(name) => Ok(ZoneObject::Table(visible_table(info, catalog, name)?)),
         ZoneTarget::Index(of) => match &of.index {
             Some(index) => {
-                ZoneObject::find_index(user_table(info, catalog, &of.table)?, &index.value)
+                ZoneObject::find_index(visible_table(info, catalog, &of.table)?, &index.value)
                     .map_err(|error| error.with_position(index.pos.0))
             }
             None => Ok(ZoneObject::Index(indexed_table(info, catalog, of)?)),
@@ -68,13 +68,24 @@ pub(crate) fn object(
     }
 }
 
+/// The access for reading the zone configurations of a table. Whoever may change them has it.
+const SEE_ZONES: Access = Access::VisibleOr(Need::VIEW_ZONES);
+
+fn visible_table(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    name: &ast::ObjectName,
+) -> Result<Arc<TableDesc>> {
+    user_table(info, catalog, name)?.check(&info.env.rights, SEE_ZONES).cloned()
+}
+
 /// Resolves the table of `t@i`, of `t`, or of a bare index name in the search path.
 fn indexed_table(
     info: &SessionInfo,
     catalog: &CatalogData,
     of: &ast::TableOrIndex,
 ) -> Result<Arc<TableDesc>> {
-    let error = match table_of(info, catalog, of) {
+    let error = match table_of(info, catalog, of, SEE_ZONES) {
         Ok(object) => return Ok(object.table),
         Err(error) => error,
     };
@@ -86,7 +97,7 @@ fn indexed_table(
             .tables_with_index(index.schema, &name.value)
             .filter(|table| table.primary.name == name.value);
         if let (Some(only), None) = (tables.next(), tables.next()) {
-            return Ok(Arc::clone(only));
+            return ResolvedTable::of(only).check(&info.env.rights, SEE_ZONES).cloned();
         }
     }
     Err(error)

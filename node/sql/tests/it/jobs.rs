@@ -46,7 +46,7 @@ fn adopt_all(cluster: &Cluster, gateway: usize) {
 /// Counts the keys of `t` outside its first primary index.
 fn entries(cluster: &Cluster) -> usize {
     let catalog = cluster.nodes[1].catalog().latest().unwrap();
-    let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap().id;
+    let table = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t").unwrap();
     let scan = kv::ScanRequest {
         start: layout::index_span(table, 1).end,
         end: layout::table_span(table).end,

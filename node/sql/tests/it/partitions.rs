@@ -203,7 +203,8 @@ fn repartitioning_with_concurrent_writers_neither_hides_nor_duplicates_a_row() {
 
 /// A function from the leading key values of a row of `t` to its `gc.ttlseconds`.
 fn ttls(catalog: &CatalogData) -> impl Fn(&[i64]) -> u64 + use<> {
-    let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap();
+    let id = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t");
+    let table = catalog.table_by_id(id.unwrap()).unwrap();
     let (prefix, configs) =
         (layout::index_prefix(table.id, table.primary.id), catalog.span_configs());
     move |values| {
@@ -252,7 +253,8 @@ fn a_subpartition_keeps_the_constraints_of_the_partitions_around_it() {
     rows(&mut admin, pin);
     set_ttl(&mut admin, "low", 7);
     let catalog = catalog(&cluster);
-    let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap();
+    let id = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t");
+    let table = catalog.table_by_id(id.unwrap()).unwrap();
     let mut key = layout::index_prefix(table.id, table.primary.id);
     [1, 2, 3].into_iter().for_each(|value| encoding::encode_int_asc(&mut key, value));
     let configs = catalog.span_configs();

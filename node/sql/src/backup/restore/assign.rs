@@ -217,7 +217,8 @@ impl<'a> Assigner<'a> {
     /// Finds the enum in a schema of the target that can stand in for `object`.
     fn existing_enum(&self, object: &Descriptor, schema: u64) -> Result<Option<Descriptor>> {
         let Descriptor::Enum(restored) = object else { return Ok(None) };
-        let Some(existing) = self.target.enum_named(schema, &restored.name) else {
+        let existing = self.target.resolve_enum(schema, &restored.name);
+        let Some(existing) = existing.and_then(|it| self.target.enum_by_id(it.id())) else {
             return Ok(None);
         };
         if has_values(existing, restored) {

@@ -164,9 +164,7 @@ impl Lookup<'_> {
             self.place(qualifier).and_then(|(database, schema)| {
                 let database = self.source.database(database)?.id;
                 let schema = self.source.schema(database, schema.unwrap_or(PUBLIC))?.id;
-                let table = self.source.table(schema, name).map(|it| it.id);
-                let id = table.or_else(|| Some(self.source.sequence(schema, name)?.id));
-                id.filter(|id| self.available.contains_key(id))
+                self.source.relation_id(schema, name).filter(|id| self.available.contains_key(id))
             })
         });
         found.ok_or_else(|| absent(SqlState::UNDEFINED_TABLE, "table", &parts.join(".")))

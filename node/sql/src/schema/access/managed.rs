@@ -290,8 +290,8 @@ fn apply_grant(
     }
     if let GrantTarget::AllTables(schemas) | GrantTarget::AllSequences(schemas) = &target {
         for schema in schemas {
-            let schema = resolve_schema(snapshot, &path, schema)?;
-            let objects = (schema.database, schema.id, kind == ObjectKind::Sequence);
+            let schema = edits.object(resolve_schema(snapshot, &path, schema)?.object())?;
+            let objects = (schema.database, schema.schema, kind == ObjectKind::Sequence);
             edits.change_default_privileges(
                 action,
                 &privileges,

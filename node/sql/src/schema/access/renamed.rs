@@ -25,8 +25,7 @@ fn find(catalog: &CatalogData, path: Vec<String>) -> Option<ManagedObject> {
         id = catalog.schema(id, schema)?.id;
     }
     if let Some(name) = path.get(2) {
-        let table = catalog.table(id, name).map(|it| it.id);
-        id = table.or_else(|| Some(catalog.sequence(id, name)?.id))?;
+        id = catalog.relation_id(id, name)?;
     }
     Some(ManagedObject { path, id })
 }

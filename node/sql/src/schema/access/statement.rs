@@ -7,11 +7,12 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::{AccessEdits, AccessNotice};
 use super::roles::{RoleChange, duplicate_role};
-use crate::analyze::{Caller, grant_objects, resolve_schema, undefined_database};
+use crate::analyze::{grant_objects, resolve_schema, undefined_database};
 use crate::audit::AuditEvent;
 use crate::catalog::acl::DefaultGrant;
 use crate::catalog::role::{DATABASE_OWNER, PUBLIC_ROLE, RoleId, Roles, undefined_role};
 use crate::catalog::{Need, Rights};
+use crate::context::SessionInfo;
 use crate::expr::Env;
 use crate::node::SqlNode;
 
@@ -44,19 +45,16 @@ impl SqlNode {
     /// or ALTER ROLE. For DROP OWNED it only revokes privileges.
     pub(crate) async fn run_access_statement(
         &self,
-        caller: Caller<'_>,
+        info: &SessionInfo,
         statement: &AccessStatement,
         options: &RoleChange,
         event: &AuditEvent,
     ) -> Result<Vec<AccessNotice>> {
-        let env = &caller.info.env;
+        let env = &info.env;
         let outcome = self
-            .change_access(
-                Some(caller.info),
-                event,
-                &|snapshot| caller.authorize(snapshot),
-                &|edits| StatementEdits { env, edits }.run(statement, options),
-            )
+            .change_access(Some(info), event, &|snapshot| Ok(info.rights_at(snapshot)), &|edits| {
+                StatementEdits { env, edits }.run(statement, options)
+            })
             .await?;
         Ok(outcome.notices)
     }
@@ -151,8 +149,9 @@ impl StatementEdits<'_, '_> {
             AccessStatement::DefaultPrivileges { creators, schemas, grant, sequences } => {
                 let mut scopes = Vec::new();
                 for name in schemas {
-                    let schema = resolve_schema(snapshot, &env.path, name)?;
-                    scopes.push((schema.database, schema.id, *sequences));
+                    let schema =
+                        self.edits.object(resolve_schema(snapshot, &env.path, name)?.object())?;
+                    scopes.push((schema.database, schema.schema, *sequences));
                 }
                 if scopes.is_empty() {
                     scopes.push((self.database()?, DefaultGrant::ALL_SCHEMAS, *sequences));

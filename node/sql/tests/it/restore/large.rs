@@ -132,7 +132,8 @@ fn a_job_of_the_previous_version_has_one_detail_and_finishes_under_either() {
 fn with_copies(cluster: Arc<Cluster>, script: &str, count: u64) -> Arc<Cluster> {
     sql(&cluster, script);
     let catalog = cluster.nodes[1].catalog().latest().unwrap();
-    let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap();
+    let id = catalog.relation_id(catalog.database("defaultdb").unwrap().id, "t");
+    let table = catalog.table_by_id(id.unwrap()).unwrap();
     let (rows, prefix) =
         (scan(&cluster, layout::table_span(table.id)), layout::table_prefix(table.id));
     let mut copy = TableDesc::clone(table);

@@ -176,7 +176,7 @@ fn a_backup_restores_only_its_own_scope() {
     let (seed, name) = (crdb_testkit::seed(), destination());
     let source = cluster_with(seed, EVERYTHING);
     let catalog = source.nodes[1].catalog().latest().unwrap();
-    let parent = catalog.table(catalog.database("d").unwrap().id, "parent").unwrap().id;
+    let parent = catalog.relation_id(catalog.database("d").unwrap().id, "parent").unwrap();
     back_up(&source, &name, BackupScope::Tables(vec![parent]), false);
     let target = cluster_with(seed, "CREATE DATABASE d");
     for (targets, code) in [

@@ -45,7 +45,8 @@ fn an_inconsistent_table_fails_the_restore_and_leaves_nothing_behind() {
         let seed = crdb_testkit::seed().wrapping_add(round);
         let source = cluster_with(seed, TABLES);
         let catalog = source.nodes[1].catalog().latest().unwrap();
-        let table = catalog.table(catalog.database("d").unwrap().id, table).unwrap();
+        let id = catalog.relation_id(catalog.database("d").unwrap().id, table);
+        let table = catalog.table_by_id(id.unwrap()).unwrap();
         let before = scan(&source, layout::table_span(table.id));
         sql(&source, &format!("SET database = d; {change}"));
         for old in before {
