@@ -8,7 +8,7 @@ use crdb_sqlfront::ast::{self, Ident, Pos, Visitor};
 use crdb_value::{Datum, Result, SqlError, SqlType};
 
 use super::raw::Raw;
-use super::scope::{Scope, find_column};
+use super::scope::{Scope, ScopeColumn, find_column};
 
 /// The meaning of the nodes of a tree, by the positions that [`Numberer`] gave them.
 #[derive(Default)]
@@ -31,6 +31,8 @@ pub(super) struct Bindings {
     pub(super) read: BTreeMap<u64, BTreeSet<u32>>,
     /// The tables whose primary keys a GROUP BY relies on.
     pub(super) grouping_keys: BTreeSet<u64>,
+    /// The id of each column of the row that a policy tests. `None` for other texts.
+    pub(super) row_columns: Option<(u64, HashMap<Pos, u32>)>,
     /// The string literals, which have no position once they are analyzed, by their address.
     literals: HashMap<usize, (Arc<str>, Pos)>,
 }
@@ -50,6 +52,22 @@ pub(super) fn wildcard_pos(item: &ast::SelectItem) -> Option<Pos> {
 }
 
 impl Bindings {
+    /// Creates the record for a condition on the rows of a table.
+    pub(super) fn of_condition(table: u64) -> Self {
+        Self { row_columns: Some((table, HashMap::new())), ..Self::default() }
+    }
+
+    /// Records a reference to a column of the outermost scope. A part of a whole row has no
+    /// position of its own, and is left out.
+    pub(super) fn add_row_column(&mut self, reference: &ast::ColumnRef, column: &ScopeColumn) {
+        if let Some((_, ids)) = &mut self.row_columns
+            && let Some((table, at)) = &column.origin
+        {
+            let own = table.columns.get(*at).filter(|_| reference.column().pos == reference.pos());
+            ids.extend(own.map(|it| (reference.pos(), it.id)));
+        }
+    }
+
     /// Records the constant that a string literal has become.
     pub(super) fn add_literal(&mut self, constant: &Raw, pos: Pos) {
         if let Raw::Const(Datum::Text(text)) = constant {
@@ -136,6 +154,10 @@ impl Visitor for Numberer {
         match e {
             ast::Expr::Literal(_, pos) => *pos = self.next(),
             ast::Expr::Cast { ty, .. } => ty.pos = self.next(),
+            ast::Expr::Column(column) => {
+                let pos = self.next();
+                column.parts.iter_mut().for_each(|part| part.pos = pos);
+            }
             _ => {}
         }
     }
@@ -153,11 +175,6 @@ impl Visitor for Numberer {
             match item {
                 ast::SelectItem::Wildcard(pos) => *pos = self.next(),
                 ast::SelectItem::QualifiedWildcard(name) => self.name(name),
-                // `(t).*` is `t.*`. The fields of any other record never change.
-                ast::SelectItem::ExprWildcard(ast::Expr::Column(column)) => {
-                    let pos = self.next();
-                    column.parts.iter_mut().for_each(|part| part.pos = pos);
-                }
                 _ => {}
             }
         }

@@ -125,8 +125,8 @@ impl Analyzer<'_> {
                 Some(name),
             ) = (function, args.first_mut())
             {
-                self.resolve_sequence(name, function)?;
-                args.extend(self.in_identity.then_some(Raw::Const(Datum::Bool(true))));
+                let is_free = self.resolve_sequence(name, function)?;
+                args.extend(is_free.then_some(Raw::Const(Datum::Bool(true))));
             }
             return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
         }

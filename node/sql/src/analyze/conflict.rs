@@ -7,12 +7,30 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
 use super::raw::lower;
-use super::scope::{Clause, Place, table_scope};
+use super::scope::{Clause, Place, Scope, table_scope};
 use super::write::{rename_scope, target};
 use crate::catalog::TableDesc;
 use crate::catalog::elements::IndexState;
 use crate::expr::Expr;
 use crate::plan::{Conflict, IndexPlan, TableRules, implies};
+
+/// Marks the columns of the arbiters as used, because a conflict reveals their values.
+pub(super) fn use_arbiter_columns(
+    scope: &mut Scope,
+    rules: &TableRules,
+    has_primary_key: bool,
+    arbiters: &[usize],
+) {
+    let key = rules.table.declared_key().iter().filter(|_| has_primary_key);
+    let mut read: Vec<usize> = key.map(|part| part.column).collect();
+    for index in arbiters.iter().filter_map(|at| rules.indexes.get(*at)?.index.as_deref()) {
+        read.extend(index.layout.key.iter().map(|part| part.column));
+        index.expressions.iter().chain(&index.predicate).for_each(|e| e.columns(&mut read));
+    }
+    for at in read {
+        scope.columns.get_mut(at).into_iter().for_each(|column| column.used = true);
+    }
+}
 
 impl Analyzer<'_> {
     pub(super) fn conflict(
@@ -44,6 +62,7 @@ impl Analyzer<'_> {
             Some(e) => Some(self.condition(&mut scope, e, Clause::Plain("WHERE"), "WHERE")?),
             None => None,
         };
+        self.need_reads(&scope.columns);
         let (mut set_subqueries, mut filter_subqueries) = (Vec::new(), Vec::new());
         let mut planned = |mut e, items: &mut Vec<_>| {
             self.extract_subqueries(&mut e, scope.columns.len(), None, items)?;

@@ -151,7 +151,7 @@ fn referenced_table<'a>(
     let found = catalog.table(resolved.schema, &resolved.name);
     let found =
         found.ok_or_else(|| undefined_table(&display_name(name)).with_position(name.pos().0))?;
-    Ok(found.check(&info.env.rights, Access::Privilege(REFERENCES))?)
+    Ok(found.check(&info.env.rights, Access::AnyColumn(REFERENCES))?)
 }
 
 fn foreign_key(
@@ -197,6 +197,10 @@ fn foreign_key(
         return Err(invalid(
             "foreign key referenced-columns list must not contain duplicates".to_owned(),
         ));
+    }
+    if parent.id != table.id {
+        let referenced = parent_columns.iter().copied().collect();
+        info.env.rights.check_columns(parent.id, REFERENCES, &referenced)?;
     }
     if !parent.has_unique_key(&parent_columns) {
         return Err(invalid(format!(

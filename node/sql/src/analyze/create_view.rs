@@ -1,9 +1,10 @@
-//! Analysis of CREATE VIEW, which binds the names in the query to ids.
+//! Analysis of CREATE VIEW and of the conditions of policies, which binds their names to ids.
 //!
 //! The query is analyzed three times: as written, for errors with the client's positions; with
 //! [`Bindings`], to build the stored form; and from the stored form, which must give equal columns.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast::{self, Ident, ObjectName, Visitor};
@@ -11,9 +12,10 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, Typ
 
 use super::Analyzer;
 use super::bindings::{Bindings, Numberer, wildcard_pos};
+use super::scope::{Clause, Place, table_scope};
 use crate::catalog::acl::USAGE;
 use crate::catalog::view::{BoundColumn, Reference, ReferenceKind};
-use crate::catalog::{CatalogData, ColumnDesc, Need, Object, ViewDesc};
+use crate::catalog::{CatalogData, ColumnDesc, Need, Object, RunAs, TableDesc, ViewDesc};
 use crate::context::SessionInfo;
 use crate::plan::Column;
 
@@ -28,6 +30,7 @@ pub(crate) fn new_view(
     let analyzer = || {
         let mut analyzer = Analyzer::new(info, catalog, Vec::new());
         analyzer.views.open.push(id);
+        analyzer.views.is_definition = true;
         analyzer
     };
     let mut query = ast::Query::clone(&create.query);
@@ -41,17 +44,14 @@ pub(crate) fn new_view(
     let mut recording = Analyzer { bindings: Some(Box::default()), ..analyzer() };
     recording.top_query(&query).map_err(SqlError::without_position)?;
     let bindings = recording.bindings.unwrap_or_default();
-    let view = ViewDesc {
-        names: bindings.names.iter().cloned().collect(),
-        outputs: outputs.iter().map(|it| it.name.clone()).collect(),
-        is_postgresql: info.env.dialect == Dialect::PostgreSql,
-        grouping_keys: bindings.grouping_keys.iter().copied().collect(),
-        ..ViewDesc::default()
-    };
-    let view = Binder::bind(catalog, &bindings, view, query)?;
-    check_references(info, catalog, database, &view, &bindings)?;
+    let names = outputs.iter().map(|it| it.name.clone()).collect();
+    let mut view = ViewDesc { outputs: names, ..Binder::bind(info, catalog, &bindings, query)? };
+    view.set_options(create.options);
+    check_references(info, catalog, database, view.used_objects(), &bindings)?;
 
-    match analyzer().view_relation(id, database, &view) {
+    let mut stored = analyzer();
+    stored.views.open.clear();
+    match stored.view_relation((id, database), &view, RunAs::Invoker) {
         Ok(found) if found.columns.iter().map(|it| it.ty).eq(outputs.iter().map(|it| it.ty)) => {
             Ok((columns, view))
         }
@@ -61,6 +61,44 @@ pub(crate) fn new_view(
         }
         Ok(_) => Err(SqlError::unsupported("this query in a view")),
     }
+}
+
+/// Analyzes the condition of a policy on `table`, and returns its stored form.
+pub(crate) fn new_condition(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    table: &Arc<TableDesc>,
+    condition: &ast::Expr,
+) -> Result<ViewDesc> {
+    let analyzer = |bindings| {
+        let mut analyzer = Analyzer { bindings, ..Analyzer::new(info, catalog, Vec::new()) };
+        analyzer.views.is_definition = true;
+        analyzer
+    };
+    let analyze = |analyzer: &mut Analyzer<'_>, e| {
+        let schema = catalog.schema_name(table.schema).to_owned();
+        let mut scope = table_scope(table, &Place { database: info.env.database.clone(), schema });
+        analyzer.condition(&mut scope, e, Clause::Plain("policy expressions"), "POLICY").map(drop)
+    };
+    let (mut e, mut refusals) = (condition.clone(), Refusals(None));
+    e.visit(&mut refusals);
+    refusals.0.map_or(Ok(()), |it| Err(SqlError::unsupported(it.replace("view", "policy"))))?;
+    analyze(&mut analyzer(None), condition)?;
+
+    e.visit(&mut Numberer::default());
+    let mut recording = analyzer(Some(Box::new(Bindings::of_condition(table.id))));
+    analyze(&mut recording, &e).map_err(SqlError::without_position)?;
+    let bindings = recording.bindings.unwrap_or_default();
+    let mut binder = Binder::new(info, catalog, &bindings);
+    e.visit(&mut binder);
+    let stored = binder.finish(format!("SELECT {e}"))?;
+    // A temporary table's policy may name the table itself.
+    let others = stored.used_objects().filter(|id| *id != table.id);
+    check_references(info, catalog, table.database, others, &bindings)?;
+    analyzer(None).check_stored_condition(table, &stored).map_err(|error| {
+        SqlError::unsupported("this condition in a policy").with_detail(&error.message)
+    })?;
+    Ok(stored)
 }
 
 fn same_names_error() -> SqlError {
@@ -102,11 +140,11 @@ fn check_references(
     info: &SessionInfo,
     catalog: &CatalogData,
     database: u64,
-    view: &ViewDesc,
+    used: impl Iterator<Item = u64>,
     bindings: &Bindings,
 ) -> Result<()> {
     let other_database = || SqlError::unsupported("a view that uses another database");
-    for id in view.used_objects() {
+    for id in used {
         let found = catalog.object(catalog.schema_object(id));
         let Some(found) = found.filter(|it| it.database == database) else {
             return Err(other_database());
@@ -157,13 +195,14 @@ struct Binder<'a> {
 }
 
 impl<'a> Binder<'a> {
-    fn bind(
-        catalog: &'a CatalogData,
-        bindings: &'a Bindings,
-        view: ViewDesc,
-        mut query: ast::Query,
-    ) -> Result<ViewDesc> {
-        let mut binder = Self {
+    fn new(info: &SessionInfo, catalog: &'a CatalogData, bindings: &'a Bindings) -> Self {
+        let view = ViewDesc {
+            names: bindings.names.iter().cloned().collect(),
+            is_postgresql: info.env.dialect == Dialect::PostgreSql,
+            grouping_keys: bindings.grouping_keys.iter().copied().collect(),
+            ..ViewDesc::default()
+        };
+        Self {
             catalog,
             bindings,
             view,
@@ -171,12 +210,40 @@ impl<'a> Binder<'a> {
             has_equal_names: false,
             has_schema_qualifiers: false,
             subqueries: 0,
-        };
+        }
+    }
+
+    fn bind(
+        info: &SessionInfo,
+        catalog: &'a CatalogData,
+        bindings: &'a Bindings,
+        mut query: ast::Query,
+    ) -> Result<ViewDesc> {
+        let mut binder = Self::new(info, catalog, bindings);
         query.visit(&mut binder);
-        if binder.has_equal_names && binder.has_schema_qualifiers {
+        binder.finish(query.to_string())
+    }
+
+    /// Returns the stored form, given the text of the visited query.
+    fn finish(self, query: String) -> Result<ViewDesc> {
+        if self.has_equal_names && self.has_schema_qualifiers {
             return Err(same_names_error());
         }
-        Ok(ViewDesc { query: query.to_string(), ..binder.view })
+        Ok(ViewDesc { query, ..self.view })
+    }
+
+    fn column(&mut self, column: &mut ast::ColumnRef) {
+        let row = self.bindings.row_columns.as_ref();
+        if let Some((table, id)) =
+            row.and_then(|(table, ids)| Some((*table, *ids.get(&column.pos())?)))
+        {
+            let columns = vec![BoundColumn { id, name: String::new(), is_read: true }];
+            let reference = Reference { columns, ..Reference::default() };
+            column.parts = self.refer(ReferenceKind::Column, table, reference).parts;
+        } else if column.parts.len() > 2 {
+            column.parts.drain(..column.parts.len() - 2);
+            self.has_schema_qualifiers = true;
+        }
     }
 
     fn refer(&mut self, kind: ReferenceKind, id: u64, rest: Reference) -> ObjectName {
@@ -273,10 +340,7 @@ impl Visitor for Binder<'_> {
                 }
             }
             ast::Expr::Cast { ty, .. } => self.type_name(ty),
-            ast::Expr::Column(column) if column.parts.len() > 2 => {
-                column.parts.drain(..column.parts.len() - 2);
-                self.has_schema_qualifiers = true;
-            }
+            ast::Expr::Column(column) => self.column(column),
             _ => {}
         }
     }

@@ -11,10 +11,12 @@ use super::index::apply_hint;
 use super::names::NamedRelation;
 use super::needs::virtual_needs;
 use super::raw::{Raw, Typed, lower, lower_all};
+use super::row_security::PolicyUse;
 use super::scope::{Clause, OuterQuery, Relation, Scope, ScopeColumn, table_scope};
 use super::select::plan_srfs;
 use super::sequence::sequence_relation;
-use crate::catalog::acl::SELECT;
+use crate::catalog::TableDesc;
+use crate::catalog::acl::{SELECT, UPDATE};
 use crate::expr::CmpOp;
 use crate::plan::{Join, JoinKind, LateralJoin, Plan, ShowPlan, with_condition};
 
@@ -73,12 +75,13 @@ impl Analyzer<'_> {
     fn table_expr_inner(&mut self, e: &ast::TableExpr) -> Result<(Plan, Scope)> {
         match e {
             ast::TableExpr::Table(table) => {
-                let (mut plan, scope) = self.named_table(&table.name, table.alias.as_ref())?;
-                apply_hint(&mut plan, table.index_hint.as_ref())?;
+                let name = table.alias.as_ref().map_or(table.name.last(), |it| &it.name);
+                let (plan, scope) = self.within_item(Some(name), |this| this.named_table(table))?;
                 Ok(with_ordinality(plan, scope, table.ordinality, table.alias.as_ref()))
             }
             ast::TableExpr::Subquery { query, alias, ordinality, .. } => {
-                let mut relation = self.query(query)?;
+                let name = alias.as_ref().map(|it| &it.name);
+                let mut relation = self.within_item(name, |this| this.query(query))?;
                 super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
                 let (plan, mut scope) = relation_scope(relation, None);
                 let (plan, s) = with_ordinality(plan, scope, *ordinality, None);
@@ -94,24 +97,50 @@ impl Analyzer<'_> {
         }
     }
 
-    fn named_table(
+    /// Analyzes the item of FROM with this name, which is locked as a whole or not at all.
+    fn within_item<T>(
         &mut self,
-        name: &ast::ObjectName,
-        alias: Option<&ast::TableAlias>,
-    ) -> Result<(Plan, Scope)> {
+        name: Option<&ast::Ident>,
+        analyze: impl FnOnce(&mut Self) -> T,
+    ) -> T {
+        let within = self.locked.within(name);
+        let outer = std::mem::replace(&mut self.locked, within);
+        let analyzed = analyze(self);
+        self.locked = outer;
+        analyzed
+    }
+
+    /// Plans the rows of a table or view that the statement may see.
+    fn table_rows(&mut self, table: &Arc<TableDesc>, item: &ast::TableRef) -> Result<Plan> {
+        let is_locked = self.locked.is_all();
+        if is_locked {
+            self.needs.add_relation((self.run_as, table.id, UPDATE), []);
+        }
+        if let Some(view) = &table.view {
+            let mut plan = self.view_plan(table, view)?;
+            return apply_hint(&mut plan, item.index_hint.as_ref()).map(|()| plan);
+        }
+        let mut scan = self.table_scan(table)?;
+        scan.is_lockable = is_locked;
+        item.alias.iter().for_each(|alias| scan.alias.clone_from(&alias.name.value));
+        let mut plan = Plan::Scan(Box::new(scan));
+        apply_hint(&mut plan, item.index_hint.as_ref())?;
+        let uses =
+            if is_locked { PolicyUse::UPDATE.with_reads(true) } else { vec![PolicyUse::SELECT] };
+        self.secure_scan(&mut plan, &uses).map(|()| plan)
+    }
+
+    fn named_table(&mut self, item: &ast::TableRef) -> Result<(Plan, Scope)> {
+        let ast::TableRef { name, alias, index_hint, .. } = item;
         let relation = self.lookup(name)?;
-        let id = relation.id();
+        let (id, is_stored) = (relation.id(), matches!(relation, NamedRelation::Table(..)));
         let (mut plan, mut scope) = match relation {
             NamedRelation::Table(table, database) => {
-                let table = table.require(&mut self.needs, SELECT);
-                let plan = match &table.view {
-                    Some(view) => self.view_plan(table, view)?,
-                    None => Plan::Scan(Box::new(self.table_scan(table)?)),
-                };
-                (plan, table_scope(table, &database))
+                let table = table.require(&mut self.needs, self.run_as, SELECT);
+                (self.table_rows(table, item)?, table_scope(table, &database))
             }
             NamedRelation::Sequence(sequence) => {
-                let sequence = sequence.require(&mut self.needs, SELECT);
+                let sequence = sequence.require(&mut self.needs, self.run_as, SELECT);
                 relation_scope(sequence_relation(sequence), Some(sequence.name.clone()))
             }
             NamedRelation::Virtual(table) => {
@@ -137,10 +166,8 @@ impl Analyzer<'_> {
         };
         if let Some(alias) = alias {
             apply_alias(&mut scope, alias)?;
-            if let Plan::Scan(scan) = &mut plan {
-                scan.alias.clone_from(&alias.name.value);
-            }
         }
+        apply_hint(&mut plan, index_hint.as_ref().filter(|_| !is_stored))?;
         if let Some(id) = id {
             self.bind(|it| it.add_relation(name.pos(), id, &scope));
         }

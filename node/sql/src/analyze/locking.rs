@@ -1,9 +1,12 @@
 //! Analysis of locking clauses such as FOR UPDATE, which mark the scans that lock their rows.
 
+use std::sync::Arc;
+
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::LockStrength;
 use crdb_value::{Result, SqlError, SqlState};
 
+use crate::catalog::TableDesc;
 use crate::plan::{LockWait, Plan, RowLock};
 
 fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
@@ -11,9 +14,37 @@ fn not_allowed_error(clause: &ast::Locking, what: &str) -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_position(clause.pos.0)
 }
 
-/// Applies a query's locking clauses to the scans of its FROM clause, and returns the ids of their
-/// tables.
-pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<Vec<u64>> {
+/// The items of a FROM clause whose rows a locking clause locks.
+#[derive(Clone, Default)]
+pub(super) struct LockedItems {
+    all: bool,
+    names: Vec<String>,
+}
+
+impl LockedItems {
+    /// Returns the items of `query`, given those that the query around it has left.
+    pub(super) fn with_clauses_of(&self, query: &ast::Query) -> Self {
+        let named = query.locking.iter().flat_map(|it| &it.of).map(|it| it.last().value.clone());
+        Self {
+            all: self.all || query.locking.iter().any(|it| it.of.is_empty()),
+            names: self.names.iter().cloned().chain(named).collect(),
+        }
+    }
+
+    /// Returns the items within the subquery or view of this name: all, or none.
+    pub(super) fn within(&self, name: Option<&ast::Ident>) -> Self {
+        let is_named = name.is_some_and(|it| self.names.contains(&it.value));
+        Self { all: self.all || is_named, names: Vec::new() }
+    }
+
+    pub(super) fn is_all(&self) -> bool {
+        self.all
+    }
+}
+
+/// Applies a query's locking clauses to the scans of its FROM clause. Returns the tables of those
+/// that were not analyzed as locked, such as those of a WITH query.
+pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<Vec<Arc<TableDesc>>> {
     let mut tables = Vec::new();
     for clause in &query.locking {
         check(query, clause)?;
@@ -93,16 +124,22 @@ impl LockTargets {
     }
 }
 
-fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock, tables: &mut Vec<u64>) -> LockTargets {
+fn mark(
+    plan: &mut Plan,
+    name: Option<&str>,
+    lock: RowLock,
+    tables: &mut Vec<Arc<TableDesc>>,
+) -> LockTargets {
     match plan {
         Plan::Scan(scan) if name.is_none_or(|name| scan.alias == name) => {
-            tables.push(scan.table.id);
+            tables.extend((!scan.is_lockable).then(|| Arc::clone(&scan.table)));
             scan.lock = Some(lock.and(scan.lock));
             LockTargets { scan: true, merged: None }
         }
         Plan::Filter { input, .. }
         | Plan::Project { input, .. }
         | Plan::ProjectSet { input, .. }
+        | Plan::Barrier(input)
         | Plan::Ordinality(input)
         | Plan::Sort { input, .. }
         | Plan::Limit { input, .. }

@@ -7,6 +7,7 @@
 mod alter;
 mod bindings;
 mod call;
+mod change;
 mod column;
 mod comment;
 mod composite;
@@ -29,6 +30,7 @@ mod objects;
 mod partition;
 mod query;
 mod raw;
+mod row_security;
 mod rules;
 mod scope;
 mod select;
@@ -57,7 +59,7 @@ pub(crate) use conversion::statement_env;
 use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
-pub(crate) use create_view::new_view;
+pub(crate) use create_view::{new_condition, new_view};
 pub(crate) use enums::{
     find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types,
 };
@@ -77,12 +79,16 @@ pub(crate) use table::{new_table, with_primary_key};
 pub(crate) use utility::{parameter_types, zone_field_type};
 
 use self::bindings::Bindings;
+use self::locking::LockedItems;
 use self::names::{NamedRelation, lookup_except};
 use self::raw::{Raw, Typed, lower};
-use self::scope::{Clause, Cte, OuterQuery, Place, Scope, find_column, undefined_column};
+use self::scope::{
+    Clause, Cte, OuterQuery, Place, Scope, ScopeColumn, find_column, undefined_column,
+};
 use self::types::coerce;
 use self::view::{Expansion, view_write_error};
-use crate::catalog::{CatalogData, Need, ResolvedTable, TableUse};
+use crate::catalog::acl::SELECT;
+use crate::catalog::{CatalogData, PlanNeeds, ResolvedTable, RunAs, TableUse};
 use crate::context::{Params, SessionInfo};
 use crate::expr::{EvalCtx, Expr, SortKey};
 use crate::plan::{Column, Plan, PlanTables, SlotPlan, StagedPart, StatementPlan};
@@ -127,12 +133,16 @@ pub(crate) struct Analyzer<'a> {
     uses: BTreeSet<TableUse>,
     /// The sequences of the default that is being analyzed, which may be in another database.
     default_sequences: Vec<u64>,
-    /// Whether that default is an identity column's.
-    in_identity: bool,
+    /// Whether that default may draw from them without a privilege.
+    draws_freely: bool,
     /// The table that a CREATE TABLE AS fills, which its query does not see.
     new_table: Option<u64>,
     /// The privileges that the statement needs.
-    needs: BTreeSet<Need>,
+    needs: PlanNeeds,
+    /// The role whose rights the analyzed text runs with.
+    run_as: RunAs,
+    /// The items of the current FROM clause whose rows a locking clause locks.
+    locked: LockedItems,
     views: Expansion,
     /// The record of the resolved names, if the text is going to be stored.
     bindings: Option<Box<Bindings>>,
@@ -162,9 +172,11 @@ impl<'a> Analyzer<'a> {
             locks_rows: false,
             uses: BTreeSet::new(),
             default_sequences: Vec::new(),
-            in_identity: false,
+            draws_freely: false,
             new_table: None,
-            needs: BTreeSet::new(),
+            needs: PlanNeeds::default(),
+            run_as: RunAs::User,
+            locked: LockedItems::default(),
             views: Expansion::default(),
             bindings: None,
             home: None,
@@ -333,6 +345,10 @@ impl<'a> Analyzer<'a> {
             && let Some(column) = scope.columns.get_mut(at)
         {
             column.used = true;
+            if let Some(bindings) = self.bindings.as_mut().filter(|_| self.outer_queries.is_empty())
+            {
+                bindings.add_row_column(reference, column);
+            }
             return Ok(Typed { expr: Raw::Column(at), spec: column.spec });
         }
         let depth = self.outer_queries.len();
@@ -341,6 +357,9 @@ impl<'a> Analyzer<'a> {
             let Some(at) = find_column(&frame.scope, reference)? else { continue };
             let Some(column) = frame.scope.columns.get_mut(at) else { break };
             column.used = true;
+            if let Some(bindings) = self.bindings.as_mut().filter(|_| index == 0) {
+                bindings.add_row_column(reference, column);
+            }
             let spec = column.spec;
             if !frame.columns.contains(&at) {
                 frame.columns.push(at);
@@ -351,6 +370,14 @@ impl<'a> Analyzer<'a> {
             return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });
         }
         Err(undefined_column(scope, reference))
+    }
+
+    /// Records the need for SELECT on those of `columns` that the statement has referred to.
+    fn need_reads(&mut self, columns: &[ScopeColumn]) {
+        for (table, at) in columns.iter().filter(|it| it.used).filter_map(|it| it.origin.as_ref()) {
+            let column = table.columns.get(*at).map(|it| it.id);
+            self.needs.add_relation((self.run_as, table.id, SELECT), column);
+        }
     }
 
     /// Updates the bindings, if they are being kept.

@@ -124,7 +124,9 @@ pub(crate) fn statement_needs(statement: &Statement) -> Option<Vec<Need>> {
         S::CreateSchema(_) | S::DropSchema(_) | S::RenameSchema(_) | S::SetSchema(_) => Vec::new(),
         S::CreateTable(_) | S::DropTable(_) | S::Truncate(_) | S::LockTable(_) => Vec::new(),
         S::CreateIndex(_) | S::DropIndex(_) | S::AlterTable(_) | S::AlterRelation(_) => Vec::new(),
-        S::CreateSequence(_) | S::AlterSequence(_) | S::DropSequence(_) => Vec::new(),
+        S::CreateSequence(_) | S::AlterSequence(_) | S::DropSequence(_) | S::Policy(_) => {
+            Vec::new()
+        }
         S::Analyze(_) | S::AddPrimaryKey(_) | S::Repartition(_) | S::Inspect(_) => Vec::new(),
         S::SplitAt(_) | S::UnsplitAt(_) | S::Scatter(_) | S::Copy(_) => Vec::new(),
         S::View(_) | S::Type(_) | S::CreateExtension(_) | S::DropExtension(_) => Vec::new(),

@@ -8,7 +8,6 @@ use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
 use super::scope::{Clause, Relation, Scope};
 use super::types::common_type;
-use crate::catalog::Need;
 use crate::catalog::acl::UPDATE;
 use crate::expr::Expr;
 use crate::plan::{Column, Plan, SetKind};
@@ -110,8 +109,11 @@ impl Analyzer<'_> {
     }
 
     fn scoped_query(&mut self, query: &ast::Query) -> Result<Relation> {
+        let outer = std::mem::take(&mut self.locked);
         let scoped = self.with(query.with.as_ref())?;
+        self.locked = outer.with_clauses_of(query);
         let result = crdb_value::stack::maybe_grow(|| self.query_inner(query));
+        self.locked = outer;
         if scoped {
             self.ctes.pop();
         }
@@ -128,8 +130,13 @@ impl Analyzer<'_> {
                 self.order_output(relation, &query.order_by)?
             }
         };
-        let locked = super::locking::lock_rows(query, &mut relation.plan)?;
-        self.needs.extend(locked.into_iter().map(|table| Need::relation(table, UPDATE)));
+        for table in super::locking::lock_rows(query, &mut relation.plan)? {
+            if table.has_row_security() {
+                let what = "locking a table with row-level security from outside its query";
+                return Err(SqlError::unsupported(what).with_hint("Move the locking clause there."));
+            }
+            self.needs.add_relation((self.run_as, table.id, UPDATE), []);
+        }
         self.locks |= !query.locking.is_empty();
         self.locks_rows |= !query.locking.is_empty();
         self.limit(relation, query.limit.as_ref(), query.offset.as_ref())

@@ -230,7 +230,7 @@ impl Analyzer<'_> {
         if work.stage() == Stage::Fill {
             for (at, column) in table.columns.iter().enumerate() {
                 if work.filled_columns.contains(&column.id) {
-                    rules.fills.extend(self.column_default(column)?.map(|it| (at, it)));
+                    rules.fills.extend(self.column_default(&table, column)?.map(|it| (at, it)));
                 }
             }
         } else {
@@ -321,7 +321,7 @@ impl Analyzer<'_> {
             for column in
                 child.positions(&key.columns).into_iter().filter_map(|at| child.columns.get(at))
             {
-                defaults.push(self.column_default(column)?);
+                defaults.push(self.owner_default(child, column)?);
             }
         }
         Ok(Reference {

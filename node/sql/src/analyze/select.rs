@@ -62,6 +62,7 @@ impl Analyzer<'_> {
         check_distinct_on(on.as_deref().unwrap_or_default(), &sort, order_by)?;
         // All clauses are analyzed, so the set of used columns is complete.
         self.bind(|it| it.add_reads(&scope));
+        self.need_reads(&scope.columns);
         let used: Vec<bool> = scope.columns.iter().map(|c| c.used).collect();
         mark_used(&mut stage.plan, &used);
         optimize_from(&mut stage.plan)?;

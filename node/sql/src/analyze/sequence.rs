@@ -17,13 +17,17 @@ use crate::plan::{ApplyItem, ApplyKind, BlockingFn, Column, Plan};
 
 impl Analyzer<'_> {
     /// Replaces a constant name of a sequence with its OID, and records the use and the need.
-    /// The call itself checks a name that is computed.
-    pub(super) fn resolve_sequence(&mut self, name: &mut Raw, function: BlockingFn) -> Result<()> {
+    /// The call itself checks a name that is computed. Returns whether it needs no privilege.
+    pub(super) fn resolve_sequence(
+        &mut self,
+        name: &mut Raw,
+        function: BlockingFn,
+    ) -> Result<bool> {
         if let Raw::Const(Datum::Oid(oid)) = name
             && self.snapshot.sequence_by_id((*oid).into()).is_some()
         {
             // Values for a constant OID are reserved before the call can check.
-            self.needs.insert(Need::relation((*oid).into(), function.sequence_privileges()));
+            self.needs.extend([Need::relation((*oid).into(), function.sequence_privileges())]);
         }
         let cast = if let Raw::Cast { expr, .. } = &*name { Some(&**expr) } else { None };
         let Some(Raw::Const(Datum::Text(text))) = cast else {
@@ -31,21 +35,24 @@ impl Analyzer<'_> {
             let database = self.snapshot.database(&self.info.env.database);
             let database = database.filter(|_| function != BlockingFn::CurrentValue);
             self.uses.extend(database.map(|it| TableUse { table: it.id, writes: false }));
-            return Ok(());
+            return Ok(false);
         };
         let oid = match self.snapshot.bound_sequence(&self.default_sequences, text) {
             Some(sequence) => Datum::Oid(sequence.oid()),
             None => Datum::decode_text(SqlType::Regclass, text, &self.info.env.format)?,
         };
+        let is_free = self.draws_freely
+            && function == BlockingFn::NextValue
+            && matches!(oid, Datum::Oid(oid) if self.default_sequences.contains(&oid.into()));
         if let Datum::Oid(oid) = oid
             && self.snapshot.sequence_by_id(oid.into()).is_some()
         {
             self.uses.insert(TableUse { table: oid.into(), writes: false });
             let need = Need::relation(oid.into(), function.sequence_privileges());
-            self.needs.extend((!self.in_identity).then_some(need));
+            self.needs.extend((!is_free).then_some(need));
         }
         *name = Raw::Const(oid);
-        Ok(())
+        Ok(is_free)
     }
 }
 

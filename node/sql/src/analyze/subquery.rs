@@ -39,8 +39,9 @@ impl Analyzer<'_> {
             clause: if self.in_aggregate { Clause::Plain("aggregate functions") } else { clause },
         });
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
+        let locked = std::mem::take(&mut self.locked);
         let result = self.query(query);
-        self.in_aggregate = in_aggregate;
+        (self.in_aggregate, self.locked) = (in_aggregate, locked);
         let frame = self
             .outer_queries
             .pop()

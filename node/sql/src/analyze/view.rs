@@ -6,16 +6,17 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::Analyzer;
 use super::raw::{Raw, Typed, lower_all};
 use super::scope::Relation;
-use crate::catalog::acl::SELECT;
-use crate::catalog::{Need, Object, TableDesc, ViewDesc};
+use crate::catalog::{RunAs, TableDesc, ViewDesc};
 use crate::context::SessionInfo;
 use crate::plan::{Column, Plan};
 
 /// The state of the expansion of a statement's views.
 #[derive(Clone, Default)]
 pub(super) struct Expansion {
-    /// The views whose queries are being analyzed, outermost first.
+    /// The views, and the tables with policies, whose texts are being analyzed, outermost first.
     pub(super) open: Vec<u64>,
+    /// Whether the text is only being defined, so that no policy applies.
+    pub(super) is_definition: bool,
     /// The size of the queries so far.
     bytes: usize,
 }
@@ -23,12 +24,20 @@ pub(super) struct Expansion {
 impl Analyzer<'_> {
     /// Plans the rows of a view.
     pub(super) fn view_plan(&mut self, table: &TableDesc, view: &ViewDesc) -> Result<Plan> {
-        self.check_expansion(table, view)?;
-        self.views.open.push(table.id);
-        let relation = self.view_relation(table.id, table.database, view);
-        self.views.open.pop();
-        // The positions are those of a text that the client has not seen.
-        let Relation { plan, columns } = relation.map_err(SqlError::without_position)?;
+        if self.views.open.contains(&table.id) {
+            let message =
+                format!("infinite recursion detected in rules for relation \"{}\"", table.name);
+            return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
+        }
+        let run_as = match view.runs_as_invoker {
+            true => RunAs::Invoker,
+            false => RunAs::Owner { view: table.id, role: table.acl.owner() },
+        };
+        let Relation { mut plan, columns } =
+            self.view_relation((table.id, table.database), view, run_as)?;
+        if view.is_barrier {
+            plan = Plan::Barrier(Box::new(plan));
+        }
         let pairs = || columns.iter().zip(&table.columns);
         if columns.len() != table.columns.len() {
             return Err(SqlError::internal(format!("view \"{}\" has other columns", table.name)));
@@ -46,14 +55,9 @@ impl Analyzer<'_> {
         Ok(Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? })
     }
 
-    fn check_expansion(&mut self, table: &TableDesc, view: &ViewDesc) -> Result<()> {
+    fn check_expansion(&mut self, text: &ViewDesc) -> Result<()> {
         let limits = &self.info.node.limits;
-        self.views.bytes += view.query.len();
-        if self.views.open.contains(&table.id) {
-            let message =
-                format!("infinite recursion detected in rules for relation \"{}\"", table.name);
-            return Err(SqlError::new(SqlState::INVALID_OBJECT_DEFINITION, message));
-        }
+        self.views.bytes += text.query.len();
         let message = if self.views.open.len() >= limits.view_depth {
             format!("views can be nested at most {} deep", limits.view_depth)
         } else if self.views.bytes > limits.view_bytes {
@@ -64,35 +68,46 @@ impl Analyzer<'_> {
         Err(SqlError::new(SqlState::STATEMENT_TOO_COMPLEX, message))
     }
 
-    /// Analyzes the query of a view in its own dialect, and apart from the statement's names.
+    /// Analyzes the query of a view, given with the ids of the view and its database.
     pub(super) fn view_relation(
         &mut self,
-        id: u64,
-        database: u64,
+        (id, database): (u64, u64),
         view: &ViewDesc,
+        run_as: RunAs,
     ) -> Result<Relation> {
         let catalog = self.snapshot;
         let query = catalog
             .view_query(view, catalog.database_by_id(database).map(|it| it.name.as_str()))?;
+        let locked = self.locked.clone();
+        self.expand(id, view, run_as, |inner| {
+            inner.locked = locked;
+            inner.top_query(&query)
+        })
+    }
+
+    /// Analyzes a text that the relation `id` stores: in its own dialect, with the rights of
+    /// `run_as`, and apart from the statement's names.
+    pub(super) fn expand<T>(
+        &mut self,
+        id: u64,
+        text: &ViewDesc,
+        run_as: RunAs,
+        analyze: impl FnOnce(&mut Analyzer<'_>) -> Result<T>,
+    ) -> Result<T> {
+        self.check_expansion(text)?;
         let mut info = SessionInfo::clone(self.info);
-        info.env.dialect = view.dialect();
-        let mut inner = Analyzer::new(&info, catalog, Vec::new());
+        info.env.dialect = text.dialect();
+        let mut inner = Analyzer { run_as, ..Analyzer::new(&info, self.snapshot, Vec::new()) };
+        self.views.open.push(id);
         inner.swap_statement_state(self);
-        let relation = inner.top_query(&query);
+        let analyzed = analyze(&mut inner);
         inner.swap_statement_state(self);
+        self.views.open.pop();
         self.volatile |= inner.volatile;
         self.locks |= inner.locks;
         self.locks_rows |= inner.locks_rows;
-        self.needs.extend(inner.needs.into_iter().map(|need| match need {
-            Need::Privilege(Object::Relation(relation), privileges)
-                if catalog.table_by_id(relation).is_some() || privileges == SELECT =>
-            {
-                Need::OfViewOwner { view: id, relation, privileges }
-            }
-            // Functions and virtual tables work with the rights of the session.
-            other => other,
-        }));
-        relation
+        // The positions are those of a text that the client has not seen.
+        analyzed.map_err(SqlError::without_position)
     }
 
     /// Exchanges the state that all parts of a statement share.
@@ -103,6 +118,7 @@ impl Analyzer<'_> {
         swap(&mut self.taken_slots, &mut other.taken_slots);
         swap(&mut self.shared, &mut other.shared);
         swap(&mut self.records, &mut other.records);
+        swap(&mut self.needs, &mut other.needs);
         swap(&mut self.uses, &mut other.uses);
         swap(&mut self.terms, &mut other.terms);
         swap(&mut self.window_terms, &mut other.window_terms);

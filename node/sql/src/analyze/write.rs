@@ -1,4 +1,4 @@
-//! Analysis of INSERT, UPSERT, UPDATE and DELETE.
+//! Analysis of INSERT, UPSERT, and the assignments and RETURNING of all writes.
 
 use std::sync::Arc;
 
@@ -7,17 +7,16 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
-use super::index::{apply_hint, parse_stored};
+use super::conflict::use_arbiter_columns;
+use super::index::parse_stored;
 use super::raw::{Raw, Typed, lower};
+use super::row_security::PolicyUse;
 use super::rules::Changes;
 use super::scope::{Clause, Relation, Scope, table_scope};
-use crate::catalog::acl::{DELETE, INSERT, Mask, SELECT, TRUNCATE, UPDATE};
-use crate::catalog::{ColumnDesc, IdentityKind, Need, TableDesc};
+use crate::catalog::acl::{INSERT, UPDATE};
+use crate::catalog::{ColumnDesc, IdentityKind, RunAs, TableDesc};
 use crate::expr::Expr;
-use crate::plan::{
-    Column, ColumnDefault, Conflict, DeletePlan, InsertPlan, Join, JoinKind, Plan, QueryPlan,
-    RowLock, StatementPlan, UpdatePlan, optimize_from, use_columns,
-};
+use crate::plan::{Column, ColumnDefault, Conflict, InsertPlan, Plan, StatementPlan};
 
 /// The plan of a statement, and its result columns.
 pub(super) type Output = (StatementPlan, Option<Vec<Column>>);
@@ -35,6 +34,35 @@ fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
 /// Resolves a target column to its index.
 pub(super) fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
     table.column_index(&name.value).ok_or_else(|| undefined_column(table, name))
+}
+
+/// Resolves the columns of an INSERT, which without a list are all that `*` stands for.
+fn insert_targets(insert: &ast::Insert, table: &TableDesc) -> Result<Vec<usize>> {
+    if insert.columns.is_empty() {
+        let columns = table.columns.iter().enumerate();
+        return Ok(columns.filter(|(_, it)| !it.hidden).map(|(at, _)| at).collect());
+    }
+    let mut targets = Vec::new();
+    for name in &insert.columns {
+        let at = target(table, name)?;
+        if targets.contains(&at) {
+            return Err(SqlError::new(
+                SqlState::DUPLICATE_COLUMN,
+                format!("column \"{}\" specified more than once", name.value),
+            )
+            .with_position(name.pos.0));
+        }
+        targets.push(at);
+    }
+    Ok(targets)
+}
+
+/// Lists the ids of the columns at these positions.
+pub(super) fn column_ids<'a>(
+    table: &'a TableDesc,
+    positions: impl IntoIterator<Item = &'a usize>,
+) -> impl Iterator<Item = u32> {
+    positions.into_iter().filter_map(|at| table.columns.get(*at)).map(|it| it.id)
 }
 
 fn type_mismatch_error(column: &ColumnDesc, found: SqlType) -> SqlError {
@@ -62,34 +90,59 @@ impl Analyzer<'_> {
         })
     }
 
-    /// Analyzes a column's DEFAULT expression, if it has one.
-    fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Raw>> {
+    /// Analyzes the DEFAULT expression of a column of `table`, if it has one.
+    fn default_expr(&mut self, table: &TableDesc, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
         self.default_sequences.clone_from(&column.sequences);
-        // Writers need no privileges for the default of a column that they cannot name.
-        self.in_identity = column.identity.is_some() || !column.is_public();
-        // With writes in WITH, the written tables may be in several databases.
-        let written = self.uses.iter().filter(|it| it.writes);
-        let tables = written.filter_map(|it| self.snapshot.table_by_id(it.table));
-        let table = tables.min_by_key(|it| !it.columns.contains(column));
+        // The ALTER TABLE that adds a column has checked the sequences that it is bound to.
+        self.draws_freely = column.identity.is_some() || !column.is_public();
         let home = self.home;
-        self.home = home.or(table.map(|it| it.database));
+        self.home = home.or(Some(table.database));
         let typed = self.expr(
             &mut Scope::default(),
             &parse_stored(text)?,
             Clause::Plain("DEFAULT expressions"),
         );
         self.default_sequences.clear();
-        (self.in_identity, self.home) = (false, home);
+        (self.draws_freely, self.home) = (false, home);
         Ok(Some(self.assign(typed?, column)?))
     }
 
-    /// Plans a column's default for rows that give no value.
-    pub(super) fn column_default(&mut self, column: &ColumnDesc) -> Result<Option<ColumnDefault>> {
-        let Some(mut value) = self.default_expr(column)? else { return Ok(None) };
+    fn plan_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        let Some(mut value) = self.default_expr(table, column)? else { return Ok(None) };
         let mut calls = Vec::new();
         self.extract_subqueries(&mut value, 0, None, &mut calls)?;
-        Ok(Some(ColumnDefault { calls, value: lower(value)? }))
+        Ok(Some(ColumnDefault { calls, value: lower(value)?, owner: None }))
+    }
+
+    /// Plans a column's default for rows that give no value. That of a column which the statement
+    /// cannot name runs as the table's owner.
+    pub(super) fn column_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        if column.is_public() {
+            self.plan_default(table, column)
+        } else {
+            self.owner_default(table, column)
+        }
+    }
+
+    /// Plans a default that runs as the table's owner, whose rights its calls check themselves.
+    pub(super) fn owner_default(
+        &mut self,
+        table: &TableDesc,
+        column: &ColumnDesc,
+    ) -> Result<Option<ColumnDefault>> {
+        let needs = std::mem::take(&mut self.needs);
+        let default = self.plan_default(table, column);
+        self.needs = needs;
+        Ok(default?.map(|it| ColumnDefault { owner: Some(table.acl.owner()), ..it }))
     }
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Output> {
@@ -106,25 +159,10 @@ impl Analyzer<'_> {
 
     fn insert_inner(&mut self, insert: &ast::Insert) -> Result<Output> {
         let (table, database) = self.writable_table(&insert.table)?;
-        let privilege = if insert.fills_new_table { 0 } else { INSERT };
-        let table = Arc::clone(table.require(&mut self.needs, privilege));
-        let mut targets = Vec::new();
-        for name in &insert.columns {
-            let at = target(&table, name)?;
-            if targets.contains(&at) {
-                return Err(SqlError::new(
-                    SqlState::DUPLICATE_COLUMN,
-                    format!("column \"{}\" specified more than once", name.value),
-                )
-                .with_position(name.pos.0));
-            }
-            targets.push(at);
-        }
-        if insert.columns.is_empty() {
-            targets = (0..table.columns.len())
-                .filter(|i| table.columns.get(*i).is_some_and(|c| !c.hidden))
-                .collect();
-        }
+        // The creator of a table needs no USAGE on its schema to fill it.
+        let run_as = if insert.fills_new_table { RunAs::Invoker } else { self.run_as };
+        let table = Arc::clone(table.require(&mut self.needs, run_as, INSERT));
+        let targets = insert_targets(insert, &table)?;
         let named = !insert.columns.is_empty();
         let (query, targets) = self.insert_source(&table, &insert.source, targets, named)?;
         let ignored = identity_overrides(insert, &table, &targets)?;
@@ -136,14 +174,14 @@ impl Analyzer<'_> {
         }
         let mut defaults = Vec::with_capacity(table.columns.len());
         for (column, source) in table.columns.iter().zip(&sources) {
-            defaults.push(if source.is_some() { None } else { self.column_default(column)? });
+            defaults.push(if source.is_some() {
+                None
+            } else {
+                self.column_default(&table, column)?
+            });
         }
         let conflict = self.conflict(insert, &table, &database)?;
-        let updates = matches!(conflict, Conflict::Upsert { .. } | Conflict::DoUpdate { .. });
-        let reads = updates || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some());
-        let needed = [(UPDATE, updates), (SELECT, reads)];
-        let needed = needed.into_iter().filter(|(_, is_needed)| *is_needed);
-        self.needs.extend(needed.map(|(privilege, _)| Need::relation(table.id, privilege)));
+        self.needs.add_relation((run_as, table.id, INSERT), column_ids(&table, &targets));
         let updated: Vec<usize> = match &conflict {
             Conflict::Fail | Conflict::DoNothing => Vec::new(),
             Conflict::Upsert { .. } => (0..table.columns.len())
@@ -151,18 +189,28 @@ impl Analyzer<'_> {
                 .collect(),
             Conflict::DoUpdate { sets, .. } => sets.iter().map(|(at, _)| *at).collect(),
         };
-        let rules = self
-            .write_rules(&table, Changes { inserts: true, ..Changes::update(&table, updated) })?;
+        let changes = Changes { inserts: true, ..Changes::update(&table, updated.iter().copied()) };
+        let rules = self.write_rules(&table, changes)?;
         let (resolves_primary_key, arbiters) = self.arbiters(insert, &rules.target)?;
-        let (returning, columns) = if insert.returning.is_empty() {
-            (None, None)
-        } else {
-            let mut scope = table_scope(&table, &database);
-            rename_scope(&mut scope, insert.alias.as_ref());
-            let (exprs, columns) = self.returning(&mut scope, &insert.returning)?;
-            self.need_reads(&table, &scope);
-            (Some(exprs), Some(columns))
-        };
+        let mut scope = table_scope(&table, &database);
+        rename_scope(&mut scope, insert.alias.as_ref());
+        let (returning, columns) = self.write_returning(&mut scope, &insert.returning)?;
+        if insert.upsert || insert.on_conflict.as_ref().is_some_and(|on| on.target.is_some()) {
+            use_arbiter_columns(&mut scope, &rules.target, resolves_primary_key, &arbiters);
+        }
+        let reads = self.reads_target(&table, &scope);
+        let new_checks = self.policy_checks(&table, &PolicyUse::INSERTED.with_reads(reads))?;
+        let mut conflict_checks = [Vec::new(), Vec::new()];
+        if matches!(conflict, Conflict::Upsert { .. } | Conflict::DoUpdate { .. }) {
+            // An UPSERT keeps the values of the columns that it does not name.
+            let keeps = matches!(conflict, Conflict::Upsert { whole: false });
+            let set = updated.iter().filter(|at| !keeps || targets.contains(at));
+            self.needs.add_relation((run_as, table.id, UPDATE), column_ids(&table, set));
+            conflict_checks = [
+                self.policy_checks(&table, &PolicyUse::UPDATE.with_reads(true))?,
+                self.policy_checks(&table, &PolicyUse::UPDATED.with_reads(true))?,
+            ];
+        }
         // Last, because ON CONFLICT and RETURNING may add subqueries.
         let query = self.finish(query);
         let plan = InsertPlan {
@@ -174,6 +222,8 @@ impl Analyzer<'_> {
             conflict,
             resolves_primary_key,
             arbiters,
+            new_checks,
+            conflict_checks,
             returning,
         };
         Ok((StatementPlan::Insert(Box::new(plan)), columns))
@@ -237,7 +287,7 @@ impl Analyzer<'_> {
         for (e, at) in row.iter().zip(targets) {
             let Some(column) = table.columns.get(*at) else { continue };
             out.push(if matches!(e, ast::Expr::Default(_)) {
-                self.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
+                self.default_expr(table, column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
                 let typed = self.expr(&mut Scope::default(), e, Clause::Plain("VALUES"))?;
                 self.assign(typed, column).map_err(|error| {
@@ -276,7 +326,7 @@ impl Analyzer<'_> {
                 }
                 let column = table.columns.get(at).ok_or_else(|| undefined_column(table, name))?;
                 let expr = match value {
-                    None => self.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null)),
+                    None => self.default_expr(table, column)?.unwrap_or(Raw::Const(Datum::Null)),
                     Some(_) if is_generated_always(column) => {
                         return Err(generated_always_error(
                             format!("column \"{}\" can only be updated to DEFAULT", column.name),
@@ -338,132 +388,14 @@ impl Analyzer<'_> {
         Ok(values)
     }
 
-    /// Plans a locking scan of the target table, joined with the `extra` tables of FROM or USING.
-    /// The target's columns come first.
-    fn plan_target_rows(
-        &mut self,
-        target: &ast::TableRef,
-        extra: &[ast::TableExpr],
-        privilege: Mask,
-    ) -> Result<(Arc<TableDesc>, Plan, Scope)> {
-        let (table, database) = self.writable_table(&target.name)?;
-        // A commit empties such a table, whoever the current user is by then.
-        let is_exempt = privilege == TRUNCATE && table.is_emptied_at_commit();
-        let table = table.require(&mut self.needs, if is_exempt { 0 } else { privilege });
-        let table = Arc::clone(table);
-        let mut scan = self.table_scan(&table)?;
-        scan.lock = Some(RowLock::WRITE);
-        let (mut plan, mut scope) = (Plan::Scan(Box::new(scan)), table_scope(&table, &database));
-        apply_hint(&mut plan, target.index_hint.as_ref())?;
-        if let Some(alias) = &target.alias {
-            rename_scope(&mut scope, Some(&alias.name));
-        }
-        if extra.is_empty() {
-            return Ok((table, plan, scope));
-        }
-        let (right, right_scope) = self.from(extra)?;
-        let join = Join::new(
-            JoinKind::Inner,
-            (plan, scope.columns.len()),
-            (right, right_scope.columns.len()),
-        );
-        scope.columns.extend(right_scope.columns);
-        Ok((table, Plan::Join(Box::new(join)), scope))
+    /// Records the need for SELECT on the columns that a write refers to, and returns whether it
+    /// reads its `table`, whose columns come first in `scope`.
+    pub(super) fn reads_target(&mut self, table: &TableDesc, scope: &Scope) -> bool {
+        self.need_reads(&scope.columns);
+        scope.columns.iter().take(table.columns.len()).any(|column| column.used)
     }
 
-    fn apply_where(
-        &mut self,
-        plan: Plan,
-        scope: &mut Scope,
-        filter: Option<&ast::Expr>,
-    ) -> Result<Plan> {
-        let Some(filter) = filter else { return Ok(plan) };
-        let condition = self.condition(scope, filter, Clause::Plain("WHERE"), "WHERE")?;
-        self.filter_plan(plan, scope.columns.len(), condition)
-    }
-
-    fn apply_order_and_limit(
-        &mut self,
-        mut plan: Plan,
-        scope: &mut Scope,
-        order_by: &[ast::OrderBy],
-        limit: Option<&ast::Expr>,
-    ) -> Result<Plan> {
-        if !order_by.is_empty() {
-            let mut keys = Vec::new();
-            for key in order_by {
-                let typed = self.expr(scope, &key.expr, Clause::Plain("ORDER BY"))?;
-                let expr = self.lower_uncorrelated(typed.expr, "ORDER BY")?;
-                keys.push(self.sort_key(key, expr));
-            }
-            plan = Plan::Sort { input: Box::new(plan), keys };
-        }
-        if let Some(limit) = limit {
-            let limit = self.row_count(limit, "LIMIT")?;
-            super::query::push_limit(&mut plan, &limit);
-            plan = Plan::Limit { input: Box::new(plan), limit: Some(limit), offset: None };
-        }
-        Ok(plan)
-    }
-
-    pub(super) fn update(&mut self, update: &ast::Update) -> Result<Output> {
-        let scoped = self.with(update.with.as_ref())?;
-        let (table, plan, mut scope) =
-            self.plan_target_rows(&update.table, &update.from, UPDATE)?;
-        let plan = self.apply_where(plan, &mut scope, update.filter.as_ref())?;
-        let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
-        let plan =
-            self.apply_order_and_limit(plan, &mut scope, &update.order_by, update.limit.as_ref())?;
-        let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
-        let (mut plan, _) = self.plan_subqueries(plan, scope.columns.len(), &mut exprs)?;
-        let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
-        self.need_reads(&table, &scope);
-        mark_all_columns_used(&mut plan, &scope);
-        optimize_from(&mut plan)?;
-        if scoped {
-            self.ctes.pop();
-        }
-        let rules =
-            self.write_rules(&table, Changes::update(&table, sets.iter().map(|(at, _)| *at)))?;
-        let query = self.finish(plan);
-        let sets = sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
-        let plan = UpdatePlan { table, rules, query, sets, returning };
-        Ok((StatementPlan::Update(Box::new(plan)), columns))
-    }
-
-    pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Output> {
-        let scoped = self.with(delete.with.as_ref())?;
-        let privilege = if delete.truncates { TRUNCATE } else { DELETE };
-        let (table, plan, mut scope) =
-            self.plan_target_rows(&delete.table, &delete.using, privilege)?;
-        let plan = self.apply_where(plan, &mut scope, delete.filter.as_ref())?;
-        let mut plan =
-            self.apply_order_and_limit(plan, &mut scope, &delete.order_by, delete.limit.as_ref())?;
-        let (returning, columns) = self.write_returning(&mut scope, &delete.returning)?;
-        self.need_reads(&table, &scope);
-        mark_all_columns_used(&mut plan, &scope);
-        optimize_from(&mut plan)?;
-        if scoped {
-            self.ctes.pop();
-        }
-        let query: QueryPlan = self.finish(plan);
-        let rules = self.write_rules(
-            &table,
-            Changes { deletes: true, truncates: delete.truncates, ..Changes::default() },
-        )?;
-        let plan = DeletePlan { table, rules, query, returning };
-        Ok((StatementPlan::Delete(Box::new(plan)), columns))
-    }
-
-    /// Records the need for SELECT if a write refers to a column of `table`, whose columns come
-    /// first in `scope`.
-    fn need_reads(&mut self, table: &TableDesc, scope: &Scope) {
-        if scope.columns.iter().take(table.columns.len()).any(|column| column.used) {
-            self.needs.insert(Need::relation(table.id, SELECT));
-        }
-    }
-
-    fn write_returning(
+    pub(super) fn write_returning(
         &mut self,
         scope: &mut Scope,
         list: &[ast::SelectItem],
@@ -544,17 +476,5 @@ pub(super) fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
             column.table = Some(alias.value.clone());
             column.schema = None;
         }
-    }
-}
-
-/// Marks all columns as used, because statements that write need whole rows.
-fn mark_all_columns_used(plan: &mut Plan, scope: &Scope) {
-    match plan {
-        Plan::Limit { input, .. }
-        | Plan::Sort { input, .. }
-        | Plan::Project { input, .. }
-        | Plan::Filter { input, .. }
-        | Plan::Apply { input, .. } => mark_all_columns_used(input, scope),
-        other => use_columns(other, &vec![true; scope.columns.len()]),
     }
 }

@@ -11,6 +11,7 @@ use crdb_sqlfront::ast::{GrantAction, Privilege};
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
+use super::column_acl::ColumnAcl;
 use super::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
 
 /// A set of object privileges or of system privileges, one bit each. The bits are stored.
@@ -170,11 +171,14 @@ pub struct Acl {
     is_explicit: bool,
     #[prost(message, repeated, tag = "3")]
     entries: Vec<AclEntry>,
+    /// The grants on columns, sorted. Written from `Version::V0_2` on.
+    #[prost(message, repeated, tag = "4")]
+    pub(super) columns: Vec<ColumnAcl>,
 }
 
 impl Acl {
     pub(super) const OF_ROOT: &Self =
-        &Self { stored_owner: None, is_explicit: false, entries: Vec::new() };
+        &Self { stored_owner: None, is_explicit: false, entries: Vec::new(), columns: Vec::new() };
 
     pub(crate) fn owned_by(owner: RoleId) -> Self {
         Self { stored_owner: (owner != ROOT_ROLE).then_some(owner), ..Self::default() }
@@ -193,12 +197,27 @@ impl Acl {
 
     /// Returns the list with other ids for its roles.
     pub(super) fn map_roles(&self, map: impl Fn(RoleId) -> Result<RoleId>) -> Result<Self> {
-        let Self { stored_owner: _, is_explicit, entries } = self;
-        let entries = entries.iter().map(|&AclEntry { grantee, grantor, held }| {
-            Ok(AclEntry { grantee: map(grantee)?, grantor: map(grantor)?, held })
-        });
-        let (is_explicit, entries) = (*is_explicit, entries.collect::<Result<_>>()?);
-        Ok(Self { is_explicit, entries, ..Self::owned_by(map(self.owner())?) })
+        let Self { stored_owner: _, is_explicit, entries, columns } = self;
+        let mapped = |entries: &[AclEntry]| {
+            let entries = entries.iter().map(|&AclEntry { grantee, grantor, held }| {
+                Ok(AclEntry { grantee: map(grantee)?, grantor: map(grantor)?, held })
+            });
+            entries.collect::<Result<Vec<_>>>()
+        };
+        let column = |it: &ColumnAcl| Ok(ColumnAcl { entries: mapped(&it.entries)?, ..*it });
+        let (entries, columns) =
+            (mapped(entries)?, columns.iter().map(column).collect::<Result<_>>()?);
+        Ok(Self {
+            is_explicit: *is_explicit,
+            entries,
+            columns,
+            ..Self::owned_by(map(self.owner())?)
+        })
+    }
+
+    /// Lists the entries that were granted, on the object and on its columns.
+    pub(super) fn granted_entries(&self) -> impl Iterator<Item = &AclEntry> {
+        self.entries.iter().chain(self.columns.iter().flat_map(|it| &it.entries))
     }
 
     /// Returns the list for storage, where the default is left out.
@@ -243,21 +262,17 @@ impl Acl {
         mask: Mask,
     ) -> Result<()> {
         let mut entries = self.entries(kind).into_owned();
-        match entries.iter_mut().find(|it| (it.grantor, it.grantee) == (grantor, grantee)) {
-            Some(entry) => entry.held = entry.held.after(action, mask),
-            None => entries.push(AclEntry {
-                grantee,
-                grantor,
-                held: Held::default().after(action, mask),
-            }),
-        }
+        change_entry(&mut entries, (grantor, grantee), action, mask);
         let cascades = matches!(action, GrantAction::Revoke { cascade: true, .. });
         if remove_unsupported(&mut entries, self.owner()) && !cascades {
-            return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, "dependent privileges exist")
-                .with_hint("Use CASCADE to revoke them too."));
+            return Err(dependent_privileges_error());
         }
         self.replace_entries(kind, entries);
-        Ok(())
+        // A revocation on a table includes its columns.
+        for column in self.columns.iter_mut().filter(|_| !action.is_grant()) {
+            change_entry(&mut column.entries, (grantor, grantee), action, mask);
+        }
+        self.check_column_grantors(action)
     }
 
     fn replace_entries(&mut self, kind: ObjectKind, mut entries: Vec<AclEntry>) {
@@ -269,16 +284,18 @@ impl Acl {
 
     /// Whether a role other than the owner has privileges.
     pub(crate) fn grants_to(&self, role: RoleId) -> bool {
-        role != self.owner() && self.entries.iter().any(|it| it.grantee == role)
+        role != self.owner() && self.granted_entries().any(|it| it.grantee == role)
     }
 
     /// Revokes everything from a role other than the owner, with all that it has passed on.
     pub(crate) fn revoke_all(&mut self, kind: ObjectKind, role: RoleId) {
         if self.grants_to(role) {
-            let mut entries = self.entries.clone();
+            let mut entries = self.entries(kind).into_owned();
             entries.retain(|it| it.grantee != role);
             remove_unsupported(&mut entries, self.owner());
             self.replace_entries(kind, entries);
+            self.columns.iter_mut().for_each(|it| it.entries.retain(|it| it.grantee != role));
+            self.prune_columns();
         }
     }
 
@@ -286,21 +303,43 @@ impl Acl {
     pub(crate) fn set_owner(&mut self, owner: RoleId) {
         let previous = self.owner();
         let moved = |role| if role == previous { owner } else { role };
-        let mut merged: Vec<AclEntry> = Vec::new();
-        for entry in &self.entries {
-            let (grantee, grantor) = (moved(entry.grantee), moved(entry.grantor));
-            match merged.iter_mut().find(|it| (it.grantee, it.grantor) == (grantee, grantor)) {
-                Some(known) => known.held = known.held.union(entry.held),
-                None => merged.push(AclEntry { grantee, grantor, ..*entry }),
+        let columns = self.columns.iter_mut().map(|it| &mut it.entries);
+        for merged in columns.chain([&mut self.entries]) {
+            for entry in std::mem::take(merged) {
+                let (grantee, grantor) = (moved(entry.grantee), moved(entry.grantor));
+                match merged.iter_mut().find(|it| (it.grantee, it.grantor) == (grantee, grantor)) {
+                    Some(known) => known.held = known.held.union(entry.held),
+                    None => merged.push(AclEntry { grantee, grantor, ..entry }),
+                }
             }
         }
-        *self = Self { is_explicit: self.is_explicit, entries: merged, ..Self::owned_by(owner) };
+        self.stored_owner = Self::owned_by(owner).stored_owner;
+    }
+}
+
+pub(super) fn dependent_privileges_error() -> SqlError {
+    SqlError::new(SqlState::DEPENDENT_OBJECTS, "dependent privileges exist")
+        .with_hint("Use CASCADE to revoke them too.")
+}
+
+/// Applies a GRANT or REVOKE to the entry of a grantor and a grantee, which may end up empty.
+pub(super) fn change_entry(
+    entries: &mut Vec<AclEntry>,
+    (grantor, grantee): (RoleId, RoleId),
+    action: GrantAction,
+    mask: Mask,
+) {
+    match entries.iter_mut().find(|it| (it.grantor, it.grantee) == (grantor, grantee)) {
+        Some(entry) => entry.held = entry.held.after(action, mask),
+        None => {
+            entries.push(AclEntry { grantee, grantor, held: Held::default().after(action, mask) })
+        }
     }
 }
 
 /// Removes the privileges whose grantor has no grant option that derives from the owner. Returns
 /// whether there were any.
-fn remove_unsupported(entries: &mut [AclEntry], owner: RoleId) -> bool {
+pub(super) fn remove_unsupported(entries: &mut [AclEntry], owner: RoleId) -> bool {
     let mut options = BTreeMap::from([(owner, Mask::MAX)]);
     let mut has_grown = true;
     while std::mem::take(&mut has_grown) {

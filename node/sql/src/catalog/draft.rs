@@ -121,7 +121,9 @@ impl Draft {
             old.iter().for_each(|old| need(id, lock_for_change(old, new)));
             // The new query of a view may read other columns of the same tables.
             let kept = old.filter(|old| match (old, new) {
-                (Descriptor::Table(old), Some(Descriptor::Table(new))) => old.view == new.view,
+                (Descriptor::Table(old), Some(Descriptor::Table(new))) => {
+                    old.view == new.view && old.policies() == new.policies()
+                }
                 _ => true,
             });
             let known = kept.as_ref().map(Descriptor::references).unwrap_or_default();

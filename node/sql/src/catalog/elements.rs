@@ -10,6 +10,7 @@ use prost::{Enumeration, Message};
 
 use super::alteration::Alteration;
 use super::comment::TableComment;
+use super::policy::RowSecurity;
 
 /// All elements of a table.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -43,6 +44,9 @@ pub struct Elements {
     /// from `Version::V0_2` on.
     #[prost(bool, tag = "12")]
     pub(crate) restarts_sequences: bool,
+    /// Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) row_security: Option<RowSecurity>,
 }
 
 /// A change of the primary key or the partitions. While it lasts, writes also maintain a second

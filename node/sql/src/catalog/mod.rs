@@ -22,6 +22,7 @@ pub(crate) mod alteration;
 mod bootstrap;
 pub(crate) mod class;
 pub(crate) mod collation;
+pub(crate) mod column_acl;
 pub(crate) mod columns;
 pub(crate) mod comment;
 mod default_text;
@@ -42,6 +43,8 @@ mod lock;
 pub(crate) mod operator_class;
 pub(crate) mod partition;
 mod pins;
+mod plan_needs;
+pub(crate) mod policy;
 mod references;
 mod relation;
 mod remap;
@@ -95,6 +98,7 @@ use parking_lot::Mutex;
 pub use partition::Partitioning;
 use pins::VersionPins;
 pub(crate) use pins::{TablePin, TableUse};
+pub(crate) use plan_needs::{PlanNeeds, RunAs};
 pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, default_oid, dependents_error, duplicate_relation, index_oid,
     split_relation_name, table_of_default, undefined_table,
@@ -117,6 +121,7 @@ pub(crate) use stored::{decode as decode_stored, encode as encode_stored};
 pub(crate) use version::ChangedKeys;
 pub use version::VersionRecord;
 pub use view::ViewDesc;
+pub(crate) use view_query::POLICY_ROW;
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 

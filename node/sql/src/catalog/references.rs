@@ -21,8 +21,7 @@ pub(super) enum NameScope {
 }
 
 fn roles_of(acl: &Acl) -> impl Iterator<Item = u64> {
-    let entries = acl.explicit_entries().unwrap_or_default().iter();
-    entries.flat_map(|it| [it.grantee, it.grantor]).chain([acl.owner()])
+    acl.granted_entries().flat_map(|it| [it.grantee, it.grantor]).chain([acl.owner()])
 }
 
 impl Descriptor {
@@ -78,7 +77,10 @@ impl Descriptor {
                 let lists = [&it.access.database, &it.access.schema];
                 lists.into_iter().flat_map(roles_of).chain(defaults).collect()
             }
-            Self::Table(it) => roles_of(&it.acl).collect(),
+            Self::Table(it) => {
+                let of_policies = it.policies().iter().flat_map(|it| it.roles.iter().copied());
+                roles_of(&it.acl).chain(of_policies).collect()
+            }
             Self::Sequence(it) => roles_of(it.acl()).collect(),
             Self::Schema(it) => roles_of(&it.acl).collect(),
             Self::Enum(it) => roles_of(&it.acl).collect(),
@@ -99,7 +101,7 @@ impl Descriptor {
                 let columns = it.columns.iter().chain(target.iter().flat_map(|it| &it.columns));
                 let enums = columns.filter_map(|column| column.spec.ty.enum_type());
                 ids.extend(enums.map(|ty| u64::from(ty.oid())));
-                ids.extend(it.view.iter().flat_map(|view| view.used_objects()));
+                ids.extend(it.used_objects());
             }
             Self::Sequence(it) => {
                 ids.extend([it.database, it.schema()]);

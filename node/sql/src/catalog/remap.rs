@@ -18,7 +18,8 @@ use super::elements::{Check, Elements, ForeignKey, IndexKeyPart, SecondaryIndex}
 use super::enums::{EnumDesc, EnumValue};
 use super::extension::{Extension, Extensions};
 use super::partition::{Partition, Partitioning};
-use super::role::{ManagedObject, RoleDesc, RoleId};
+use super::policy::{Policy, RowSecurity};
+use super::role::{ManagedObject, RoleDesc, RoleId, is_predefined};
 use super::sequence::{SequenceDesc, SequenceOwner};
 use super::view::{Reference, ViewDesc};
 use super::{ColumnDesc, DatabaseDesc, Descriptor, IndexDesc, SchemaDesc, TableDesc, index_oid};
@@ -39,7 +40,9 @@ impl Descriptor {
     /// Lists the OIDs that the descriptor's parts have taken from the counter of descriptor ids.
     pub(crate) fn part_oids(&self) -> Vec<u32> {
         match self {
-            Self::Table(it) => it.elements.oids().collect(),
+            Self::Table(it) => {
+                it.elements.oids().chain(it.policies().iter().map(|it| it.oid)).collect()
+            }
             Self::Enum(it) => it.values.iter().map(|value| value.oid).collect(),
             _ => Vec::new(),
         }
@@ -76,7 +79,8 @@ impl IdMap {
     }
 
     pub(crate) fn id(&self, old: u64) -> Result<u64> {
-        self.objects.get(&old).copied().ok_or_else(|| dangling_error(old))
+        let predefined = is_predefined(old).then_some(old);
+        predefined.or_else(|| self.objects.get(&old).copied()).ok_or_else(|| dangling_error(old))
     }
 
     fn schema(&self, old: u64) -> Result<u64> {
@@ -111,6 +115,7 @@ impl IdMap {
             system_grantable: _,
             managed_by: _,
             managed_record: _,
+            bypasses_row_security: _,
             ref managed_objects,
         } = role;
         let member_of = member_of.iter().map(|(parent, admin)| Ok((self.id(*parent)?, *admin)));
@@ -296,6 +301,7 @@ impl IdMap {
             rewrite: None,
             alteration: None,
             restarts_sequences: _,
+            row_security,
             statistics,
             dropped_columns,
             last_dropped_column,
@@ -325,8 +331,19 @@ impl IdMap {
             statistics,
             dropped_columns,
             last_dropped_column,
+            row_security: row_security.map(|it| self.row_security(it)).transpose()?,
             ..Elements::default()
         })
+    }
+
+    fn row_security(&self, security: RowSecurity) -> Result<RowSecurity> {
+        let RowSecurity { is_enabled, is_forced, policies } = security;
+        let policy = |Policy { oid, name, command, is_restrictive, roles, using, check }| {
+            let (oid, roles) = (self.oid(oid)?, map_all(roles, |it| self.id(it))?);
+            let [using, check] = [using, check].map(|it| it.map(|it| self.view(it)).transpose());
+            Ok(Policy { oid, name, command, is_restrictive, roles, using: using?, check: check? })
+        };
+        Ok(RowSecurity { is_enabled, is_forced, policies: map_all(policies, policy)? })
     }
 
     fn index(&self, index: SecondaryIndex) -> Result<SecondaryIndex> {
@@ -374,7 +391,16 @@ impl IdMap {
     }
 
     fn view(&self, view: ViewDesc) -> Result<ViewDesc> {
-        let ViewDesc { references, grouping_keys, query, names, outputs, is_postgresql } = view;
+        let ViewDesc {
+            references,
+            grouping_keys,
+            query,
+            names,
+            outputs,
+            is_postgresql,
+            is_barrier,
+            runs_as_invoker,
+        } = view;
         let reference = |Reference { id, kind, columns, keys }| {
             Ok(Reference { id: self.id(id)?, kind, columns, keys })
         };
@@ -385,6 +411,8 @@ impl IdMap {
             names,
             outputs,
             is_postgresql,
+            is_barrier,
+            runs_as_invoker,
         })
     }
 }

@@ -4,12 +4,12 @@
 //! privilege check on that descriptor's id. Lookups by id serve jobs, and the objects that depend
 //! on a checked one.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_value::{Result, SqlType};
 
 use super::acl::Mask;
+use super::plan_needs::{PlanNeeds, RunAs};
 use super::rights::{Need, Object, Rights};
 use super::{CatalogData, ColumnDesc, DescState, SequenceDesc, TableDesc};
 
@@ -18,6 +18,10 @@ use super::{CatalogData, ColumnDesc, DescState, SequenceDesc, TableDesc};
 pub(crate) enum Access {
     /// At least one of these privileges.
     Privilege(Mask),
+    /// This privilege on a table, or on any of its columns.
+    AnyColumn(Mask),
+    /// SELECT on a whole table, of which no policy hides a row.
+    AllRows,
     /// Ownership, or any privilege.
     Visible,
     /// Like `Visible`, unless the user meets this need on the cluster.
@@ -60,6 +64,12 @@ impl<T> Resolved<T> {
     pub(crate) fn check(self, rights: &Rights, access: Access) -> Result<T> {
         let need = match access {
             Access::Privilege(mask) => Need::Privilege(self.object, mask),
+            Access::AnyColumn(mask) if !rights.is_admin() => {
+                rights.check(&[Need::Reachable(self.id())])?;
+                return rights.check_columns(self.id(), mask, &[].into()).map(|()| self.value);
+            }
+            Access::AnyColumn(mask) => Need::Privilege(self.object, mask),
+            Access::AllRows => Need::AllRows(self.id()),
             Access::VisibleOr(need) if rights.allows(need) => need,
             Access::Visible | Access::VisibleOr(_) => Need::Visible(self.object),
             Access::Owner => Need::Owner(self.object),
@@ -69,9 +79,12 @@ impl<T> Resolved<T> {
         rights.check(&[need]).map(|()| self.value)
     }
 
-    /// Returns a relation for a plan, each execution of which checks `needs`.
-    pub(crate) fn require(self, needs: &mut BTreeSet<Need>, privilege: Mask) -> T {
-        needs.extend((privilege != 0).then_some(Need::Privilege(self.object, privilege)));
+    /// Returns a relation for a plan, each execution of which checks `needs`. They get `privilege`
+    /// on any column, unless that is 0.
+    pub(crate) fn require(self, needs: &mut PlanNeeds, run_as: RunAs, privilege: Mask) -> T {
+        if privilege != 0 {
+            needs.add_relation((run_as, self.id(), privilege), []);
+        }
         self.value
     }
 }

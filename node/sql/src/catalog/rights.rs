@@ -5,6 +5,7 @@
 //! 2. A session is bound to the id of its user, so a new user of the same name gives it nothing.
 //! 3. A need on a table or sequence includes CONNECT on its database and USAGE on its schema.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -14,8 +15,14 @@ use crdb_value::system_names::{CRDB_INTERNAL, PG_CATALOG, SYSTEM};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::CatalogData;
-use super::acl::{Acl, CONNECT, CREATE, Held, Mask, ObjectKind, SELECT, TEMPORARY, USAGE};
-use super::role::{ADMIN_ROLE, ROOT_ROLE, RoleDesc, RoleId, system_mask, system_privileges};
+use super::acl::{
+    Acl, CONNECT, CREATE, DELETE, Held, INSERT, Mask, ObjectKind, SELECT, TEMPORARY, UPDATE, USAGE,
+};
+use super::plan_needs::{AppliedPolicies, RunAs};
+use super::role::{
+    ADMIN_ROLE, READ_ALL_DATA, ROOT_ROLE, RoleDesc, RoleId, WRITE_ALL_DATA, system_mask,
+    system_privileges,
+};
 
 /// The value of the session variable `role` when no role is set.
 pub(crate) const NO_ROLE: &str = "none";
@@ -59,12 +66,10 @@ pub(crate) enum Need {
     Owner(Object),
     /// Ownership of a relation or type, or of its schema.
     Drop(u64),
-    /// At least one of these privileges on a relation, for the owner of a view that reads it.
-    OfViewOwner {
-        view: u64,
-        relation: u64,
-        privileges: Mask,
-    },
+    /// CONNECT on the database of a relation, and USAGE on its schema.
+    Reachable(u64),
+    /// SELECT on a whole table, of which no policy hides a row.
+    AllRows(u64),
     /// At least one of these system privileges.
     System(Mask),
     /// Membership in a role.
@@ -330,6 +335,17 @@ impl Rights {
         };
         let Some(found) = role.catalog.object(object) else { return Held::default() };
         let mut held = found.acl.held(found.kind, |id| role.inherited.contains(&id));
+        for (predefined, on_relations) in
+            [(READ_ALL_DATA, SELECT), (WRITE_ALL_DATA, INSERT | UPDATE | DELETE)]
+        {
+            if role.inherited.contains(&predefined) {
+                held.privileges |= match found.kind {
+                    ObjectKind::Table | ObjectKind::Sequence => on_relations & found.kind.all(),
+                    ObjectKind::Schema => USAGE,
+                    ObjectKind::Database | ObjectKind::Type => 0,
+                };
+            }
+        }
         if let Object::Schema(id) = object {
             let of_database = self.held(Object::Database(found.database)).privileges;
             if id == found.database {
@@ -341,6 +357,54 @@ impl Rights {
             }
         }
         held
+    }
+
+    /// Like [`Self::held`], with the privileges on a column or, for `None`, on any column.
+    pub(crate) fn held_on_column(&self, relation: u64, column: Option<u32>) -> Held {
+        let granted = self.role.as_deref().and_then(|role| {
+            let acl = &role.catalog.table_by_id(relation)?.acl;
+            Some(acl.held_on_column(column, |id| role.inherited.contains(&id)))
+        });
+        self.held(Object::Relation(relation)).union(granted.unwrap_or_default())
+    }
+
+    /// Fails with 42501 unless it has a privilege on a relation, or on each of `columns`. If there
+    /// are none, any column will do. The schema does not count.
+    pub(crate) fn check_columns(
+        &self,
+        relation: u64,
+        privilege: Mask,
+        columns: &BTreeSet<u32>,
+    ) -> Result<()> {
+        let has = |column| self.held_on_column(relation, column).privileges & privilege != 0;
+        if self.held(Object::Relation(relation)).privileges & privilege != 0
+            || has(None) && columns.iter().all(|id| has(Some(*id)))
+        {
+            return Ok(());
+        }
+        Err(self.existing()?.denial(Need::relation(relation, privilege)))
+    }
+
+    /// Returns the rights that a stored text has in a statement of this role.
+    pub(crate) fn running_as(&self, run_as: RunAs) -> Cow<'_, Self> {
+        let (RunAs::Owner { view, role }, Some(catalog)) = (run_as, self.catalog()) else {
+            return Cow::Borrowed(self);
+        };
+        Cow::Owned(Self::of(catalog, catalog.table_by_id(view).map_or(role, |it| it.acl.owner())))
+    }
+
+    /// Returns the policies of a table that apply to it.
+    pub(crate) fn policies(&self, table: u64) -> AppliedPolicies {
+        if self.is_admin {
+            return None;
+        }
+        let Some(role) = self.role.as_deref() else { return Some(Vec::new()) };
+        let table = role.catalog.table_by_id(table).filter(|it| it.has_row_security())?;
+        let is_exempt = role.desc.bypasses_row_security
+            || self.is_member(table.acl.owner()) && !table.forces_row_security();
+        let own =
+            table.policies().iter().filter(|it| it.roles.iter().any(|id| self.is_member(*id)));
+        (!is_exempt).then(|| own.map(|it| it.oid).collect())
     }
 
     /// Fails with 42501 unless the role exists and all needs are met.
@@ -359,9 +423,9 @@ impl Rights {
         self.is_admin || self.role.as_deref().is_some_and(|it| self.unmet(it, need).is_none())
     }
 
-    /// Whether it may see the values in a table.
+    /// Whether it may see all values in a table.
     pub(crate) fn may_read(&self, table: u64) -> bool {
-        self.allows(Need::relation(table, SELECT))
+        self.allows(Need::AllRows(table))
     }
 
     /// Whether it owns a table or sequence, or has any privilege on it.
@@ -388,12 +452,7 @@ impl Rights {
         let object = match need {
             Need::Privilege(object, _) | Need::Visible(object) | Need::Owner(object) => object,
             Need::Drop(id) => role.catalog.schema_object(id),
-            Need::OfViewOwner { view, relation, privileges } => {
-                let owner = role.catalog.table_by_id(view).map(|it| it.acl.owner());
-                let rights = owner.map(|it| Self::of(&role.catalog, it)).unwrap_or_default();
-                let held = rights.held(Object::Relation(relation)).privileges;
-                return (held & privileges == 0).then_some(need);
-            }
+            Need::Reachable(id) | Need::AllRows(id) => Object::Relation(id),
             Need::System(mask) => return (role.system.privileges & mask == 0).then_some(need),
             Need::Member(of) => return (!self.is_member(of)).then_some(need),
             Need::Admin(_) => return Some(need),
@@ -408,7 +467,14 @@ impl Rights {
         let owns = self.is_member(found.acl.owner());
         let is_met = match need {
             Need::Privilege(_, mask) => self.held(object).privileges & mask != 0,
-            Need::Visible(_) => owns || self.held(object).privileges != 0,
+            Need::Visible(_) => {
+                let on_columns = found.acl.held_on_column(None, |id| role.inherited.contains(&id));
+                owns || self.held(object).union(on_columns).privileges != 0
+            }
+            Need::Reachable(_) => true,
+            Need::AllRows(id) => {
+                self.held(object).privileges & SELECT != 0 && self.policies(id).is_none()
+            }
             Need::Drop(_) => owns || self.unmet(role, Need::Owner(schema)).is_none(),
             _ => owns,
         };
@@ -438,8 +504,8 @@ impl RoleRights {
             }
             Need::Owner(object) => about("must be owner of", object),
             Need::Drop(id) => about("must be owner of", self.catalog.schema_object(id)),
-            Need::OfViewOwner { relation, .. } => {
-                about("permission denied for", Object::Relation(relation))
+            Need::Reachable(id) | Need::AllRows(id) => {
+                about("permission denied for", Object::Relation(id))
             }
             _ if need == Need::system(SystemPrivilege::CreateDb) => {
                 denied("permission denied to create database")

@@ -22,6 +22,28 @@ pub(crate) const PUBLIC_ROLE: RoleId = 3;
 /// The user that always exists and is always an admin.
 pub(crate) const ROOT_ROLE: RoleId = ROOT_OID as RoleId;
 
+/// The predefined role that may read every table, view and sequence.
+pub(crate) const READ_ALL_DATA: RoleId = 4;
+/// The predefined role that may insert into, update and delete from every table.
+pub(crate) const WRITE_ALL_DATA: RoleId = 5;
+
+/// PostgreSQL's predefined roles with their system privileges. They are never stored, and have
+/// members from `Version::V0_2` on.
+const PREDEFINED: [(RoleId, &str, &[SystemPrivilege]); 4] = {
+    use SystemPrivilege as P;
+    let monitor = &[P::ViewClusterMetadata, P::ViewClusterSetting, P::ViewJob, P::ViewActivity];
+    [
+        (READ_ALL_DATA, "pg_read_all_data", &[]),
+        (WRITE_ALL_DATA, "pg_write_all_data", &[]),
+        (6, "pg_monitor", monitor),
+        (7, "pg_signal_backend", &[P::CancelQuery]),
+    ]
+};
+
+pub(crate) fn is_predefined(role: RoleId) -> bool {
+    PREDEFINED.iter().any(|(id, ..)| *id == role)
+}
+
 /// A role. Written from `Version::ACCESS_CONTROL` on.
 #[derive(Clone, PartialEq, Eq, Message)]
 #[prost(skip_debug)]
@@ -63,6 +85,9 @@ pub struct RoleDesc {
     /// The objects of that controller's grants. Written from `Version::V0_2` on.
     #[prost(message, repeated, tag = "13")]
     pub(crate) managed_objects: Vec<ManagedObject>,
+    /// The attribute BYPASSRLS, which is not inherited. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "14")]
+    pub(crate) bypasses_row_security: bool,
 }
 
 /// An object under the name by which a controller has granted it, so that a revocation by that name
@@ -152,6 +177,10 @@ impl Default for Roles {
         for role in [root, role(ADMIN_ROLE, "admin"), role(PUBLIC_ROLE, PUBLIC)] {
             roles.insert(Arc::new(role));
         }
+        for (id, name, privileges) in PREDEFINED {
+            let system = privileges.iter().fold(0, |mask, it| mask | system_mask(*it));
+            roles.insert(Arc::new(RoleDesc { system, ..role(id, name) }));
+        }
         roles
     }
 }
@@ -198,8 +227,13 @@ impl Roles {
         self.by_id(id).map_or_else(|| format!("unknown (OID={id})"), |role| role.name.clone())
     }
 
-    /// Lists the roles in name order, without `public`.
+    /// Lists the roles in name order, without `public` and the predefined ones.
     pub(crate) fn all(&self) -> impl Iterator<Item = &Arc<RoleDesc>> {
+        self.with_predefined().filter(|it| !is_predefined(it.id))
+    }
+
+    /// Lists the roles in name order, without `public`.
+    pub(crate) fn with_predefined(&self) -> impl Iterator<Item = &Arc<RoleDesc>> {
         self.ids.values().filter_map(|id| self.by_id.get(id))
     }
 

@@ -66,8 +66,8 @@ pub struct CatalogData {
 pub(super) struct TableLinks {
     /// The tables with a foreign key to each table, sorted.
     children: HashMap<u64, BTreeSet<u64>>,
-    /// The views that use each relation or type, sorted.
-    views: HashMap<u64, BTreeSet<u64>>,
+    /// The views, and the tables with policies, that use each relation or type, sorted.
+    users: HashMap<u64, BTreeSet<u64>>,
     /// The table of each index and constraint, by OID.
     owners: HashMap<u32, u64>,
     databases: HashMap<u64, Arc<DatabaseDesc>>,
@@ -188,7 +188,12 @@ impl CatalogData {
 
     /// Lists the views whose queries name a relation or type, oldest first.
     pub(crate) fn views_using(&self, id: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
-        self.links().views.get(&id).into_iter().flatten().filter_map(|id| self.tables.get(id))
+        self.users_of(id).filter(|it| it.is_view())
+    }
+
+    /// Like [`Self::views_using`], and also the tables whose policies name it.
+    pub(crate) fn users_of(&self, id: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
+        self.links().users.get(&id).into_iter().flatten().filter_map(|id| self.tables.get(id))
     }
 
     /// Lists the tables and views of a database in name order, in any state.
@@ -276,8 +281,8 @@ impl CatalogData {
                 for key in &table.elements.foreign_keys {
                     links.children.entry(key.parent).or_default().insert(table.id);
                 }
-                for used in table.view.iter().flat_map(|view| view.used_objects()) {
-                    links.views.entry(used).or_default().insert(table.id);
+                for used in table.used_objects() {
+                    links.users.entry(used).or_default().insert(table.id);
                 }
                 links.owners.extend(table.elements.oids().map(|oid| (oid, table.id)));
             }

@@ -409,6 +409,8 @@ impl TableDesc {
             state: c.state.into(),
             collation: c.collation,
         });
+        let mut acl = self.acl.clone();
+        acl.columns.retain(|it| self.column_with_id(it.column).is_some_and(ColumnDesc::is_public));
         let comments = self.live_comments().cloned().collect();
         let elements = Elements { comments, ..self.elements.clone() };
         let key = self.primary.key.iter().map(|k| WireKeyColumn {
@@ -436,7 +438,7 @@ impl TableDesc {
                 next_index_id: Some(self.next_index_id),
                 rewriting: self.rewriting,
                 view: self.view.clone(),
-                acl: self.acl.stored(),
+                acl: acl.stored(),
                 elements: (elements != Elements::default()).then_some(elements),
                 partitioning: (self.primary.partitioning.last_id > 0)
                     .then(|| self.primary.partitioning.clone()),

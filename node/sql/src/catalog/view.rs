@@ -5,7 +5,7 @@
 //! [`Reference`] to an id. Renames therefore change no view.
 
 use crdb_settings::Dialect;
-use crdb_sqlfront::ast::{Ident, ObjectName};
+use crdb_sqlfront::ast::{Ident, ObjectName, ViewOptions};
 use prost::{Enumeration, Message};
 
 /// The schema in the name that stands for a reference. Users cannot create it.
@@ -31,6 +31,12 @@ pub struct ViewDesc {
     /// The tables whose primary keys determine columns that the query does not group by.
     #[prost(uint64, repeated, tag = "6")]
     pub(crate) grouping_keys: Vec<u64>,
+    /// The option `security_barrier`. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "7")]
+    pub(crate) is_barrier: bool,
+    /// The option `security_invoker`. Written from `Version::V0_2` on.
+    #[prost(bool, tag = "8")]
+    pub(crate) runs_as_invoker: bool,
 }
 
 /// The place that a reference has in the query.
@@ -47,6 +53,8 @@ pub(crate) enum ReferenceKind {
     Label = 3,
     /// A literal of an array of an enum.
     Labels = 4,
+    /// A column of the row that a policy tests. Written from `Version::V0_2` on.
+    Column = 5,
 }
 
 /// A reference from a view's query to another object.
@@ -100,6 +108,24 @@ impl ViewDesc {
     /// Lists the ids of the relations and types that the query names, with repetitions.
     pub(crate) fn used_objects(&self) -> impl Iterator<Item = u64> {
         self.references.iter().map(|it| it.id)
+    }
+
+    /// Lists the ids of the relations in its FROM clauses, with repetitions.
+    pub(crate) fn read_relations(&self) -> impl Iterator<Item = u64> {
+        self.references.iter().filter(|it| it.kind() == ReferenceKind::Relation).map(|it| it.id)
+    }
+
+    /// Returns the options that are on.
+    pub(crate) fn options(&self) -> ViewOptions {
+        ViewOptions {
+            security_barrier: self.is_barrier.then_some(true),
+            security_invoker: self.runs_as_invoker.then_some(true),
+        }
+    }
+
+    pub(crate) fn set_options(&mut self, options: ViewOptions) {
+        self.is_barrier = options.security_barrier.unwrap_or(self.is_barrier);
+        self.runs_as_invoker = options.security_invoker.unwrap_or(self.runs_as_invoker);
     }
 
     /// Lists the ids of the columns of a relation that the query reads, with repetitions.

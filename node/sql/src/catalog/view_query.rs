@@ -13,12 +13,17 @@ use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 use super::view::{Reference, ReferenceKind, ViewDesc};
 use super::{CatalogData, ColumnDesc, DescState, IndexDesc, TableDesc, TableName};
 
+/// The name of the row in the condition of a policy, while that is analyzed.
+pub(crate) const POLICY_ROW: &str = "pg_policy_row";
+
 /// Replaces the references in a view's query.
 struct Resolver<'a> {
     catalog: &'a CatalogData,
     view: &'a ViewDesc,
     /// The database to put before names.
     database: Option<&'a str>,
+    /// The table of a policy, and the qualifier for its columns.
+    row: Option<(&'a TableDesc, Option<&'a str>)>,
     is_complete: bool,
 }
 
@@ -84,6 +89,18 @@ impl Visitor for Resolver<'_> {
                 let Some(reference) = self.view.reference(&ty.name) else { return };
                 match self.name(reference) {
                     Some(name) => ty.name = name,
+                    None => self.is_complete = false,
+                }
+            }
+            ast::Expr::Column(column) => {
+                let name = ObjectName { parts: column.parts.clone() };
+                let Some(reference) = self.view.reference(&name) else { return };
+                let found = self.row.and_then(|(table, qualifier)| {
+                    let own = table.column_with_id(reference.columns.first()?.id)?;
+                    Some(qualifier.into_iter().chain([own.name.as_str()]).map(quoted).collect())
+                });
+                match found {
+                    Some(parts) => column.parts = parts,
                     None => self.is_complete = false,
                 }
             }
@@ -233,9 +250,48 @@ impl TableDesc {
     }
 }
 
+/// Returns the expression of `SELECT expression`.
+fn selected(query: ast::Query) -> Result<ast::Expr> {
+    if let ast::QueryBody::Select(mut select) = query.body
+        && let Some(ast::SelectItem::Expr { expr, .. }) = select.items.pop()
+    {
+        return Ok(expr);
+    }
+    Err(SqlError::new(SqlState::DATA_CORRUPTED, "a stored policy has no condition"))
+}
+
 impl CatalogData {
     /// Returns the query of a view. Its names have the `database`, if one is given.
     pub(crate) fn view_query(&self, view: &ViewDesc, database: Option<&str>) -> Result<ast::Query> {
+        self.stored_query(view, database, None)
+    }
+
+    /// Returns the condition of a policy, over the row [`POLICY_ROW`].
+    pub(crate) fn policy_expr(&self, table: &TableDesc, stored: &ViewDesc) -> Result<ast::Expr> {
+        let database = self.database_by_id(table.database).map(|it| it.name.as_str());
+        selected(self.stored_query(stored, database, Some((table, Some(POLICY_ROW))))?)
+    }
+
+    /// Formats the condition of a policy for a session of a dialect.
+    pub(crate) fn policy_text(
+        &self,
+        table: &TableDesc,
+        stored: &ViewDesc,
+        dialect: Dialect,
+    ) -> Result<String> {
+        // A subquery could capture a name without a qualifier.
+        let qualifier = stored.query.matches("SELECT").nth(1).map(|_| table.name.as_str());
+        let mut query = self.stored_query(stored, None, Some((table, qualifier)))?;
+        query.visit(&mut Abbreviator(dialect));
+        selected(query).map(|it| format!("({it})"))
+    }
+
+    fn stored_query(
+        &self,
+        view: &ViewDesc,
+        database: Option<&str>,
+        row: Option<(&TableDesc, Option<&str>)>,
+    ) -> Result<ast::Query> {
         let damaged = |why: &str| {
             SqlError::new(SqlState::DATA_CORRUPTED, format!("a stored view is damaged: {why}"))
         };
@@ -243,7 +299,7 @@ impl CatalogData {
         let Some(ast::Statement::Query(mut query)) = parsed.pop().map(|it| it.statement) else {
             return Err(damaged("it is not a query"));
         };
-        let mut resolver = Resolver { catalog: self, view, database, is_complete: true };
+        let mut resolver = Resolver { catalog: self, view, database, row, is_complete: true };
         query.visit(&mut resolver);
         if resolver.is_complete { Ok(*query) } else { Err(damaged("an object is missing")) }
     }

@@ -84,11 +84,14 @@ pub(super) async fn default_value(
     default: &ColumnDefault,
     build: BuildFn,
 ) -> Result<Datum> {
+    let before = default.owner.map(|owner| ctx.run_as(owner));
     let results = match default.calls.as_slice() {
-        [] => Vec::new(),
-        calls => Box::pin(apply(ctx, Vec::new(), calls, build)).await?,
+        [] => Ok(Vec::new()),
+        calls => Box::pin(apply(ctx, Vec::new(), calls, build)).await,
     };
-    default.value.eval(&ctx.eval(), &results)
+    let value = results.and_then(|results| default.value.eval(&ctx.eval(), &results));
+    before.into_iter().for_each(|env| ctx.replaced_env = env);
+    value
 }
 
 async fn subquery(

@@ -48,6 +48,7 @@ fn build_node(plan: &Plan) -> Op<'_> {
         Plan::Project { input, exprs } => Op::new(ProjectOp::new(build(input), exprs)),
         Plan::ProjectSet { input, calls } => Op::new(ProjectSetOp::new(build(input), calls)),
         Plan::Expand { input, sets, width } => Op::new(ExpandOp::new(build(input), sets, *width)),
+        Plan::Barrier(input) => build(input),
         Plan::Ordinality(input) => Op::new(OrdinalityOp::new(build(input))),
         Plan::Join(join) => match join.merge_keys() {
             Some(keys) => Op::new(MergeOp::new(join, keys, build)),

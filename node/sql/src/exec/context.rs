@@ -11,8 +11,9 @@ use super::pending_keys::PendingKeys;
 use super::staged_writes::{StagedChange, StagedWrites};
 use super::txn::StatementTxn;
 use crate::activity::{CancelFlag, WriteFlag};
+use crate::catalog::role::RoleId;
 use crate::context::SessionInfo;
-use crate::expr::{EvalCtx, SlotRows, SlotValue};
+use crate::expr::{Env, EvalCtx, SlotRows, SlotValue};
 use crate::limits::Limits;
 pub(super) use crate::memory::row_memory;
 use crate::memory::{Account, HeldBytes, HeldMemory, HeldTotal, spill_allowance};
@@ -23,6 +24,10 @@ use crate::yield_budget::YieldBudget;
 /// The execution state that all operators of a statement share.
 pub(crate) struct ExecCtx<'a> {
     pub(crate) info: &'a SessionInfo,
+    /// The environment that replaces the session's: that of an owner, or one with newer rights.
+    pub(super) replaced_env: Option<Arc<Env>>,
+    /// The last environment that was made for an owner.
+    owner_env: Option<(RoleId, Arc<Env>)>,
     pub(crate) params: &'a [Datum],
     pub(crate) limits: Limits,
     pub(crate) cancel: &'a CancelFlag,
@@ -69,6 +74,8 @@ impl<'a> ExecCtx<'a> {
         Self {
             limits: info.node.limits,
             info,
+            replaced_env: None,
+            owner_env: None,
             params,
             cancel,
             write_flag,
@@ -93,7 +100,15 @@ impl<'a> ExecCtx<'a> {
 
     /// Returns the context for evaluating expressions.
     pub(crate) fn eval(&self) -> EvalCtx<'_> {
-        EvalCtx { env: &self.info.env, params: self.params, outer: &self.outer, slots: &self.slots }
+        let env = self.replaced_env.as_deref().unwrap_or(&self.info.env);
+        EvalCtx { env, params: self.params, outer: &self.outer, slots: &self.slots }
+    }
+
+    /// Evaluates expressions as `owner` from now on. Returns the `replaced_env` to restore.
+    pub(super) fn run_as(&mut self, owner: RoleId) -> Option<Arc<Env>> {
+        let known = self.owner_env.take().filter(|(role, _)| *role == owner);
+        let known = known.unwrap_or_else(|| (owner, Arc::new(self.info.env.of_owner(owner))));
+        self.replaced_env.replace(Arc::clone(&self.owner_env.insert(known).1))
     }
 
     /// Returns the context for evaluating the expressions of indexes.

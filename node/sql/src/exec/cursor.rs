@@ -13,6 +13,7 @@
 //! 1. Outside a call of [`Cursor::next`] the session has its transaction. This also holds after a
 //!    call was dropped halfway, which ends the query.
 //! 2. Between calls the query holds the state of its operators but no batch.
+//! 3. A query resumes only if the role that began it still has its privileges.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -29,6 +30,8 @@ use super::context::row_memory;
 use super::txn_slot::{BorrowedTxn, RowBatch, TxnSlot};
 use super::{ExecCtx, StatementTxn};
 use crate::activity::{CancelFlag, WriteFlag};
+use crate::catalog::Identity;
+use crate::catalog::role::ROOT_ROLE;
 use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
 
@@ -113,6 +116,8 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     };
     let txn = StatementTxn::borrowed(borrowed, lock_timeout);
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);
+    let mut version = info.env.rights.catalog().map_or(0, |it| it.version());
+    refresh_rights(&mut ctx, &plan, &mut version).await?;
     ctx.run_slots(query).await?;
     let mut root = build(&query.root);
     while let Some(rows) = root.next(&mut ctx).await? {
@@ -125,7 +130,25 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
             && let Some(borrowed) = ctx.txn.as_borrowed()
         {
             borrowed.yield_batch(RowBatch { rows, bytes }).await;
+            refresh_rights(&mut ctx, &plan, &mut version).await?;
         }
     }
+    Ok(())
+}
+
+/// Checks the plan's needs again if the catalog is newer than `version`.
+async fn refresh_rights(ctx: &mut ExecCtx<'_>, plan: &CachedPlan, version: &mut u64) -> Result<()> {
+    let info = ctx.info;
+    // Root's follower reads must not wait for the node's liveness record.
+    if info.env.identity == Identity::Role(ROOT_ROLE) || info.node.catalog().version() <= *version {
+        return Ok(());
+    }
+    let snapshot = Box::pin(info.pin_catalog()).await?;
+    let rights = info.rights_at(&snapshot);
+    *version = snapshot.version();
+    plan.tables.needs.check_running(&rights)?;
+    let mut env = info.env.clone();
+    env.rights = rights;
+    ctx.replaced_env = Some(Arc::new(env));
     Ok(())
 }

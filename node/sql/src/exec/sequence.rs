@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
-use crate::catalog::{Need, SequenceDesc};
+use crate::catalog::{Need, Rights, SequenceDesc};
 use crate::context::SessionInfo;
 use crate::plan::BlockingFn;
 
@@ -32,8 +32,8 @@ fn check_writable(info: &SessionInfo, function: &str) -> Result<()> {
     Err(SqlError::new(SqlState::READ_ONLY_TRANSACTION, message))
 }
 
-fn check_privilege(info: &SessionInfo, function: BlockingFn, sequence: u64) -> Result<()> {
-    info.env.rights.check(&[Need::relation(sequence, function.sequence_privileges())])
+fn check_privilege(rights: &Rights, function: BlockingFn, sequence: u64) -> Result<()> {
+    rights.check(&[Need::relation(sequence, function.sequence_privileges())])
 }
 
 fn undefined_error(what: &str) -> SqlError {
@@ -46,6 +46,7 @@ fn undefined_error(what: &str) -> SqlError {
 /// Calls a sequence function. No argument is NULL.
 pub(super) async fn call(
     info: &SessionInfo,
+    rights: &Rights,
     function: BlockingFn,
     args: &[Datum],
 ) -> Result<Datum> {
@@ -54,14 +55,14 @@ pub(super) async fn call(
         values
             .last_sequence()
             .into_iter()
-            .try_for_each(|id| check_privilege(info, function, id))?;
+            .try_for_each(|id| check_privilege(rights, function, id))?;
         let last = values.last_sequence().and_then(|sequence| values.current_value(sequence));
         return last.map(Datum::Int).ok_or_else(|| undefined_error("lastval"));
     };
     let sequence = find(info, *oid)?;
     let is_identity = function == BlockingFn::NextValue && !args.is_empty();
     if !is_identity {
-        check_privilege(info, function, sequence.id)?;
+        check_privilege(rights, function, sequence.id)?;
     }
     match (function, args) {
         (BlockingFn::NextValue, _) => {

@@ -19,7 +19,8 @@ pub(super) async fn call(
     function: BlockingFn,
     args: &[Datum],
 ) -> Result<Datum> {
-    let env = &ctx.info.env;
+    let (info, replaced) = (ctx.info, ctx.replaced_env.clone());
+    let env = replaced.as_deref().unwrap_or(&info.env);
     let catalog = env
         .catalog
         .as_ref()
@@ -80,7 +81,7 @@ pub(super) async fn call(
             | BlockingFn::SetValue
             | BlockingFn::SequenceState,
             _,
-        ) => super::sequence::call(ctx.info, function, args).await,
+        ) => super::sequence::call(info, &env.rights, function, args).await,
         _ => Err(SqlError::internal("a function got arguments of unexpected types")),
     }
 }

@@ -13,7 +13,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::Vars;
-use crate::catalog::role::ROOT_ROLE;
+use crate::catalog::role::{ROOT_ROLE, RoleId};
 use crate::catalog::{CatalogData, Identity, NO_ROLE, Rights, SearchPath};
 use crate::limits::Limits;
 
@@ -125,6 +125,16 @@ impl Env {
     /// Returns the rights of the current user at a catalog version.
     pub(crate) fn rights_at(&self, catalog: &Arc<CatalogData>) -> Rights {
         self.identity.at(catalog, &self.user).rights(catalog, self.role())
+    }
+
+    /// Returns the environment for an expression that runs as the owner of its table. Its calls of
+    /// `set_config` do not reach the session.
+    pub(crate) fn of_owner(&self, owner: RoleId) -> Self {
+        let catalog = self.rights.catalog().or(self.catalog.as_ref());
+        let rights = catalog.map(|it| Rights::of(it, owner)).unwrap_or_default();
+        let mut env = Self { rights, changes: Arc::default(), ..self.clone() };
+        env.vars.set_fixed("role", catalog.map(|it| it.roles.name(owner)).unwrap_or_default());
+        env
     }
 
     /// Returns the value of a session variable.

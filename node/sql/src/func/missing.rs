@@ -36,7 +36,7 @@ const NAMES: &[&str] = &[
     // The functions of pgcrypto other than its generators, except those that start with `pgp_`.
     "armor crypt dearmor decrypt decrypt_iv digest encrypt encrypt_iv gen_salt hmac",
     // System information.
-    "aclexplode current_query oidvectortypes row_security_active",
+    "aclexplode current_query oidvectortypes",
 ];
 
 pub(super) fn names() -> impl Iterator<Item = &'static str> {

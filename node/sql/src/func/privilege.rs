@@ -132,23 +132,33 @@ fn table(inquiry: &Inquiry<'_>) -> Result<Option<bool>> {
     inquiry.holds(ObjectKind::Table, inquiry.built_in(if is_readable { SELECT } else { 0 }))
 }
 
-/// There are no privileges on single columns, so those of the table count.
+/// Answers for the column that is the second object or, without one, for any column.
 fn column(inquiry: &Inquiry<'_>) -> Result<Option<bool>> {
-    let found = inquiry.catalog.table_by_id(inquiry.relation_oid()?.into());
-    match (found, inquiry.objects.get(1)) {
-        (Some(found), Some(Datum::Text(name))) if found.column_index(name).is_none() => {
+    let Some(found) = inquiry.catalog.table_by_id(inquiry.relation_oid()?.into()) else {
+        return table(inquiry);
+    };
+    let mut columns = found.columns.iter().filter(|it| it.is_public());
+    let column = match inquiry.objects.get(1) {
+        Some(Datum::Text(name)) => Some(columns.find(|it| it.name == **name).ok_or_else(|| {
             let message =
                 format!("column \"{name}\" of relation \"{}\" does not exist", found.name);
-            Err(SqlError::new(SqlState::UNDEFINED_COLUMN, message))
+            SqlError::new(SqlState::UNDEFINED_COLUMN, message)
+        })?),
+        Some(Datum::Int(number)) => {
+            let has_number = |id| usize::try_from(*number) == Ok(found.column_number(id));
+            let Some(column) = columns.find(|it| has_number(it.id)) else { return Ok(None) };
+            Some(column)
         }
-        (Some(found), Some(Datum::Int(number)))
-            if !usize::try_from(*number)
-                .is_ok_and(|it| (1..=found.columns.len()).contains(&it)) =>
-        {
-            Ok(None)
-        }
-        _ => table(inquiry),
-    }
+        _ => None,
+    };
+    inquiry
+        .holds(ObjectKind::Table, inquiry.rights.held_on_column(found.id, column.map(|it| it.id)))
+}
+
+fn row_security_active(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let (catalog, rights) = (current_catalog(ctx)?, ctx.env.rights.clone());
+    let inquiry = Inquiry { ctx, catalog, rights, objects: args, privileges: "" };
+    Ok(Datum::Bool(inquiry.rights.policies(inquiry.relation_oid()?.into()).is_some()))
 }
 
 fn sequence(inquiry: &Inquiry<'_>) -> Result<Option<bool>> {
@@ -218,6 +228,7 @@ macro_rules! inquiries {
                 Ok(Datum::text(found.map_or_else(unknown, |role| role.name.clone())))
             })
             .stable(),
+            Builtin::new("row_security_active", &[Arg::Any], S::Bool, row_security_active).stable(),
             $(
                 Builtin::new($name, &[$($object,)* TEXT], S::Bool, |ctx, args| {
                     inquire(ctx, args, $count, $answer)
@@ -234,7 +245,7 @@ macro_rules! inquiries {
 
 pub(super) const TABLE: &[Builtin] = inquiries! {
     "has_table_privilege"(Arg::Any) 1 => table,
-    "has_any_column_privilege"(Arg::Any) 1 => table,
+    "has_any_column_privilege"(Arg::Any) 1 => column,
     "has_column_privilege"(Arg::Any, Arg::Any) 2 => column,
     "has_sequence_privilege"(Arg::Any) 1 => sequence,
     "has_database_privilege"(Arg::Any) 1 => database,

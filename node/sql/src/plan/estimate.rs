@@ -146,6 +146,7 @@ impl Plan {
             Self::Project { input, .. }
             | Self::Sort { input, .. }
             | Self::Apply { input, .. }
+            | Self::Barrier(input)
             | Self::Distinct { input, .. } => input.estimated_rows(),
             Self::Join(join) => {
                 let (left, right) = (join.left.estimated_rows(), join.right.estimated_rows());

@@ -282,6 +282,7 @@ impl Plan {
             Self::Expand { input, sets, .. } => {
                 over(&format!("expand to {} grouping sets", sets.len()), &[input])
             }
+            Self::Barrier(input) => over("security barrier", &[input]),
             Self::Ordinality(input) => over("ordinality", &[input]),
             Self::Enclosing { input, .. } => input.explain(depth, out),
             Self::Recursive(it) => over("recursive cte", &[&it.first, &it.step]),

@@ -28,6 +28,7 @@ pub(crate) fn optimize_from(plan: &mut Plan) -> Result<()> {
         | Plan::ProjectSet { input, .. }
         | Plan::Sort { input, .. }
         | Plan::Limit { input, .. }
+        | Plan::Barrier(input)
         | Plan::Ordinality(input) => optimize_from(input),
         Plan::LateralJoin(join) => optimize_from(&mut join.left),
         Plan::SetOp { left, right, .. } => optimize_from(left).and_then(|()| optimize_from(right)),

@@ -1,6 +1,7 @@
 //! Query plans: the trees of relational operators that the executor runs, and their rewrite rules.
 
 mod access;
+mod barrier;
 pub(crate) mod cache;
 mod constraint;
 mod conversion;
@@ -48,7 +49,7 @@ pub(crate) use virtual_keys::KeyCondition;
 pub(crate) use window::{Frame, RangeArithmetic, Ranking, Window, WindowFunction};
 pub(crate) use write::{
     ColumnDefault, Conflict, DeletePlan, ForeignKeyPlan, IndexWriter, InsertPlan, KeyProbe,
-    Reference, TableRules, UpdatePlan, WriteRules,
+    PolicyCheck, Reference, TableRules, UpdatePlan, WriteRules,
 };
 
 use crate::catalog::VirtualDesc;
@@ -185,8 +186,8 @@ pub(crate) enum BlockingFn {
         shared: bool,
     },
     AdvisoryUnlockAll,
-    /// `nextval`. A second operand marks the default of an identity column, which needs no
-    /// privilege on its sequence.
+    /// `nextval`. A second operand marks the default of an identity column, or of one that is being
+    /// added, which needs no privilege on the sequence that it is bound to.
     NextValue,
     CurrentValue,
     LastValue,
@@ -290,6 +291,8 @@ pub(crate) enum Plan {
         sets: Arc<[Vec<bool>]>,
         width: usize,
     },
+    /// Returns the rows of its input, which hides others from the conditions above.
+    Barrier(Box<Plan>),
     /// Appends the row number, for WITH ORDINALITY.
     Ordinality(Box<Plan>),
     Join(Box<Join>),

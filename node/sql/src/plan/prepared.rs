@@ -9,7 +9,7 @@ use crdb_value::{DateOrder, SqlType};
 use parking_lot::Mutex;
 
 use super::StatementPlan;
-use crate::catalog::{CatalogData, DescState, Need, SearchPath, TableUse};
+use crate::catalog::{CatalogData, DescState, PlanNeeds, SearchPath, TableUse};
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,8 +63,8 @@ pub(crate) struct CachedPlan {
 pub(crate) struct PlanTables {
     /// The uses, sorted.
     pub(crate) uses: Arc<[TableUse]>,
-    /// The needs, which do not depend on the user, because sessions share plans.
-    pub(crate) needs: Vec<Need>,
+    /// The needs. Sessions share plans, so each execution checks them.
+    pub(crate) needs: PlanNeeds,
     /// The newest catalog version that changed one of the tables.
     pub(crate) modified: u64,
     /// For each table that is offline, the catalog version that took it offline.
@@ -79,7 +79,7 @@ impl PlanTables {
     pub(crate) fn new(
         catalog: &CatalogData,
         uses: BTreeSet<TableUse>,
-        needs: BTreeSet<Need>,
+        needs: PlanNeeds,
         plan: &StatementPlan,
     ) -> Self {
         let targets = plan.writes().map(|rules| &rules.target.table);
@@ -92,7 +92,7 @@ impl PlanTables {
             offline: offline.map(|table| table.modified).collect(),
             paused: tables().filter(|table| table.is_paused()).map(|table| table.id).collect(),
             creating: target.map(|table| table.id),
-            needs: needs.into_iter().collect(),
+            needs,
             uses: uses.into_iter().collect(),
         }
     }

@@ -41,8 +41,12 @@ impl Scan {
             return None;
         }
         let source = RowSource { table: &self.table, index: self.index().map(|it| &it.layout) };
-        let (conditions, has_whole_filter) =
+        let (mut conditions, has_whole_filter) =
             self.filter.as_ref().map_or((Vec::new(), true), pushable_conjuncts);
+        // The replicas would evaluate the statement's conditions on hidden rows.
+        if self.policy.is_some() && !has_whole_filter {
+            conditions.retain(|it| self.is_policy_guard(it));
+        }
         // The rows that a scan locks are read again by key.
         let is_plain = self.lock.is_none();
         let projection = Some(self.needed.as_slice())

@@ -1,5 +1,6 @@
 //! Rewrite rules: filter pushdown, extraction of equi-join keys, and column pruning.
 
+use super::barrier::push_leakproof;
 use super::subquery::below_projection;
 use super::{Join, JoinKind, Plan, SetKind};
 use crate::expr::{CmpOp, Expr};
@@ -42,6 +43,11 @@ fn push_into(plan: Plan, conditions: Vec<Expr>) -> Plan {
         Plan::SetOp { kind: kind @ SetKind::Union, all: true, left, right } => {
             let left = Box::new(push_filter(*left, conditions.clone()));
             Plan::SetOp { kind, all: true, left, right: Box::new(push_filter(*right, conditions)) }
+        }
+        Plan::Barrier(mut input) => {
+            let above = conditions.into_iter().filter(|it| !push_leakproof(&mut input, it));
+            let above = Expr::all_of(above);
+            Plan::Barrier(input).filter(above)
         }
         Plan::Join(mut join) => match join.reopen() {
             true => push_into_join(*join, conditions),

@@ -41,6 +41,10 @@ pub(crate) struct Scan {
     pub(crate) needed: Vec<bool>,
     /// All conditions on the rows. `constraint` and `filter` are derived from them.
     pub(crate) conditions: Vec<Expr>,
+    /// Those of `conditions` that come from policies, or `None` if no policy applies.
+    pub(crate) policy: Option<Arc<[Expr]>>,
+    /// Whether the privileges and policies for locking its rows are part of the plan.
+    pub(crate) is_lockable: bool,
     /// The public secondary indexes.
     pub(crate) indexes: Vec<Arc<IndexPlan>>,
     pub(crate) hint: Option<IndexHint>,
@@ -72,6 +76,8 @@ impl Scan {
             lock: None,
             needed: vec![false; table.columns.len()],
             conditions: Vec::new(),
+            policy: None,
+            is_lockable: false,
             indexes: Vec::new(),
             hint: None,
             is_planned: false,
@@ -123,7 +129,9 @@ impl Scan {
     /// Returns the key if the scan is a point lookup in the primary index without a LIMIT.
     pub(crate) fn point(&self, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
         match (&self.access, &self.limit) {
-            (Access::Primary, None) => self.constraint.point(&self.table, ctx),
+            (Access::Primary, None) if !self.may_find_hidden_lock_target() => {
+                self.constraint.point(&self.table, ctx)
+            }
             _ => Ok(None),
         }
     }
@@ -160,8 +168,33 @@ impl Scan {
         read.iter().any(|column| columns.contains(column))
     }
 
+    /// Adds the conditions of policies to a new scan.
+    pub(crate) fn restrict(&mut self, conditions: Vec<Expr>) {
+        self.policy = Some(conditions.as_slice().into());
+        self.add_conditions(conditions);
+    }
+
+    /// Whether a conjunct of the filter comes from a policy.
+    pub(super) fn is_policy_guard(&self, conjunct: &Expr) -> bool {
+        let policy = self.policy.as_deref().unwrap_or_default();
+        matches!(conjunct, Expr::IsBool { expr, .. } if policy.contains(expr))
+    }
+
+    /// Whether a key that it would lock may be that of a row which a policy hides.
+    pub(crate) fn may_find_hidden_lock_target(&self) -> bool {
+        self.policy.is_some() && self.lock.is_some() && self.filter.is_some()
+    }
+
     /// Sets the residual condition, and marks its columns as needed.
-    pub(super) fn set_filter(&mut self, conditions: Vec<Expr>) {
+    pub(super) fn set_filter(&mut self, mut conditions: Vec<Expr>) {
+        if let Some(policy) = &self.policy {
+            // The policies come first. NULL has to end the evaluation too, as false does.
+            let guards = conditions
+                .extract_if(.., |it| policy.contains(it))
+                .map(|it| Expr::IsBool { expr: Box::new(it), value: true, negated: false });
+            let guards = Vec::from_iter(guards);
+            conditions.splice(0..0, guards);
+        }
         self.filter = Expr::all_of(conditions);
         let mut columns = Vec::new();
         self.filter.iter().for_each(|filter| filter.columns(&mut columns));

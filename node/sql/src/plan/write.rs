@@ -6,6 +6,7 @@ use super::conversion::{AlterationRules, RowConversion, with_readers};
 use super::{ApplyItem, IndexPlan, KeyLookup, Padding, QueryPlan, Scan};
 use crate::catalog::TableDesc;
 use crate::catalog::elements::{ForeignKey, IndexState, KeyAction};
+use crate::catalog::role::RoleId;
 use crate::expr::Expr;
 
 /// The action for an inserted row whose key already exists.
@@ -42,6 +43,10 @@ pub(crate) struct InsertPlan {
     pub(crate) resolves_primary_key: bool,
     /// The unique indexes whose conflicts `conflict` resolves, as positions in the target's rules.
     pub(crate) arbiters: Vec<usize>,
+    /// The checks of each row that is proposed for insertion.
+    pub(crate) new_checks: Vec<PolicyCheck>,
+    /// The checks of an existing row that `conflict` would update, and of its new values.
+    pub(crate) conflict_checks: [Vec<PolicyCheck>; 2],
     /// The RETURNING list, over the written row.
     pub(crate) returning: Option<Vec<Expr>>,
 }
@@ -55,6 +60,8 @@ pub(crate) struct UpdatePlan {
     pub(crate) query: QueryPlan,
     /// Each assigned column with its new value, over the query's row.
     pub(crate) sets: Vec<(usize, Expr)>,
+    /// The checks of each new row.
+    pub(crate) new_checks: Vec<PolicyCheck>,
     /// The RETURNING list, over the new row followed by the query's extra columns.
     pub(crate) returning: Option<Vec<Expr>>,
 }
@@ -76,6 +83,18 @@ pub(crate) struct ColumnDefault {
     pub(crate) calls: Vec<ApplyItem>,
     /// The value, over the results of `calls`.
     pub(crate) value: Expr,
+    /// The role that it runs as, unless that is the current user.
+    pub(crate) owner: Option<RoleId>,
+}
+
+/// A condition of row-level security that a row has to satisfy.
+#[derive(Clone, Debug)]
+pub(crate) struct PolicyCheck {
+    /// The name of a restrictive policy, or `None` for all permissive ones.
+    pub(crate) name: Option<String>,
+    pub(crate) subqueries: Vec<ApplyItem>,
+    /// The condition, over the row and the results of `subqueries`.
+    pub(crate) condition: Expr,
 }
 
 /// The rules of all tables that a statement can write.

@@ -1,10 +1,11 @@
-//! The effect of drops and changes on the views that depend on an object.
+//! The effect of drops and changes on the views and policies that depend on an object.
 
 use std::collections::BTreeSet;
 
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::table_edits::TableEdits;
+use crate::catalog::policy::Policy;
 use crate::catalog::{ColumnDesc, TableDesc, dependents_error};
 
 impl<'a> TableEdits<'a> {
@@ -23,9 +24,26 @@ impl<'a> TableEdits<'a> {
         views
     }
 
-    /// Drops the views that use the relation or type `id`, which messages call `object`. Without
-    /// `cascade`, fails if there is one.
+    fn policies_reading(&self, table: &TableDesc, column: u32) -> Vec<(&'a TableDesc, &'a Policy)> {
+        self.policies_using(table.id, |it| it.read_columns(table.id).any(|id| id == column))
+    }
+
+    /// Makes the change wait for the jobs on `objects` that may drop or convert a column. Those
+    /// have already looked for what depends on it.
+    pub(super) fn await_changes_of(&mut self, objects: impl Iterator<Item = u64>) {
+        let is_changing = |id: &u64| {
+            let elements = self.snapshot.table_by_id(*id).map(|it| &it.elements);
+            elements.is_some_and(|it| it.rewrite.is_some() || it.pending_alteration().is_some())
+        };
+        self.awaited.extend(objects.filter(is_changing));
+    }
+
+    /// Drops the views and policies that use the relation or type `id`, which messages call
+    /// `object`. Without `cascade`, fails if there is one.
     pub(super) fn drop_views_of(&mut self, id: u64, object: &str, cascade: bool) -> Result<()> {
+        let mut policies = self.policies_using(id, |_| true);
+        policies.retain(|(table, _)| table.id != id);
+        self.drop_policies(policies, object, cascade)?;
         self.drop_dependent_views(self.views_using(id), object, cascade)
     }
 
@@ -37,6 +55,7 @@ impl<'a> TableEdits<'a> {
         cascade: bool,
     ) -> Result<()> {
         let object = format!("column {} of {}", column.name, table.described());
+        self.drop_policies(self.policies_reading(table, column.id), &object, cascade)?;
         self.drop_dependent_views(self.views_reading(table, column.id), &object, cascade)
     }
 
@@ -45,6 +64,8 @@ impl<'a> TableEdits<'a> {
         let mut views = self.views_using(table.id);
         views.retain(|it| it.view.as_ref().is_some_and(|it| it.grouping_keys.contains(&table.id)));
         let object = format!("constraint {} on {}", table.primary.name, table.described());
+        let policies = self.policies_using(table.id, |it| it.grouping_keys.contains(&table.id));
+        self.drop_policies(policies, &object, cascade)?;
         self.drop_dependent_views(views, &object, cascade)
     }
 
@@ -65,6 +86,7 @@ impl<'a> TableEdits<'a> {
             if cascade {
                 self.notices.push(format!("drop cascades to {own}"));
                 self.remove_view(view);
+                self.drop_policies(self.policies_using(view.id, |_| true), &own, true)?;
             } else {
                 lines.push(format!("{own} depends on {required}"));
             }
@@ -74,6 +96,12 @@ impl<'a> TableEdits<'a> {
 
     /// Fails if a view reads a column whose type is about to change.
     pub(super) fn check_unread(&self, table: &TableDesc, column: &ColumnDesc) -> Result<()> {
+        if let Some((owner, policy)) = self.policies_reading(table, column.id).first() {
+            let message = "cannot alter type of a column used in a policy definition";
+            let detail =
+                format!("{} depends on column \"{}\"", policy.described(owner), column.name);
+            return Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_detail(detail));
+        }
         let Some(view) = self.views_reading(table, column.id).into_iter().next() else {
             return Ok(());
         };

@@ -42,6 +42,7 @@ mod job_runner;
 mod large_change;
 mod locks;
 mod migration;
+mod policies;
 mod publish;
 mod recovery;
 mod rekey;

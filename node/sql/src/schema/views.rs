@@ -74,6 +74,12 @@ impl SqlNode {
         if matches!(statement, ViewStatement::Create(_)) {
             self.require_version(Version::MIGRATIONS, "views").await?;
         }
+        if let ViewStatement::Create(ast::CreateView { options, .. })
+        | ViewStatement::Alter { action: ViewAction::SetOptions(options), .. } = statement
+            && [options.security_barrier, options.security_invoker].contains(&Some(true))
+        {
+            self.require_version(Version::V0_2, "the security options of views").await?;
+        }
         self.edit_schema(info, &|edits, rights| match statement {
             ViewStatement::Create(create) => self.create_view(edits, info, rights, create),
             ViewStatement::Alter { name, if_exists, action } => {
@@ -112,12 +118,7 @@ impl SqlNode {
         snapshot.check_no_type(name.schema, &name.name)?;
         let id = old.map_or_else(|| edits.change.take_id(), |it| it.id);
         let (columns, view) = new_view(info, snapshot, create, (name.database, id))?;
-        // A job may be about to drop or convert a column, and has already looked for its views.
-        let is_changing = |id| {
-            let elements = snapshot.table_by_id(id).map(|it| &it.elements);
-            elements.is_some_and(|it| it.rewrite.is_some() || it.pending_alteration().is_some())
-        };
-        edits.awaited.extend(view.used_objects().filter(|id| is_changing(*id)));
+        edits.await_changes_of(view.used_objects());
         if let Some(old) = old {
             check_replacement(&old.columns, &columns)?;
             let new = edits.edit(old);
@@ -152,6 +153,10 @@ impl TableEdits<'_> {
         let view = view.check(rights, Access::Owner)?;
         match action {
             ViewAction::Rename(new) => self.rename_view(view, view.schema, new.as_str()),
+            ViewAction::SetOptions(options) => {
+                self.edit(view).view.iter_mut().for_each(|it| it.set_options(*options));
+                Ok(())
+            }
             ViewAction::RenameColumn(old, new) => {
                 let at = view.column_index(old.as_str()).ok_or_else(|| {
                     let message = format!("column \"{}\" does not exist", old.value);

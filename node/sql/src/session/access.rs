@@ -163,8 +163,17 @@ impl Session {
             }
             other => other.map(|_| None),
         };
-        let ast::RoleOptions { login, create_db, create_role, no_superuser, .. } = *options;
-        Ok(RoleChange { login, create_db, create_role, no_superuser, verifier, valid_until })
+        let ast::RoleOptions { login, create_db, create_role, bypass_rls, no_superuser, .. } =
+            *options;
+        Ok(RoleChange {
+            login,
+            create_db,
+            create_role,
+            bypass_rls,
+            no_superuser,
+            verifier,
+            valid_until,
+        })
     }
 
     /// Hashes a password, unless the client has done so already.
@@ -261,7 +270,7 @@ fn event_type(statement: &AccessStatement) -> &'static str {
         A::SystemPrivileges(_) => "change_system_privilege",
         A::Privileges(_, GrantTarget::Databases(_)) => "change_database_privilege",
         A::Privileges(_, GrantTarget::Schemas(_)) => "change_schema_privilege",
-        A::Privileges(..) => "change_table_privilege",
+        A::Privileges(..) | A::ColumnPrivileges(..) => "change_table_privilege",
         A::DefaultPrivileges { .. } => "alter_default_privileges",
         A::SetOwner { target: GrantTarget::Databases(_), .. } => "alter_database_owner",
         A::SetOwner { target: GrantTarget::Schemas(_), .. } => "alter_schema_owner",

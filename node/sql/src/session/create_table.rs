@@ -66,7 +66,7 @@ impl Session {
         if let Some(source) = &create.as_query {
             let described =
                 self.plan_part(creation, Statement::Query(source.query.clone())).await?;
-            self.info.env.rights.check(&described.plan().tables.needs)?;
+            described.plan().tables.needs.check(&self.info.env.rights)?;
             query = Some(described);
         }
         let is_own = self.txn.is_none();

@@ -135,6 +135,7 @@ impl Session {
                 )
             }
             Statement::View(it) => (it.tag(), node.change_views(&self.info, it).await),
+            Statement::Policy(it) => (it.tag(), node.change_policies(&self.info, it).await),
             Statement::Type(it) => (it.tag(), self.change_types(it, source).await),
             _ => return self.change_database(source).await,
         })

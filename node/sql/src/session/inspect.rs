@@ -15,8 +15,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::activity::WriteFlag;
 use crate::analyze::{inspected_table, undefined_database, verified_rules};
-use crate::catalog::acl::SELECT;
-use crate::catalog::{Access, CatalogData, Need, ResolvedTable, TableDesc};
+use crate::catalog::{Access, CatalogData, Need, PlanNeeds, ResolvedTable, TableDesc};
 use crate::context::SessionInfo;
 use crate::exec::{ExecCtx, Problem, ProblemKind, StatementTxn, Verifier};
 use crate::kv::Batch;
@@ -177,7 +176,9 @@ impl Session {
             unlisted: BTreeMap::new(),
         };
         let mut notices = Vec::new();
-        for table in self.inspected_tables(&catalog, &inspect.target)? {
+        let tables = self.inspected_tables(&catalog, &inspect.target)?;
+        PlanNeeds::of_reads(&tables).check_historical(&self.info.env.rights, &catalog)?;
+        for table in tables {
             let (rules, skipped) = verified_rules(&inspector.info, &catalog, &table)?;
             notices.extend(skipped.into_iter().map(Notice::new));
             inspector.inspect_table(&rules, &mut report).await.map_err(|error| {
@@ -214,9 +215,6 @@ impl Session {
         };
         let mut seen = BTreeSet::new();
         tables.retain(|it| seen.insert(it.id()));
-        tables
-            .into_iter()
-            .map(|it| it.check(&env.rights, Access::Privilege(SELECT)).cloned())
-            .collect()
+        tables.into_iter().map(|it| it.check(&env.rights, Access::AllRows).cloned()).collect()
     }
 }

@@ -11,7 +11,7 @@ use super::prepare::text_of;
 use super::retry::RetryState;
 use super::txn::{LogStep, is_retryable, no_transaction};
 use super::{CancelFlag, ExecResult, Execution, Session};
-use crate::catalog::Snapshot;
+use crate::catalog::{Snapshot, denied};
 use crate::plan::{CachedPlan, PlanTables, Prepared, StatementPlan};
 use crate::schema::DeadlockCheck;
 
@@ -234,12 +234,24 @@ impl Session {
         as_of: Option<AsOf>,
     ) -> Result<(Arc<Snapshot>, Arc<CachedPlan>)> {
         let (snapshot, plan) = self.current_plan(prepared, cancel, as_of).await?;
-        self.info.env.rights.check(&plan.tables.needs)?;
+        let (env, needs) = (&self.info.env, &plan.tables.needs);
+        match as_of {
+            Some(_) => needs.check_historical(&env.rights, &snapshot.data())?,
+            None => needs.check(&env.rights)?,
+        }
+        if let Some(table) = needs.filtered_table().and_then(|id| snapshot.table_by_id(id))
+            && env.vars.get("row_security")? == "off"
+        {
+            return Err(denied(format!(
+                "query would be affected by row-level security policy for table \"{}\"",
+                table.name
+            )));
+        }
         Ok((snapshot, plan))
     }
 
     /// Pins the current or historical catalog, and plans the statement again if its plan is for
-    /// another version.
+    /// another version or for other policies.
     async fn current_plan(
         &mut self,
         prepared: &Prepared,
@@ -253,7 +265,9 @@ impl Session {
             cancel.check()?;
             let snapshot = self.begin_statement_at(as_of).await?;
             let plan = prepared.plan();
-            if self.is_current(snapshot.plan_version(), &plan) {
+            if self.is_current(snapshot.plan_version(), &plan)
+                && plan.tables.needs.has_policies_of(&self.info.env.rights)
+            {
                 if let Some(lock) = self.excluding_lock(&snapshot, &plan.tables.uses)
                     && as_of.is_none()
                 {

@@ -346,6 +346,7 @@ pub(super) fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::AlterSequence(_) => "ALTER SEQUENCE",
         Statement::DropSequence(_) => "DROP SEQUENCE",
         Statement::View(view) => view.tag(),
+        Statement::Policy(policy) => policy.tag(),
         Statement::Type(ty) => ty.tag(),
         Statement::Comment(_) => "COMMENT",
         Statement::CreateExtension(_) => "CREATE EXTENSION",

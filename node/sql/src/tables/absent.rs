@@ -100,15 +100,6 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
         oid: Oid, amprocfamily: Oid, amproclefttype: Oid, amprocrighttype: Oid, amprocnum: Int2,
         amproc: Regproc
     }
-    // Row-level security.
-    pg_policy 3256 {
-        oid: Oid, polname: Name, polrelid: Oid, polcmd: QChar, polpermissive: Bool, polroles: OIDS,
-        polqual: Text, polwithcheck: Text
-    }
-    pg_policies 12104 {
-        schemaname: Name, tablename: Name, policyname: Name, permissive: Text, roles: NAMES,
-        cmd: Text, qual: Text, with_check: Text
-    }
     // Security labels.
     pg_seclabel 3596 { objoid: Oid, classoid: Oid, objsubid: Int4, provider: Text, label: Text }
     pg_seclabels 12105 {

@@ -21,6 +21,12 @@ pub(super) fn acl_column(roles: &Roles, acl: &Acl) -> Datum {
     acl.explicit_entries().map_or(Datum::Null, |all| Datum::array(S::Text, items(all)))
 }
 
+/// Returns the `attacl` of a column.
+pub(super) fn column_acl(roles: &Roles, acl: &Acl, column: u32) -> Datum {
+    let items = Vec::from_iter(acl.column_entries(column).iter().map(|it| acl_item(roles, it)));
+    if items.is_empty() { Datum::Null } else { Datum::array(S::Text, items) }
+}
+
 /// Returns `nspacl`, with `owner` as the name of the owner. NULL means that only the owner has
 /// privileges, so unlike other objects an untouched `public` has a list.
 pub(super) fn schema_acl_column(roles: &Roles, acl: &Acl, owner: &str) -> Datum {

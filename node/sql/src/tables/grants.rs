@@ -12,6 +12,7 @@ use super::pg_catalog::table;
 use super::virtual_table::{Key, Listing, Rows, VirtualTable, oid, text, yes_or_no};
 use crate::analyze::{grant_objects, undefined_database};
 use crate::catalog::acl::{AclEntry, DefaultGrant, Held, ObjectKind, SELECT, USAGE, mask_of};
+use crate::catalog::column_acl::OF_COLUMN;
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, Roles, role_oid, system_mask, system_privileges};
 use crate::catalog::{CatalogData, Need, Object, ObjectInfo};
 use crate::context::SessionInfo;
@@ -54,6 +55,22 @@ pub(super) const TABLES: &[VirtualTable] = &[
         oid: 13_013,
         columns: TABLE_PRIVILEGES,
         rows: Rows::Listed(&[("table_name", Key::Name)], |it| table_privileges(it, false)),
+    },
+    VirtualTable {
+        schema: INFORMATION_SCHEMA,
+        name: "column_privileges",
+        oid: 13_015,
+        columns: &[
+            ("grantor", S::Name),
+            ("grantee", S::Name),
+            ("table_catalog", S::Name),
+            ("table_schema", S::Name),
+            ("table_name", S::Name),
+            ("column_name", S::Name),
+            ("privilege_type", S::Text),
+            ("is_grantable", S::Text),
+        ],
+        rows: Rows::Listed(&[("table_name", Key::Name)], column_privileges),
     },
     VirtualTable {
         schema: INFORMATION_SCHEMA,
@@ -109,6 +126,16 @@ fn default_acls(info: &SessionInfo) -> Vec<Row> {
 /// Lists the entries of a relation that the user has granted or holds, each with the leading
 /// columns of its rows in `information_schema`.
 fn own_entries(listing: &Listing<'_>, relation: u64, with_public: bool) -> Vec<(Row, Held)> {
+    own_entries_with(listing, relation, &[], with_public)
+}
+
+/// Like [`own_entries`], with `more` entries.
+fn own_entries_with(
+    listing: &Listing<'_>,
+    relation: u64,
+    more: &[AclEntry],
+    with_public: bool,
+) -> Vec<(Row, Held)> {
     let Some(object) = listing.catalog.object(Object::Relation(relation)) else {
         return Vec::new();
     };
@@ -129,7 +156,32 @@ fn own_entries(listing: &Listing<'_>, relation: u64, with_public: bool) -> Vec<(
         ]);
         (row.collect(), with_owner_options(object, it))
     };
-    object.acl.entries(object.kind).iter().filter(is_own).map(row).collect()
+    object.acl.entries(object.kind).iter().chain(more).filter(is_own).map(row).collect()
+}
+
+/// Lists the privileges on each column, including those on its table.
+fn column_privileges(listing: &Listing<'_>) -> Vec<Row> {
+    let mut rows = Vec::new();
+    for table in listing.tables_and_views() {
+        for (_, column) in table.shown_columns(listing.dialect()) {
+            let mut merged: Vec<(Row, Held)> = Vec::new();
+            let granted = table.acl.column_entries(column.id);
+            for (names, held) in own_entries_with(listing, table.id, granted, true) {
+                match merged.iter_mut().find(|(known, _)| *known == names) {
+                    Some((_, known)) => *known = known.union(held),
+                    None => merged.push((names, held)),
+                }
+            }
+            for (names, held) in merged {
+                let listed = held.listed().filter(|(it, _)| mask_of(*it) & OF_COLUMN != 0);
+                rows.extend(listed.map(|(it, grantable)| {
+                    let rest = [text(column.name.as_str()), text(it.name()), yes_or_no(grantable)];
+                    [&names[..], &rest].concat()
+                }));
+            }
+        }
+    }
+    rows
 }
 
 fn with_owner_options(object: ObjectInfo<'_>, entry: &AclEntry) -> Held {

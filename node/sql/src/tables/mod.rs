@@ -26,6 +26,7 @@ mod nodes;
 mod operators;
 mod partitions;
 mod pg_catalog;
+mod policies;
 mod protections;
 pub(crate) mod range_columns;
 pub(crate) mod ranges;

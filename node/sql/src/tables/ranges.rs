@@ -8,7 +8,6 @@ use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
 use super::range_columns::{Col, RangeRow, TableSpans};
 use crate::analyze::{constant, user_table};
-use crate::catalog::acl::SELECT;
 use crate::catalog::{Access, CatalogData, Need, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::encoding::encode_key_datum;
@@ -360,7 +359,7 @@ pub(crate) async fn range_of_row(
     params: Params<'_>,
 ) -> Result<Vec<Row>> {
     // Probing with values would reveal the split keys.
-    let object = table_of(info, catalog, of, Access::Privilege(SELECT))?;
+    let object = table_of(info, catalog, of, Access::AllRows)?;
     let key = &object.table.primary.key;
     if values.len() != key.len() {
         let error = SqlError::syntax(format!(

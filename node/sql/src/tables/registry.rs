@@ -18,6 +18,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(types::TABLES)
         .chain(enums::TABLES)
         .chain(views::TABLES)
+        .chain(super::policies::TABLES)
         .chain(roles::TABLES)
         .chain(grants::TABLES)
         .chain(server::TABLES)

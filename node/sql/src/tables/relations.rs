@@ -7,10 +7,9 @@ use super::acl::{acl_column, owner_oid};
 use super::indexes::{access_method, key_name, key_type};
 use super::types::alignment;
 use super::virtual_table::{Listing, int, oid, text};
-use crate::catalog::collation;
 use crate::catalog::columns::dropped_name;
 use crate::catalog::definition::Style;
-use crate::catalog::{Acl, ColumnDesc, IdentityKind, TableDesc, default_oid};
+use crate::catalog::{Acl, ColumnDesc, IdentityKind, TableDesc, ViewDesc, collation, default_oid};
 use crate::context::SessionInfo;
 
 /// The columns of a sequence that is read as a table.
@@ -35,6 +34,8 @@ struct Class<'a> {
     has_triggers: bool,
     /// The list that has the owner, which for an index is its table's.
     acl: Option<&'a Acl>,
+    /// The descriptor of a table or view.
+    table: Option<&'a TableDesc>,
 }
 
 impl<'a> Class<'a> {
@@ -65,11 +66,11 @@ impl<'a> Class<'a> {
             int(self.checks),
             Datum::Bool(self.kind == "v" && self.schema.is_some()),
             Datum::Bool(self.has_triggers),
-            no(),
-            no(),
+            Datum::Bool(self.table.is_some_and(TableDesc::has_row_security)),
+            Datum::Bool(self.table.is_some_and(TableDesc::forces_row_security)),
             no(),
             text(if self.kind == "v" && self.schema.is_some() { "n" } else { "d" }),
-            Datum::Null,
+            self.table.and_then(|it| it.view.as_ref()).map_or(Datum::Null, view_options),
             Datum::Null,
             oid(0),
             oid(0),
@@ -81,6 +82,16 @@ impl<'a> Class<'a> {
             int(0),
         ]
     }
+}
+
+/// Returns the `reloptions` of a view.
+fn view_options(view: &ViewDesc) -> Datum {
+    let all = [
+        ("security_barrier=true", view.is_barrier),
+        ("security_invoker=true", view.runs_as_invoker),
+    ];
+    let set = Vec::from_iter(all.into_iter().filter(|(_, is_set)| *is_set).map(|(it, _)| text(it)));
+    if set.is_empty() { Datum::Null } else { Datum::array(S::Text, set) }
 }
 
 /// Whether a table is on either side of a foreign key. PostgreSQL enforces those with triggers, and
@@ -106,6 +117,7 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
             rows: estimated_rows(listing.info, table),
             acl: Some(&table.acl),
             schema: Some(table.schema),
+            table: Some(table),
             has_indexes: !indexes.is_empty(),
             has_triggers: has_triggers(listing, table),
             ..Class::new(table.oid(), &table.name, "r", table.shown_width(listing.dialect()))
@@ -120,7 +132,10 @@ pub(super) fn classes(listing: &Listing<'_>) -> Vec<Row> {
     }
     for view in &listing.views {
         let class = Class::new(view.oid(), &view.name, "v", view.columns.len());
-        rows.push(Class { acl: Some(&view.acl), schema: Some(view.schema), ..class }.row(listing));
+        rows.push(
+            Class { table: Some(view), acl: Some(&view.acl), schema: Some(view.schema), ..class }
+                .row(listing),
+        );
     }
     for sequence in &listing.sequences {
         let class = Class::new(sequence.oid(), &sequence.name, "S", SEQUENCE_COLUMNS.len());
@@ -153,6 +168,7 @@ struct Attribute<'a> {
     generated: bool,
     identity: Option<IdentityKind>,
     collation: Option<u32>,
+    acl: Datum,
 }
 
 impl<'a> Attribute<'a> {
@@ -167,6 +183,7 @@ impl<'a> Attribute<'a> {
             generated: false,
             identity: None,
             collation: None,
+            acl: Datum::Null,
         }
     }
 
@@ -194,7 +211,7 @@ impl<'a> Attribute<'a> {
             oid(collation::shown_oid(self.collation, ty)),
             Datum::Bool(true),
             int(0),
-            Datum::Null,
+            self.acl,
             Datum::Null,
             text(if ty.typlen() < 0 { "x" } else { "p" }),
             text(""),
@@ -225,6 +242,7 @@ pub(super) fn attributes(listing: &Listing<'_>) -> Vec<Row> {
                 hidden: column.hidden,
                 identity: column.identity,
                 collation: column.collation,
+                acl: super::acl::column_acl(&listing.catalog.roles, &table.acl, column.id),
                 ..Attribute::new(&column.name, column.spec)
             };
             rows.push(attribute.row(table.oid(), at));
@@ -295,7 +313,7 @@ pub(super) fn tables(listing: &Listing<'_>) -> Vec<Row> {
             Datum::Bool(table.shown_indexes(listing.dialect()).next().is_some()),
             Datum::Bool(false),
             Datum::Bool(has_triggers(listing, table)),
-            Datum::Bool(false),
+            Datum::Bool(table.has_row_security()),
         ]
     };
     listing.tables.iter().map(row).collect()

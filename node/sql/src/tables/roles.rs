@@ -6,7 +6,8 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use super::pg_catalog::table;
 use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
 use crate::catalog::role::{
-    DATABASE_OWNER, DATABASE_OWNER_OID, RoleDesc, Roles, lists_database_owner, role_oid,
+    DATABASE_OWNER, DATABASE_OWNER_OID, RoleDesc, Roles, is_predefined, lists_database_owner,
+    role_oid,
 };
 use crate::context::SessionInfo;
 
@@ -108,7 +109,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
 
 fn per_role(info: &SessionInfo, rows: impl Fn(&Roles, &RoleDesc) -> Vec<Row>) -> Result<Vec<Row>> {
     let Some(catalog) = &info.env.catalog else { return Ok(Vec::new()) };
-    Ok(catalog.roles.all().flat_map(|role| rows(&catalog.roles, role)).collect())
+    Ok(catalog.roles.with_predefined().flat_map(|role| rows(&catalog.roles, role)).collect())
 }
 
 fn valid_until(role: &RoleDesc) -> Datum {
@@ -121,7 +122,8 @@ fn attributes(roles: &Roles, role: &RoleDesc) -> Row {
     let (create_role, create_db) = (is_admin || role.create_role, is_admin || role.create_db);
     let mut row = vec![oid(role_oid(role.id)), text(role.name.as_str())];
     row.extend(
-        [is_admin, create_role, create_db, role.can_login, true, false, false].map(Datum::Bool),
+        [is_admin, create_role, create_db, role.can_login, true, false, role.bypasses_row_security]
+            .map(Datum::Bool),
     );
     row.extend([int(-1), valid_until(role)]);
     row
@@ -138,7 +140,9 @@ fn database_owner(info: &SessionInfo) -> Option<Row> {
 fn user(roles: &Roles, role: &RoleDesc) -> Row {
     let is_admin = roles.is_admin(role.id);
     let mut row = vec![text(role.name.as_str()), oid(role_oid(role.id))];
-    row.extend([is_admin || role.create_db, is_admin, false, false].map(Datum::Bool));
+    row.extend(
+        [is_admin || role.create_db, is_admin, false, role.bypasses_row_security].map(Datum::Bool),
+    );
     row.extend([text(HIDDEN_PASSWORD), valid_until(role), Datum::Null]);
     row
 }
@@ -146,7 +150,11 @@ fn user(roles: &Roles, role: &RoleDesc) -> Row {
 /// Returns the rows of SHOW USERS and SHOW ROLES.
 pub(super) fn show_rows(info: &SessionInfo) -> Result<Vec<Row>> {
     per_role(info, |roles, role| {
+        if is_predefined(role.id) {
+            return Vec::new();
+        }
         let flags = [
+            (role.bypasses_row_security, "BYPASSRLS"),
             (role.create_db, "CREATEDB"),
             (role.create_role, "CREATEROLE"),
             (!role.can_login, "NOLOGIN"),

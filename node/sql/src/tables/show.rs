@@ -13,7 +13,6 @@ use super::{
     settings, zones,
 };
 use crate::analyze::{display_name, show_needs, user_relation, user_table};
-use crate::catalog::acl::SELECT;
 use crate::catalog::{Access, CatalogData, Object, SchemaRef, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
@@ -208,10 +207,9 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             (snapshot, &info.env.path),
             user_table(info, snapshot, table)?.check(&info.env.rights, Access::Visible)?,
         ),
-        ast::Show::Statistics(table) => statistics(
-            user_table(info, snapshot, table)?
-                .check(&info.env.rights, Access::Privilege(SELECT))?,
-        ),
+        ast::Show::Statistics(table) => {
+            statistics(user_table(info, snapshot, table)?.check(&info.env.rights, Access::AllRows)?)
+        }
         ast::Show::Sequences => {
             let sequences = snapshot.sequences(database_id(snapshot, &info.env.database)?);
             let sequences = sequences.filter(|it| info.env.rights.sees(it.id));
@@ -226,6 +224,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             let statement = create_view(snapshot, desc)?.unwrap_or_else(|| {
                 create_table(snapshot, &info.env.path, desc)
                     + &partitions::create_suffix(snapshot, desc)
+                    + &super::policies::create_suffix(snapshot, desc)
             });
             vec![vec![text(display_name(table)), text(statement)]]
         }

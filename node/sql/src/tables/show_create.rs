@@ -12,7 +12,9 @@ use crate::catalog::{CatalogData, ColumnDesc, OnCommit, SearchPath, SequenceDesc
 pub(super) fn create_view(catalog: &CatalogData, view: &TableDesc) -> Result<Option<String>> {
     let name = [catalog.schema_name(view.schema), &view.name].map(quote_ident).join(".");
     let query = catalog.view_text(view, Style::SHOW.dialect)?;
-    Ok(query.map(|query| format!("CREATE VIEW {name} AS {query}")))
+    let options = view.view.as_ref().map(|it| it.options()).filter(|it| *it != Default::default());
+    let options = options.map(|it| format!(" WITH {it}")).unwrap_or_default();
+    Ok(query.map(|query| format!("CREATE VIEW {name}{options} AS {query}")))
 }
 
 /// Returns the statement that would create a table.

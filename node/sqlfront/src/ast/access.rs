@@ -3,7 +3,9 @@
 use std::fmt::{self, Debug, Display, Formatter};
 
 use super::list::list;
-use super::{DropBehavior, GrantTarget, Ident, ObjectName, Pos, Privilege, SystemPrivilege};
+use super::{
+    ColumnPrivilege, DropBehavior, GrantTarget, Ident, ObjectName, Pos, Privilege, SystemPrivilege,
+};
 
 /// A statement that changes roles, privileges or owners.
 #[derive(Clone, Debug)]
@@ -41,6 +43,8 @@ pub enum AccessStatement {
     SystemPrivileges(Grant<SystemPrivilege>),
     /// GRANT or REVOKE on objects.
     Privileges(Grant<Privilege>, GrantTarget),
+    /// GRANT or REVOKE on columns.
+    ColumnPrivileges(Grant<ColumnPrivilege>, GrantTarget),
     /// ALTER DEFAULT PRIVILEGES.
     DefaultPrivileges {
         /// The roles whose future objects are affected, or `None` for `FOR ALL ROLES`.
@@ -97,6 +101,8 @@ pub struct RoleOptions {
     pub create_db: Option<bool>,
     /// `[NO]CREATEROLE`.
     pub create_role: Option<bool>,
+    /// `[NO]BYPASSRLS`.
+    pub bypass_rls: Option<bool>,
     /// Whether `NOSUPERUSER` was written.
     pub no_superuser: bool,
     /// `PASSWORD`.
@@ -154,6 +160,7 @@ impl AccessStatement {
             Self::Membership(grant) if grant.action.is_grant() => "GRANT ROLE",
             Self::Membership(_) => "REVOKE ROLE",
             Self::SystemPrivileges(Grant { action, .. })
+            | Self::ColumnPrivileges(Grant { action, .. }, _)
             | Self::Privileges(Grant { action, .. }, _) => action.verb(),
             Self::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
             Self::SetOwner { target: GrantTarget::Databases(_), .. } => "ALTER DATABASE",
@@ -206,6 +213,7 @@ impl Display for RoleOptions {
             ("LOGIN", self.login),
             ("CREATEDB", self.create_db),
             ("CREATEROLE", self.create_role),
+            ("BYPASSRLS", self.bypass_rls),
             ("SUPERUSER", self.no_superuser.then_some(false)),
         ] {
             if let Some(value) = value {
@@ -271,6 +279,7 @@ impl Display for AccessStatement {
             Self::Membership(grant) => grant.write(f, "ADMIN", "", ""),
             Self::SystemPrivileges(grant) => grant.write(f, "GRANT", "SYSTEM ", ""),
             Self::Privileges(grant, on) => grant.write(f, "GRANT", "", &format!(" ON {on}")),
+            Self::ColumnPrivileges(grant, on) => grant.write(f, "GRANT", "", &format!(" ON {on}")),
             Self::DefaultPrivileges { creators, schemas, grant, sequences } => {
                 f.write_str("ALTER DEFAULT PRIVILEGES")?;
                 match creators {

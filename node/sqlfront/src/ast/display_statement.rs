@@ -63,6 +63,7 @@ impl Display for Statement {
             Statement::Comment(comment) => comment.fmt(f),
             Statement::CreateExtension(create) => create.fmt(f),
             Statement::DropExtension(drop) => drop.fmt(f),
+            Statement::Policy(policy) => policy.fmt(f),
             Statement::View(view) => view.fmt(f),
             Statement::Type(ty) => ty.fmt(f),
             Statement::Explain(explain) => explain.fmt(f),

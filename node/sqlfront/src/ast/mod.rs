@@ -38,6 +38,7 @@ mod lock;
 mod name;
 mod partition;
 mod persistence;
+mod policy;
 mod privilege;
 mod query;
 mod schemas;
@@ -87,7 +88,10 @@ pub use lock::{LockTable, TableLockMode};
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
 pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
 pub use persistence::{OnCommit, PG_TEMP, Persistence};
-pub use privilege::{GrantTarget, Privilege, ShowGrants, ShownGrants, SystemPrivilege};
+pub use policy::{PolicyAction, PolicyClauses, PolicyCommand, PolicyStatement, RowSecurityChange};
+pub use privilege::{
+    ColumnPrivilege, GrantTarget, Privilege, ShowGrants, ShownGrants, SystemPrivilege,
+};
 pub use query::{
     Assignment, AssignmentTarget, ConflictTarget, Cte, DataStatement, Delete, Distinct, Insert,
     InsertSource, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OnConflict,
@@ -106,7 +110,7 @@ pub use table_source::{AsQuery, LikeClause, LikeOption};
 pub use target::{TableOrIndex, ZoneTarget};
 pub use unsupported::Unsupported;
 pub use user_type::{LabelPlace, TypeAction, TypeStatement};
-pub use view::{CreateView, ViewAction, ViewStatement};
+pub use view::{CreateView, ViewAction, ViewOptions, ViewStatement};
 pub use visit::Visitor;
 pub use zone::{ConfigureZone, ZoneAction, ZoneField};
 

@@ -39,6 +39,8 @@ macro_rules! keywords {
     };
 }
 
+pub(super) use keywords;
+
 keywords! {
     /// A privilege on a database, schema, table or sequence, in the order of PostgreSQL's ACL text.
     Privilege {
@@ -98,6 +100,27 @@ keywords! {
         Backup = "BACKUP",
         /// Restore databases and tables from an external connection.
         Restore = "RESTORE",
+    }
+}
+
+/// An item of a GRANT in which some privilege has a list of columns.
+#[derive(Clone, Debug)]
+pub struct ColumnPrivilege {
+    /// The privilege, or `None` for `ALL`.
+    pub privilege: Option<Privilege>,
+    /// The columns, or none for the whole table.
+    pub columns: Vec<Ident>,
+}
+
+impl Display for ColumnPrivilege {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str(self.privilege.map_or("ALL", Privilege::name))?;
+        if self.columns.is_empty() {
+            return Ok(());
+        }
+        f.write_str(" (")?;
+        list(f, &self.columns)?;
+        f.write_str(")")
     }
 }
 

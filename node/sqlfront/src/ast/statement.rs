@@ -61,6 +61,8 @@ pub enum Statement {
     DropSequence(DropSequence),
     /// `ALTER DATABASE ... SET` and `RESET`.
     SetDatabaseDefault(SetDatabaseDefault),
+    /// A statement on row-level security.
+    Policy(Box<super::PolicyStatement>),
     /// A change of roles, privileges or owners.
     Access(Box<AccessStatement>),
     /// `PAUSE`, `RESUME` or `CANCEL JOB`.

@@ -41,6 +41,8 @@ pub struct CreateView {
     pub if_not_exists: bool,
     /// The names of the first columns.
     pub columns: Vec<Ident>,
+    /// The options after `WITH`.
+    pub options: ViewOptions,
     /// The query.
     pub query: Box<Query>,
 }
@@ -52,6 +54,25 @@ pub enum ViewAction {
     Rename(Ident),
     /// `RENAME COLUMN old TO new`.
     RenameColumn(Ident, Ident),
+    /// `SET (options)`, and `RESET`, which sets them to false.
+    SetOptions(ViewOptions),
+}
+
+/// The options of a view. Those that were not written are `None`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ViewOptions {
+    /// Whether the reader's conditions are kept away from the rows that the view hides.
+    pub security_barrier: Option<bool>,
+    /// Whether the view's query runs with the rights of its reader.
+    pub security_invoker: Option<bool>,
+}
+
+impl Display for ViewOptions {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let all = [("barrier", self.security_barrier), ("invoker", self.security_invoker)];
+        let all = all.into_iter().filter_map(|(name, it)| Some(format!("security_{name}={}", it?)));
+        write!(f, "({})", Vec::from_iter(all).join(", "))
+    }
 }
 
 impl ViewStatement {
@@ -69,7 +90,14 @@ impl Display for ViewStatement {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = |written: &bool| if *written { "IF EXISTS " } else { "" };
         match self {
-            Self::Create(CreateView { name, or_replace, if_not_exists, columns, query }) => {
+            Self::Create(CreateView {
+                name,
+                or_replace,
+                if_not_exists,
+                columns,
+                options,
+                query,
+            }) => {
                 let replace = if *or_replace { "OR REPLACE " } else { "" };
                 let exists = if *if_not_exists { "IF NOT EXISTS " } else { "" };
                 write!(f, "CREATE {replace}VIEW {exists}{name}")?;
@@ -78,13 +106,17 @@ impl Display for ViewStatement {
                     list(f, columns)?;
                     f.write_str(")")?;
                 }
+                if *options != ViewOptions::default() {
+                    write!(f, " WITH {options}")?;
+                }
                 write!(f, " AS {query}")
             }
             Self::Alter { name, if_exists, action } => {
-                write!(f, "ALTER VIEW {}{name} RENAME ", exists(if_exists))?;
+                write!(f, "ALTER VIEW {}{name} ", exists(if_exists))?;
                 match action {
-                    ViewAction::Rename(new) => write!(f, "TO {new}"),
-                    ViewAction::RenameColumn(old, new) => write!(f, "COLUMN {old} TO {new}"),
+                    ViewAction::Rename(new) => write!(f, "RENAME TO {new}"),
+                    ViewAction::RenameColumn(old, new) => write!(f, "RENAME COLUMN {old} TO {new}"),
+                    ViewAction::SetOptions(options) => write!(f, "SET {options}"),
                 }
             }
             Self::Drop { names, if_exists, behavior } => {

@@ -6,7 +6,7 @@ use sqlparser::tokenizer::TokenWithSpan;
 use super::cursor::Cursor;
 use super::rename::rename;
 use super::{
-    alter_table, grant, partition, prepass, role, schemas, sequence, session, unsupported,
+    alter_table, grant, partition, policy, prepass, role, schemas, sequence, session, unsupported,
     user_type, view, zone,
 };
 use crate::ast::{
@@ -22,6 +22,9 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let start = cursor.pos();
     if cursor.eat_words(&["ALTER", "DEFAULT", "PRIVILEGES"]) {
         return grant::default_privileges(cursor);
+    }
+    if cursor.eat_words(&["ALTER", "POLICY"]) {
+        return policy::alter_policy(cursor);
     }
     if let Some(kind) = schemas::moved_kind(cursor) {
         return schemas::set_schema(cursor, kind);

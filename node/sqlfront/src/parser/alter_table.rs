@@ -4,7 +4,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use super::{column, constraint, index, sequence};
+use super::{column, constraint, index, policy, sequence};
 use crate::ast::{
     AddPrimaryKey, AlterRelation, AlterTable, AlterTableAction, AlteredKind, ColumnChange,
     ConstraintTiming, ObjectName, RelationChange, Statement, TableConstraint, TableOrIndex,
@@ -24,11 +24,9 @@ const STORAGE_ACTIONS: [&[&str]; 7] = [
 ];
 
 /// The first words of the actions that are not implemented.
-const UNSUPPORTED_ACTIONS: [&[&str]; 15] = [
+const UNSUPPORTED_ACTIONS: [&[&str]; 13] = [
     &["ENABLE"],
     &["DISABLE"],
-    &["FORCE"],
-    &["NO", "FORCE"],
     &["INHERIT"],
     &["NO", "INHERIT"],
     &["OF"],
@@ -72,6 +70,9 @@ pub(super) fn actions(
     table: ObjectName,
     if_exists: bool,
 ) -> Result<Statement> {
+    if let Some(switches) = policy::switches(cursor, &table, if_exists)? {
+        return Ok(switches);
+    }
     let actions = match cursor.eat_word("RENAME") {
         true => vec![rename_action(cursor)?],
         false => cursor.comma_separated(action)?,
@@ -127,6 +128,8 @@ fn action(cursor: &mut Cursor<'_>) -> Result<AlterTableAction> {
     } else if cursor.eat_word("ALTER") {
         cursor.eat_word("COLUMN");
         AlterTableAction::AlterColumn(cursor.ident()?, Box::new(column_change(cursor)?))
+    } else if policy::eat_switch(cursor).is_some() {
+        return Err(policy::mixed_actions_error(cursor));
     } else if let Some(clause) = table_storage(cursor)? {
         AlterTableAction::Storage(clause)
     } else {

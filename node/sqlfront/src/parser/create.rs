@@ -27,6 +27,9 @@ pub(super) fn create(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if role::is_role_at(cursor, 0) {
         return role::create_role(cursor);
     }
+    if cursor.eat_word("POLICY") {
+        return super::policy::create_policy(cursor);
+    }
     if cursor.eat_word("EXTENSION") {
         return extension::create_extension(cursor);
     }

@@ -5,8 +5,8 @@ use sqlparser::tokenizer::Token;
 use super::cursor::Cursor;
 use super::role::{database_name, role_name, role_spec, statement};
 use crate::ast::{
-    AccessStatement, DropBehavior, Grant, GrantAction, GrantTarget, Privilege, ShowGrants,
-    ShownGrants, Statement, SystemPrivilege,
+    AccessStatement, ColumnPrivilege, DropBehavior, Grant, GrantAction, GrantTarget, Privilege,
+    ShowGrants, ShownGrants, Statement, SystemPrivilege,
 };
 use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
@@ -47,10 +47,15 @@ pub(super) fn grant(cursor: &mut Cursor<'_>) -> Result<Statement> {
         let items = privileges(cursor, system_privilege)?;
         AccessStatement::SystemPrivileges(tail(cursor, head, items)?)
     } else if has_objects {
-        let items = privileges(cursor, privilege)?;
+        let items = object_privileges(cursor)?;
         cursor.expect_word("ON")?;
         let target = target(cursor)?;
-        AccessStatement::Privileges(tail(cursor, head, items)?, target)
+        if items.iter().any(|it| !it.columns.is_empty()) {
+            AccessStatement::ColumnPrivileges(tail(cursor, head, items)?, target)
+        } else {
+            let items = items.into_iter().filter_map(|it| it.privilege).collect();
+            AccessStatement::Privileges(tail(cursor, head, items)?, target)
+        }
     } else {
         let items = cursor.comma_separated(role_spec)?;
         AccessStatement::Membership(tail(cursor, head, items)?)
@@ -88,23 +93,27 @@ fn tail<T>(cursor: &mut Cursor<'_>, head: Head, items: Vec<T>) -> Result<Grant<T
 
 /// Parses a list of privileges, which is empty for `ALL`.
 fn privileges<T>(cursor: &mut Cursor<'_>, one: fn(&mut Cursor<'_>) -> Result<T>) -> Result<Vec<T>> {
-    let items = if cursor.eat_word("ALL") {
+    if cursor.eat_word("ALL") {
         cursor.eat_word("PRIVILEGES");
-        Vec::new()
-    } else {
-        cursor.comma_separated(|cursor| {
-            let item = one(cursor)?;
-            reject_columns(cursor).map(|()| item)
-        })?
-    };
-    reject_columns(cursor).map(|()| items)
+        return Ok(Vec::new());
+    }
+    cursor.comma_separated(one)
 }
 
-fn reject_columns(cursor: &Cursor<'_>) -> Result<()> {
-    if cursor.at_open_paren() {
-        return Err(ParseError::unsupported("privileges on columns", cursor.pos()));
+/// Parses the privileges on objects, each with any columns.
+fn object_privileges(cursor: &mut Cursor<'_>) -> Result<Vec<ColumnPrivilege>> {
+    let with_columns = |cursor: &mut Cursor<'_>, privilege| {
+        let columns = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
+        Ok(ColumnPrivilege { privilege, columns })
+    };
+    if cursor.eat_word("ALL") {
+        cursor.eat_word("PRIVILEGES");
+        return Ok(vec![with_columns(cursor, None)?]);
     }
-    Ok(())
+    cursor.comma_separated(|cursor| {
+        let privilege = privilege(cursor)?;
+        with_columns(cursor, Some(privilege))
+    })
 }
 
 fn privilege(cursor: &mut Cursor<'_>) -> Result<Privilege> {

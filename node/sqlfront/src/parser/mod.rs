@@ -23,6 +23,7 @@ mod library_error;
 mod lock;
 mod partition;
 mod password;
+mod policy;
 mod prepass;
 mod rename;
 mod role;
@@ -278,6 +279,9 @@ fn drop_object(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     if cursor.eat_word("TYPE") {
         return user_type::drop_type(cursor);
+    }
+    if cursor.eat_word("POLICY") {
+        return policy::drop_policy(cursor);
     }
     if cursor.eat_word("OWNED") {
         return role::drop_owned(cursor);

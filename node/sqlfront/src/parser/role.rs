@@ -10,12 +10,11 @@ use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
 
 /// The attributes that every role has. Tools spell them out.
-const DEFAULT_OPTIONS: [&str; 3] = ["INHERIT", "NOREPLICATION", "NOBYPASSRLS"];
+const DEFAULT_OPTIONS: [&str; 2] = ["INHERIT", "NOREPLICATION"];
 /// The first words of the unimplemented attributes and actions.
-const UNSUPPORTED_OPTIONS: [&str; 11] = [
+const UNSUPPORTED_OPTIONS: [&str; 10] = [
     "NOINHERIT",
     "REPLICATION",
-    "BYPASSRLS",
     "CONNECTION",
     "ROLE",
     "ADMIN",
@@ -117,6 +116,7 @@ fn option(cursor: &mut Cursor<'_>, options: &mut RoleOptions) -> Result<()> {
             "LOGIN" | "NOLOGIN" => options.login.replace(value).is_some(),
             "CREATEDB" | "NOCREATEDB" => options.create_db.replace(value).is_some(),
             "CREATEROLE" | "NOCREATEROLE" => options.create_role.replace(value).is_some(),
+            "BYPASSRLS" | "NOBYPASSRLS" => options.bypass_rls.replace(value).is_some(),
             "NOSUPERUSER" => std::mem::replace(&mut options.no_superuser, true),
             "SUPERUSER" => {
                 let hint = Some("Use GRANT admin TO the role.".to_owned());

@@ -45,7 +45,7 @@ pub(super) fn unsupported(cursor: &mut Cursor<'_>) -> Result<Statement> {
 }
 
 /// The object kinds that can follow CREATE, ALTER and DROP.
-const OBJECTS: [&str; 44] = [
+const OBJECTS: [&str; 43] = [
     "ACCESS METHOD",
     "AGGREGATE",
     "BACKUP",
@@ -68,7 +68,6 @@ const OBJECTS: [&str; 44] = [
     "OPERATOR",
     "OWNED",
     "PARTITION",
-    "POLICY",
     "PROCEDURE",
     "PUBLICATION",
     "RANGE",

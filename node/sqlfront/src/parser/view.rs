@@ -4,10 +4,11 @@ use super::cursor::Cursor;
 use super::prepass;
 use crate::ast::{
     CreateView, Cte, DataStatement, Distinct, Ident, ObjectName, Pos, Query, QueryBody, Select,
-    SelectItem, Statement, TableAlias, TableExpr, TableRef, ViewAction, ViewStatement, With,
+    SelectItem, Statement, TableAlias, TableExpr, TableRef, ViewAction, ViewOptions, ViewStatement,
+    With,
 };
 use crate::convert::Result;
-use crate::error::ParseError;
+use crate::error::{ParseError, ParseErrorKind};
 use crate::source::is_word;
 
 /// The words that can come between CREATE and VIEW.
@@ -36,26 +37,44 @@ pub(super) fn create_view(cursor: &mut Cursor<'_>, start: Pos) -> Result<Stateme
     let name = cursor.object_name()?;
     let has_columns = is_recursive || cursor.at_open_paren();
     let columns = if has_columns { cursor.paren_idents()? } else { Vec::new() };
-    if cursor.eat_word("WITH") {
-        cursor.parenthesized(option)?;
-    }
+    let options =
+        if cursor.eat_word("WITH") { options(cursor, false)? } else { ViewOptions::default() };
     cursor.expect_word("AS")?;
     let mut query = query(cursor)?;
     if is_recursive {
         query = recursive(name.last(), &columns, query);
     }
-    let create = CreateView { name, or_replace, if_not_exists, columns, query };
+    let create = CreateView { name, or_replace, if_not_exists, columns, options, query };
     Ok(statement(ViewStatement::Create(create)))
 }
 
-/// Parses an option of a view, and fails unless it has its default.
-fn option(cursor: &mut Cursor<'_>) -> Result<()> {
-    let name = cursor.any_ident()?;
-    let value = if cursor.eat_equals() { cursor.setting_text()? } else { "true".to_owned() };
-    match (name.as_str(), value.as_str()) {
-        ("security_barrier" | "security_invoker", "false" | "off") => Ok(()),
-        _ => Err(ParseError::unsupported(format!("the view option {name}"), name.pos)),
+/// Parses a list of options, or with `resets` of their names.
+fn options(cursor: &mut Cursor<'_>, resets: bool) -> Result<ViewOptions> {
+    let mut options = ViewOptions::default();
+    for (name, value) in cursor.parenthesized(|cursor| option(cursor, resets))? {
+        match name.as_str() {
+            "security_barrier" => options.security_barrier = Some(value),
+            "security_invoker" => options.security_invoker = Some(value),
+            _ => return Err(ParseError::unsupported(format!("the view option {name}"), name.pos)),
+        }
     }
+    Ok(options)
+}
+
+fn option(cursor: &mut Cursor<'_>, resets: bool) -> Result<(Ident, bool)> {
+    let name = cursor.any_ident()?;
+    let text = (!resets && cursor.eat_equals()).then(|| cursor.setting_text()).transpose()?;
+    let value = match text.map(|it| it.to_lowercase()).as_deref() {
+        None => !resets,
+        Some("true" | "t" | "on" | "yes" | "1") => true,
+        Some("false" | "f" | "off" | "no" | "0") => false,
+        Some(_) if !name.as_str().starts_with("security_") => false,
+        Some(other) => {
+            let message = format!("invalid value for boolean option \"{name}\": {other}");
+            return Err(ParseError::new(ParseErrorKind::Syntax, message, name.pos));
+        }
+    };
+    Ok((name, value))
 }
 
 fn query(cursor: &mut Cursor<'_>) -> Result<Box<Query>> {
@@ -117,8 +136,12 @@ pub(super) fn alter_view(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statemen
         let old = cursor.ident()?;
         cursor.expect_word("TO")?;
         ViewAction::RenameColumn(old, cursor.ident()?)
-    } else if let Some(verb @ ("ALTER" | "SET" | "RESET")) = cursor.peek_word().as_deref() {
-        return Err(ParseError::unsupported(format!("ALTER VIEW ... {verb}"), start));
+    } else if cursor.eat_word("SET") {
+        ViewAction::SetOptions(options(cursor, false)?)
+    } else if cursor.eat_word("RESET") {
+        ViewAction::SetOptions(options(cursor, true)?)
+    } else if cursor.eat_word("ALTER") {
+        return Err(ParseError::unsupported("ALTER VIEW ... ALTER", start));
     } else {
         return cursor.syntax_here();
     };

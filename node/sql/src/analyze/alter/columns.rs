@@ -78,8 +78,8 @@ impl Drafter<'_> {
     /// Stores the value that a new column has in all existing rows, or has the job fill them.
     fn plan_existing_values(&mut self, column: &mut ColumnDesc) -> Result<()> {
         let mut analyzer = self.analyzer();
-        let default = analyzer.column_default(column)?;
-        self.info.env.rights.check(&Vec::from_iter(analyzer.needs))?;
+        let default = analyzer.column_default(&self.table, column)?;
+        analyzer.needs.check(&self.info.env.rights)?;
         match default {
             None if column.generated.is_none() => {}
             Some(default) if default.calls.is_empty() && !is_volatile(&default.value) => {

@@ -78,7 +78,17 @@ pub(super) fn assign(
         assigner.add(object, existing);
     }
     if spec.options.grants {
-        assigner.adopt_roles()?;
+        assigner.adopt_roles(assigner.written.iter().flat_map(Descriptor::roles).collect())?;
+    } else if !keeps_grants {
+        // A policy that lost a role could hide fewer rows from it.
+        let tables = assigner
+            .written
+            .iter()
+            .filter_map(|it| if let Descriptor::Table(it) = it { Some(it) } else { None });
+        let roles = tables.flat_map(|it| it.policies()).flat_map(|it| it.roles.iter().copied());
+        assigner
+            .adopt_roles(roles.collect())
+            .map_err(|error| error.with_hint("Policies name these roles. Create them first."))?;
     }
     let Assigner { ids, adopted, written, .. } = assigner;
     let mut objects = Vec::new();
@@ -153,8 +163,7 @@ impl<'a> Assigner<'a> {
     }
 
     /// Maps the roles that the written objects name to those of the same names in the target.
-    fn adopt_roles(&mut self) -> Result<()> {
-        let named: BTreeSet<RoleId> = self.written.iter().flat_map(Descriptor::roles).collect();
+    fn adopt_roles(&mut self, named: BTreeSet<RoleId>) -> Result<()> {
         let mut missing = BTreeSet::new();
         for id in named {
             let role = self.source.roles.by_id(id).ok_or_else(|| {

@@ -253,6 +253,14 @@ impl Selection {
             }
             let Descriptor::Table(table) = object else { continue };
             let (of, table) = (table.described(), Arc::make_mut(table));
+            let is_missing = |id: &u64| !chosen.contains(id) && source.enum_by_id(*id).is_none();
+            for policy in table.policies() {
+                // No option leaves a policy out, because the table would then show other rows.
+                if let Some(needed) = policy.used_objects().find(is_missing) {
+                    let refused = leave_out(source, &policy.described(table), needed, ("", false));
+                    refused.map_err(|error| error.with_hint("Restore both together."))?;
+                }
+            }
             let broken =
                 table.elements.foreign_keys.extract_if(.., |it| !chosen.contains(&it.parent));
             for key in broken.collect::<Vec<_>>() {

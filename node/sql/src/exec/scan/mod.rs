@@ -355,7 +355,9 @@ impl<'p> ScanOp<'p> {
         }
         let rows = if self.index_join.is_some() {
             Box::pin(self.read_through_index(ctx, spans, *left)).await?
-        } else if spans.last().is_some_and(Span::is_point) {
+        } else if spans.last().is_some_and(Span::is_point)
+            && !self.scan.may_find_hidden_lock_target()
+        {
             let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
             if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
                 retain_matching(ctx, &mut rows, filter).await?;
@@ -484,7 +486,10 @@ impl<'p> ScanOp<'p> {
         spans: &mut Vec<Span>,
         left: Option<u64>,
     ) -> Result<Vec<Row>> {
-        let Some(span) = spans.pop() else { return Ok(Vec::new()) };
+        let Some(mut span) = spans.pop() else { return Ok(Vec::new()) };
+        if span.is_point() {
+            span.end = crdb_keys::encoding::next_key(&span.start).into();
+        }
         let mut batch = Batch::new();
         batch.push(request::Kind::Scan(ScanRequest {
             start: span.start,

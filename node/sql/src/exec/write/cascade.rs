@@ -71,7 +71,13 @@ pub(super) async fn run_actions(
             KeyAction::Cascade if is_delete => {
                 delete_referencing(ctx, rules, &reference, changes).await?
             }
-            action => update_referencing(ctx, rules, &reference, action, changes).await?,
+            action => {
+                // The child's defaults and checks are its owner's text, not the statement's.
+                let before = ctx.run_as(reference.key.child.scan.table.acl.owner());
+                let updated = update_referencing(ctx, rules, &reference, action, changes).await;
+                ctx.replaced_env = before;
+                updated?
+            }
         }
         ctx.foreign_keys.bytes -= bytes;
         ctx.memory = memory;

@@ -8,6 +8,7 @@ use crdb_value::{Result, Row};
 use super::cascade::relieve_queue;
 use super::computed::fill_row;
 use super::entries::RowChange;
+use super::policy::{CheckedRow, check_policies};
 use super::rows::{
     WriteOutcome, apply_assignments, evaluate_returning, prefers_flush, write_new_rows,
 };
@@ -51,6 +52,10 @@ async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Wr
             ctx.yield_budget.spend().await?;
             let old = row.get(..width).unwrap_or(row);
             let mut new = apply_assignments(ctx, rules, &plan.sets, old, row)?;
+            if !plan.new_checks.is_empty() {
+                Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &new)))
+                    .await?;
+            }
             RowWriter(table).replace(ctx, encode_row_key(table, old), &new).await?;
             // No unique key changes, so the rows are independent of each other.
             write_dependents(ctx, rules, &[RowChange { old: Some(old), new: Some(&new) }]).await?;
@@ -85,6 +90,9 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
             }
         }
         let new = apply_assignments(ctx, rules, &plan.sets, old, &row)?;
+        if !plan.new_checks.is_empty() {
+            Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &new))).await?;
+        }
         // The old row is already accounted for.
         ctx.hold_row(&new)?;
         if plan.returning.is_some() {

@@ -12,6 +12,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::change::update_rows;
 use super::entries::lock_all;
+use super::policy::{CheckedRow, check_policies};
 use super::rows::{apply_assignments, complete_row, insert_rows};
 use super::unique::{identity, lock_keys, lock_rows};
 use super::writer::RowWriter;
@@ -145,6 +146,7 @@ fn is_blind(plan: &InsertPlan) -> bool {
     let is_set =
         |(at, source): (usize, &Option<usize>)| source.is_some() || plan.table.is_key_column(at);
     (whole || plan.sources.iter().enumerate().all(is_set))
+        && plan.new_checks.is_empty()
         && !plan.table.has_listed_prefixes()
         && !plan.rules.target.has_dependents()
 }
@@ -243,7 +245,11 @@ pub(super) async fn resolve_conflicts(
                 new_rows.rows.push(row);
                 continue;
             };
+            // This comes first, because the action's expressions must not see a hidden row.
+            let [of_old, of_new] = &plan.conflict_checks;
+            check_policies(ctx, table, of_old, (CheckedRow::Conflicting, &old)).await?;
             let Some(new) = resolve(ctx, plan, &old, row).await? else { continue };
+            check_policies(ctx, table, of_new, (CheckedRow::New, &new)).await?;
             new_rows.flush(ctx, plan, &mut written).await?;
             for key in arbiter_keys(ctx, plan, &encode_row_key(table, &old), &old)? {
                 found.remove(&key);

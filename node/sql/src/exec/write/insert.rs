@@ -7,6 +7,7 @@ use crdb_value::{Datum, Result, Row};
 
 use super::cascade::relieve_queue;
 use super::conflict::{WrittenKeys, resolve_conflicts};
+use super::policy::{CheckedRow, check_policies};
 use super::rows::{WriteOutcome, complete_row, evaluate_returning, insert_rows};
 use super::unique::{identity, unique_violation};
 use crate::encoding::has_exact_keys;
@@ -38,6 +39,7 @@ fn can_stream(plan: &InsertPlan) -> bool {
             | Plan::Project { input, .. }
             | Plan::ProjectSet { input, .. }
             | Plan::Expand { input, .. }
+            | Plan::Barrier(input)
             | Plan::Ordinality(input)
             | Plan::Aggregate { input, .. }
             | Plan::Distinct { input, .. }
@@ -134,6 +136,9 @@ async fn new_rows(
             row
         };
         complete_row(ctx, &plan.rules.target, &mut row)?;
+        if !plan.new_checks.is_empty() {
+            Box::pin(check_policies(ctx, table, &plan.new_checks, (CheckedRow::New, &row))).await?;
+        }
         let key = ctx.row_key(table, &row)?;
         rows.push((key, row));
     }

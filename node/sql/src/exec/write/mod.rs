@@ -24,6 +24,7 @@ mod conflict;
 mod entries;
 mod foreign_key;
 mod insert;
+mod policy;
 mod problem;
 mod rows;
 mod staged;

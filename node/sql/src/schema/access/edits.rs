@@ -7,9 +7,10 @@ use crdb_keys::layout;
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
+use super::roles::reserved_name;
 use crate::audit::AuditEvent;
 use crate::catalog::acl::{Acl, ObjectKind};
-use crate::catalog::role::{RoleDesc, RoleId, Roles};
+use crate::catalog::role::{RoleDesc, RoleId, Roles, is_predefined};
 use crate::catalog::{
     DatabaseDesc, EnumDesc, Object, ObjectInfo, Rights, SchemaDesc, SequenceDesc, Snapshot,
     TableDesc,
@@ -36,12 +37,16 @@ pub(super) struct AccessEdits<'a> {
     pub(super) has_schemas: bool,
     /// Whether it allows the system privileges BACKUP and RESTORE.
     pub(super) has_backups: bool,
+    /// The error for what needs `Version::V0_2`, unless the cluster has it.
+    version_error: Option<SqlError>,
     change: Change,
     roles: Roles,
     edited_roles: BTreeSet<RoleId>,
     databases: BTreeMap<u64, DatabaseDesc>,
     /// The lists of relations, and of the schemas that have a descriptor.
     lists: BTreeMap<u64, Acl>,
+    /// The roles to remove from the policies of each table.
+    pub(super) untargeted: BTreeMap<u64, BTreeSet<RoleId>>,
 }
 
 /// The result of a change.
@@ -68,7 +73,14 @@ impl<'a> AccessEdits<'a> {
             edited_roles: BTreeSet::new(),
             databases: BTreeMap::new(),
             lists: BTreeMap::new(),
+            untargeted: BTreeMap::new(),
+            version_error: None,
         }
+    }
+
+    /// Fails unless the cluster has `Version::V0_2`.
+    pub(super) fn require_v0_2(&self) -> Result<()> {
+        self.version_error.clone().map_or(Ok(()), Err)
     }
 
     pub(super) fn notice(&mut self, message: String) {
@@ -93,6 +105,9 @@ impl<'a> AccessEdits<'a> {
 
     pub(super) fn edit_role(&mut self, id: RoleId, edit: impl FnOnce(&mut RoleDesc)) -> Result<()> {
         let mut role = RoleDesc::clone(self.roles.by_id(id).ok_or_else(vanished)?);
+        if is_predefined(id) {
+            return Err(reserved_name(&role.name));
+        }
         edit(&mut role);
         self.roles.insert(Arc::new(role));
         self.edited_roles.insert(id);
@@ -144,8 +159,19 @@ impl<'a> AccessEdits<'a> {
             }
         }
         for (id, acl) in self.lists {
-            if let Some(table) = snapshot.table_by_id(id).filter(|it| it.acl != acl) {
-                change.put_table(&TableDesc { acl, ..TableDesc::clone(table) });
+            if let Some(old) = snapshot.table_by_id(id) {
+                let mut table = TableDesc { acl, ..TableDesc::clone(old) };
+                if let Some(roles) = self.untargeted.get(&id) {
+                    table.edit_row_security(|security| {
+                        security.policies.retain_mut(|policy| {
+                            policy.roles.retain(|it| !roles.contains(it));
+                            !policy.roles.is_empty()
+                        });
+                    });
+                }
+                if table != **old {
+                    change.put_table(&table);
+                }
             } else if let Some(sequence) = snapshot.sequence_by_id(id).filter(|it| *it.acl() != acl)
             {
                 let bytes = SequenceDesc::clone(sequence).with_acl(&acl).encode_descriptor();
@@ -173,8 +199,11 @@ impl SqlNode {
         self.require_version(Version::ACCESS_CONTROL, "users and privileges").await?;
         let has_schemas = self.has_version(Version::MIGRATIONS).await?;
         let has_backups = self.has_version(Version::BACKUPS).await?;
+        let version_error =
+            self.require_version(Version::V0_2, "these roles and privileges").await.err();
         let decide = |snapshot: &Snapshot, now| {
             let mut edits = AccessEdits::new(snapshot, rights(snapshot)?, has_schemas, has_backups);
+            edits.version_error.clone_from(&version_error);
             let value = edit(&mut edits)?;
             let (mut change, notices) = edits.into_change(now);
             let outcome = AccessOutcome { value, changed: !change.writes.is_empty(), notices };

@@ -1,10 +1,11 @@
 //! The rules for granting and revoking privileges.
 
-use crdb_sqlfront::ast::{GrantAction, Privilege, SystemPrivilege};
+use crdb_sqlfront::ast::{ColumnPrivilege, GrantAction, Privilege, SystemPrivilege};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
-use crate::catalog::acl::{DefaultGrant, Held, Mask, ObjectKind};
+use crate::catalog::acl::{DefaultGrant, Held, Mask, ObjectKind, mask_of};
+use crate::catalog::column_acl::OF_COLUMN;
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, system_mask, system_privileges};
 use crate::catalog::{Need, Object, ObjectInfo, denied};
 
@@ -17,14 +18,24 @@ fn check_grantee(action: GrantAction, grantee: RoleId) -> Result<()> {
 }
 
 impl AccessEdits<'_> {
-    /// Chooses the role in whose name the author grants `mask`, and returns it with the part that
-    /// it may grant. Admins and the members of the owner act as the owner.
-    fn grantor(&self, object: ObjectInfo<'_>, mask: Mask) -> Result<(RoleId, Mask)> {
+    /// Chooses the role in whose name the author grants `mask` on an object or its `column`, and
+    /// returns it with the part that it may grant. Admins and the members of the owner act as the
+    /// owner.
+    fn grantor(
+        &self,
+        object: ObjectInfo<'_>,
+        column: Option<u32>,
+        mask: Mask,
+    ) -> Result<(RoleId, Mask)> {
         if self.rights.is_member(object.acl.owner()) {
             return Ok((object.acl.owner(), mask));
         }
         let own = self.rights.role()?;
-        let options = |role| (role, object.acl.held(object.kind, |it| it == role).grantable & mask);
+        let options = |role| {
+            let on_column = column.map(|id| object.acl.held_on_column(Some(id), |it| it == role));
+            let held = object.acl.held(object.kind, |it| it == role);
+            (role, held.union(on_column.unwrap_or_default()).grantable & mask)
+        };
         let best = self.rights.inherited().map(options);
         Ok(best.max_by_key(|(role, mask)| (mask.count_ones(), *role == own)).unwrap_or((own, 0)))
     }
@@ -41,21 +52,70 @@ impl AccessEdits<'_> {
         self.rights.check(&[Need::Visible(object)])?;
         let info = self.object(object)?;
         let requested = info.kind.mask(privileges)?;
-        let (grantor, mask) = self.grantor(info, requested)?;
+        let (grantor, mask) = self.grantor(info, None, requested)?;
         if mask == 0 || mask != requested && !privileges.is_empty() {
-            let amount = if mask == 0 { "no" } else { "not all" };
-            let (code, verb) = if action.is_grant() {
-                ("01007", "were granted")
-            } else {
-                ("01006", "could be revoked")
-            };
-            self.warn(code, format!("{amount} privileges {verb} for \"{}\"", info.name));
+            self.warn_of_missing_option(action, mask, &format!("\"{}\"", info.name));
         }
         let (acl, kind) = self.acl(object)?;
         grantees.iter().try_for_each(|grantee| {
             check_grantee(action, *grantee)?;
             acl.apply(kind, (grantor, *grantee), action, mask)
         })
+    }
+
+    fn warn_of_missing_option(&mut self, action: GrantAction, granted: Mask, object: &str) {
+        let amount = if granted == 0 { "no" } else { "not all" };
+        let (code, verb) = if action.is_grant() {
+            ("01007", "were granted")
+        } else {
+            ("01006", "could be revoked")
+        };
+        self.warn(code, format!("{amount} privileges {verb} for {object}"));
+    }
+
+    /// Applies one item of a GRANT or REVOKE that names columns.
+    pub(super) fn change_column_privilege(
+        &mut self,
+        action: GrantAction,
+        ColumnPrivilege { privilege, columns }: &ColumnPrivilege,
+        object: Object,
+        grantees: &[RoleId],
+    ) -> Result<()> {
+        if columns.is_empty() {
+            return self.change_privileges(action, privilege.as_slice(), object, grantees);
+        }
+        self.require_v0_2()?;
+        self.rights.check(&[Need::Visible(object)])?;
+        let invalid = |message: String| SqlError::new(SqlState::INVALID_GRANT_OPERATION, message);
+        let table =
+            if let Object::Relation(id) = object { self.snapshot.table_by_id(id) } else { None };
+        let table = table
+            .ok_or_else(|| invalid("column privileges are only valid for relations".to_owned()))?;
+        if let Some(other) = privilege.filter(|it| mask_of(*it) & OF_COLUMN == 0) {
+            return Err(invalid(format!("invalid privilege type {other} for column")));
+        }
+        let (info, requested) = (self.object(object)?, privilege.map_or(OF_COLUMN, mask_of));
+        for name in columns {
+            let shown = format!("column \"{}\" of relation \"{}\"", name.value, table.name);
+            let column = table.column_index(&name.value).and_then(|at| table.columns.get(at));
+            let undefined =
+                || SqlError::new(SqlState::UNDEFINED_COLUMN, format!("{shown} does not exist"));
+            let column = column.ok_or_else(undefined)?.id;
+            let held = self.rights.held_on_column(table.id, Some(column));
+            if (held.privileges | held.grantable) & OF_COLUMN == 0 {
+                return Err(denied(format!("permission denied for {shown}")));
+            }
+            let (grantor, mask) = self.grantor(info, Some(column), requested)?;
+            if mask == 0 {
+                self.warn_of_missing_option(action, mask, &shown);
+            }
+            let (acl, _) = self.acl(object)?;
+            for grantee in grantees {
+                check_grantee(action, *grantee)?;
+                acl.apply_to_column(column, (grantor, *grantee), action, mask)?;
+            }
+        }
+        Ok(())
     }
 
     /// Applies a GRANT SYSTEM or REVOKE SYSTEM, where no privileges means all.
@@ -127,13 +187,22 @@ impl AccessEdits<'_> {
         Ok(())
     }
 
-    /// Revokes all privileges of a role in a database, and removes its default privileges there.
+    /// Revokes all privileges of a role in a database, and removes it from the default privileges
+    /// and the policies there. A policy without a role is dropped.
     pub(super) fn revoke_all(&mut self, role: RoleId, database: u64) -> Result<()> {
         let snapshot = self.snapshot;
         for object in snapshot.objects(database) {
             if self.object(object)?.acl.grants_to(role) {
                 let (acl, kind) = self.acl(object)?;
                 acl.revoke_all(kind, role);
+            }
+        }
+        for table in snapshot.tables(database) {
+            if table.policies().iter().any(|it| it.roles.contains(&role)) {
+                // Otherwise a role could rid itself of a restrictive policy.
+                self.rights.check(&[Need::Owner(Object::Relation(table.id))])?;
+                self.acl(Object::Relation(table.id))?;
+                self.untargeted.entry(table.id).or_default().insert(role);
             }
         }
         let grants = &mut self.database(database)?.access.default_grants;

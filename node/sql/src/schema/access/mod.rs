@@ -18,4 +18,4 @@ mod statement;
 pub(crate) use edits::AccessNotice;
 pub use managed::Login;
 pub(crate) use roles::RoleChange;
-pub(crate) use statement::resolve_role;
+pub(crate) use statement::{resolve_grantee, resolve_role};

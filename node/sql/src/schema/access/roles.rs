@@ -4,7 +4,7 @@ use crdb_sqlfront::ast::{GrantAction, SystemPrivilege};
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
-use crate::catalog::role::{ADMIN_ROLE, PUBLIC_ROLE, ROOT_ROLE, RoleId};
+use crate::catalog::role::{ADMIN_ROLE, PUBLIC_ROLE, ROOT_ROLE, RoleId, is_predefined};
 use crate::catalog::{NO_ROLE, Need, Object, denied};
 
 /// The longest name of a role in bytes, as in PostgreSQL. It fits a certificate's common name.
@@ -19,6 +19,7 @@ pub(crate) struct RoleChange {
     pub(crate) login: Option<bool>,
     pub(crate) create_db: Option<bool>,
     pub(crate) create_role: Option<bool>,
+    pub(crate) bypass_rls: Option<bool>,
     /// Whether the role is declared not to be an admin.
     pub(crate) no_superuser: bool,
     pub(crate) verifier: Option<Option<String>>,
@@ -27,7 +28,8 @@ pub(crate) struct RoleChange {
 
 impl RoleChange {
     fn is_only_password(&self) -> bool {
-        [self.login, self.create_db, self.create_role] == [None; 3] && self.valid_until.is_none()
+        [self.login, self.create_db, self.create_role, self.bypass_rls] == [None; 4]
+            && self.valid_until.is_none()
     }
 }
 
@@ -57,6 +59,9 @@ impl AccessEdits<'_> {
         if self.roles().is_admin(role) {
             return self.rights.check(&[Need::Admin("alter or drop an admin")]);
         }
+        if is_predefined(role) {
+            return self.rights.check(&[Need::Admin("manage a predefined role")]);
+        }
         Ok(())
     }
 
@@ -74,6 +79,11 @@ impl AccessEdits<'_> {
         if change.create_db == Some(true) {
             self.rights.check(&[Need::system(SystemPrivilege::CreateDb)])?;
         }
+        let bypasses = self.roles().by_id(id).is_some_and(|it| it.bypasses_row_security);
+        if change.bypass_rls.is_some_and(|it| it != bypasses) {
+            self.require_v0_2()?;
+            self.rights.check(&[Need::Admin("change the attribute BYPASSRLS")])?;
+        }
         if id == ADMIN_ROLE {
             return Err(denied("the built-in role \"admin\" cannot be altered"));
         }
@@ -88,6 +98,7 @@ impl AccessEdits<'_> {
             role.can_login = change.login.unwrap_or(role.can_login);
             role.create_db = change.create_db.unwrap_or(role.create_db);
             role.create_role = change.create_role.unwrap_or(role.create_role);
+            role.bypasses_row_security = change.bypass_rls.unwrap_or(bypasses);
             role.valid_until = change.valid_until.unwrap_or(role.valid_until);
             if let Some(verifier) = &change.verifier {
                 role.verifier.clone_from(verifier);
@@ -100,7 +111,7 @@ impl AccessEdits<'_> {
     pub(super) fn drop_role(&mut self, id: RoleId, revokes: bool) -> Result<()> {
         self.check_manages(id)?;
         let name = self.roles().name(id);
-        if [ROOT_ROLE, ADMIN_ROLE].contains(&id) {
+        if [ROOT_ROLE, ADMIN_ROLE].contains(&id) || is_predefined(id) {
             let message =
                 format!("cannot drop role {name} because it is required by the database system");
             return Err(SqlError::new(SqlState::DEPENDENT_OBJECTS, message));
@@ -145,6 +156,12 @@ impl AccessEdits<'_> {
                 };
                 found.push(format!("{relation} {} {}{place}", info.noun(), info.name));
             }
+            for table in self.snapshot.tables(database.id).filter(|_| !only_owned) {
+                let policies = table.policies().iter().filter(|it| it.roles.contains(&role));
+                found.extend(policies.map(|it| {
+                    format!("target of {} in database {}", it.described(table), database.name)
+                }));
+            }
             let mut defaults = database.access.default_grants.iter();
             if !only_owned && defaults.any(|it| it.creator == role || it.grantee == role) {
                 found.push(format!("default privileges in database {}", database.name));
@@ -168,6 +185,9 @@ impl AccessEdits<'_> {
         }
         if !self.rights.administers(role) && self.check_manages(role).is_err() {
             return Err(denied(format!("must have admin option on role \"{name}\"")));
+        }
+        if is_predefined(role) {
+            self.require_v0_2()?;
         }
         let before = self.roles().by_id(member).and_then(|it| it.member_of.get(&role).copied());
         let after = match action {

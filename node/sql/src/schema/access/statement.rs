@@ -1,7 +1,7 @@
 //! The SQL statements on roles, privileges and owners: their names, and the edits that they make.
 
 use crdb_sqlfront::ast::{
-    AccessStatement, Grant, GrantAction, GrantTarget, RoleSpec, SystemPrivilege,
+    AccessStatement, Grant, GrantAction, GrantTarget, ObjectName, RoleSpec, SystemPrivilege,
 };
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -19,7 +19,12 @@ use crate::node::SqlNode;
 const GRANT: GrantAction = GrantAction::Grant { with_option: false };
 
 /// Resolves a reference to a role, or to `public`.
-fn resolve_grantee(env: &Env, roles: &Roles, rights: &Rights, spec: &RoleSpec) -> Result<RoleId> {
+pub(crate) fn resolve_grantee(
+    env: &Env,
+    roles: &Roles,
+    rights: &Rights,
+    spec: &RoleSpec,
+) -> Result<RoleId> {
     match spec {
         RoleSpec::Named(name) => roles.grantee(&name.value),
         RoleSpec::CurrentUser => rights.role(),
@@ -146,17 +151,16 @@ impl StatementEdits<'_, '_> {
                     self.edits.change_privileges(*action, items, object, &grantees)?;
                 }
             }
+            AccessStatement::ColumnPrivileges(Grant { action, items, grantees }, target) => {
+                let grantees = self.grantees(grantees)?;
+                for object in grant_objects(snapshot, &env.path, target)? {
+                    for item in items {
+                        self.edits.change_column_privilege(*action, item, object, &grantees)?;
+                    }
+                }
+            }
             AccessStatement::DefaultPrivileges { creators, schemas, grant, sequences } => {
-                let mut scopes = Vec::new();
-                for name in schemas {
-                    let schema =
-                        self.edits.object(resolve_schema(snapshot, &env.path, name)?.object())?;
-                    scopes.push((schema.database, schema.schema, *sequences));
-                }
-                if scopes.is_empty() {
-                    scopes.push((self.database()?, DefaultGrant::ALL_SCHEMAS, *sequences));
-                }
-                for scope in scopes {
+                for scope in self.default_scopes(schemas, *sequences)? {
                     self.default_privileges(creators.as_deref(), scope, grant)?;
                 }
             }
@@ -220,6 +224,22 @@ impl StatementEdits<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Lists the database, the schema and the kind of the objects of ALTER DEFAULT PRIVILEGES.
+    fn default_scopes(
+        &self,
+        schemas: &[ObjectName],
+        sequences: bool,
+    ) -> Result<Vec<(u64, u64, bool)>> {
+        if schemas.is_empty() {
+            return Ok(vec![(self.database()?, DefaultGrant::ALL_SCHEMAS, sequences)]);
+        }
+        let scope = |name| {
+            let schema = resolve_schema(self.edits.snapshot, &self.env.path, name)?;
+            self.edits.object(schema.object()).map(|it| (it.database, it.schema, sequences))
+        };
+        schemas.iter().map(scope).collect()
     }
 
     fn default_privileges(

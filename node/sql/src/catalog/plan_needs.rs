@@ -1,0 +1,193 @@
+//! The privileges that a plan needs, each with the role that must hold it.
+//!
+//! Sessions share plans, so each execution checks them against the current catalog.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crdb_value::{Result, SqlError};
+
+use super::acl::{Mask, SELECT};
+use super::rights::{Need, Object, Rights, denied};
+use super::role::RoleId;
+use super::{CatalogData, TableDesc};
+
+/// The role whose rights an expression or query runs with.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum RunAs {
+    /// The current user, for the text of its statement.
+    #[default]
+    User,
+    /// The current user, for stored text. That names objects by id, so it needs no USAGE on their
+    /// schemas.
+    Invoker,
+    /// The owner of the view that stores the text. `role` owned it when the plan was made.
+    Owner { view: u64, role: RoleId },
+}
+
+/// The ids of the columns that need a privilege. If there are none, any one column will do.
+type Columns = BTreeSet<u32>;
+
+/// The OIDs of the policies of a table that apply to a role, or `None` if it sees all rows.
+pub(crate) type AppliedPolicies = Option<Vec<u32>>;
+
+/// All conditions for running a plan.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PlanNeeds {
+    of_user: BTreeSet<Need>,
+    relations: BTreeMap<(RunAs, u64, Mask), Columns>,
+    /// The policies that the plan enforces, for each table with row-level security.
+    policies: BTreeMap<(RunAs, u64), AppliedPolicies>,
+}
+
+impl PlanNeeds {
+    /// Returns the needs for reading all columns of tables.
+    pub(crate) fn of_reads(tables: &[Arc<TableDesc>]) -> Self {
+        let mut needs = Self::default();
+        for table in tables {
+            let columns = table.columns.iter().filter(|it| it.is_public()).map(|it| it.id);
+            needs.add_relation((RunAs::User, table.id, SELECT), columns);
+        }
+        needs
+    }
+
+    /// Adds needs of the current user.
+    pub(crate) fn extend(&mut self, needs: impl IntoIterator<Item = Need>) {
+        self.of_user.extend(needs);
+    }
+
+    /// Adds the need for a privilege on a relation, or on each of its `columns`.
+    pub(crate) fn add_relation(
+        &mut self,
+        (run_as, relation, privilege): (RunAs, u64, Mask),
+        columns: impl IntoIterator<Item = u32>,
+    ) {
+        self.relations.entry((run_as, relation, privilege)).or_default().extend(columns);
+    }
+
+    pub(crate) fn add_policies(&mut self, run_as: RunAs, table: u64, applied: AppliedPolicies) {
+        self.policies.insert((run_as, table), applied);
+    }
+
+    /// Lists each relation with a privilege that is needed on it.
+    pub(crate) fn relations(&self) -> impl Iterator<Item = (u64, Mask)> {
+        self.relations.keys().map(|(_, relation, privilege)| (*relation, *privilege))
+    }
+
+    /// Finds a table whose rows the plan filters by policies.
+    pub(crate) fn filtered_table(&self) -> Option<u64> {
+        self.policies.iter().find(|(_, it)| it.is_some()).map(|((_, table), _)| *table)
+    }
+
+    /// Whether the plan enforces the policies that apply to `rights`.
+    pub(crate) fn has_policies_of(&self, rights: &Rights) -> bool {
+        let mut all = self.policies.iter();
+        all.all(|((run_as, table), it)| rights.running_as(*run_as).policies(*table) == *it)
+    }
+
+    /// Fails with 42501 unless all needs are met.
+    pub(crate) fn check(&self, rights: &Rights) -> Result<()> {
+        self.check_relations(rights, |_| true)
+    }
+
+    /// Like [`Self::check`], for a query that has begun. A view may have been dropped since.
+    pub(crate) fn check_running(&self, rights: &Rights) -> Result<()> {
+        let Some(catalog) = rights.catalog() else { return rights.check(&[]) };
+        let exists = |id| catalog.object(Object::Relation(id)).is_some();
+        self.check_relations(rights, exists)?;
+        for (run_as, table, _) in self.relations.keys().filter(|(_, id, _)| exists(*id)) {
+            let enforced = self.policies.get(&(*run_as, *table)).and_then(Option::as_ref);
+            let applied = rights.running_as(*run_as).policies(*table);
+            if applied.is_some() && applied.as_ref() != enforced {
+                return Err(changed_error(catalog, *table, "policies", "the query began"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_relations(&self, rights: &Rights, is_checked: impl Fn(u64) -> bool) -> Result<()> {
+        if !rights.is_admin() {
+            rights.check(&[])?;
+            self.of_user.iter().try_for_each(|need| rights.check(&[*need]))?;
+        }
+        for (&(run_as, relation, privilege), columns) in &self.relations {
+            if is_checked(relation) {
+                check_relation(&rights.running_as(run_as), (run_as, relation, privilege), columns)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a plan that reads at the time of the catalog `past`.
+    ///
+    /// Today's rights decide. But they were granted on today's definitions, which may hide what an
+    /// old one shows. Such a relation also needs the rights of that time.
+    pub(crate) fn check_historical(&self, rights: &Rights, past: &Arc<CatalogData>) -> Result<()> {
+        let Some(now) = rights.catalog().filter(|it| it.version() != past.version()) else {
+            return self.check(rights);
+        };
+        if !rights.is_admin() {
+            self.check(rights)?;
+        }
+        let then =
+            if rights.is_admin() { rights.clone() } else { Rights::of(past, rights.role()?) };
+        let has_changed = |id| match (past.table_by_id(id), now.table_by_id(id)) {
+            (Some(old), Some(new)) => shows_more(old, new),
+            (old, _) => old.is_some(),
+        };
+        for (&key @ (run_as, relation, _), columns) in &self.relations {
+            let (mut is_old, mut reader) = (has_changed(relation), then.clone());
+            if let RunAs::Owner { view, role } = run_as {
+                (is_old, reader) = (is_old || has_changed(view), Rights::of(past, role));
+                let owner = now.table_by_id(view).map(|it| it.acl.owner());
+                if !rights.is_admin() && has_changed(view) && owner != Some(role) {
+                    return Err(changed_error(now, view, "query and owner", "that time"));
+                }
+            }
+            if is_old || rights.is_admin() {
+                check_relation(&reader, key, columns).map_err(|error| {
+                    error.with_detail("AS OF SYSTEM TIME needs the privileges of that time too.")
+                })?;
+            }
+            // The plan has the policies of that time, chosen by today's memberships.
+            let applied = rights.running_as(run_as).policies(relation);
+            let policies = |it: &CatalogData| {
+                it.table_by_id(relation).and_then(|it| it.elements.row_security.clone())
+            };
+            let applied_then = is_old.then(|| reader.policies(relation)).flatten();
+            if applied.is_some() && policies(past) != policies(now)
+                || applied_then.is_some() && applied_then != applied && !rights.is_admin()
+            {
+                return Err(changed_error(now, relation, "policies", "that time"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether the `old` definition of a relation may show values that the `new` one does not.
+fn shows_more(old: &TableDesc, new: &TableDesc) -> bool {
+    let is_kept = |id| new.column_with_id(id).is_some_and(|it| it.is_public());
+    let mut columns = old.columns.iter().filter(|it| it.is_public());
+    // A conversion of a column and a TRUNCATE both replace the primary index.
+    old.view != new.view || old.primary.id != new.primary.id || !columns.all(|it| is_kept(it.id))
+}
+
+fn check_relation(
+    rights: &Rights,
+    (run_as, relation, privilege): (RunAs, u64, Mask),
+    columns: &Columns,
+) -> Result<()> {
+    if rights.is_admin() {
+        return Ok(());
+    }
+    if run_as == RunAs::User {
+        rights.check(&[Need::Reachable(relation)])?;
+    }
+    rights.check_columns(relation, privilege, columns)
+}
+
+fn changed_error(catalog: &CatalogData, relation: u64, what: &str, since: &str) -> SqlError {
+    let name = catalog.table_by_id(relation).map(|it| it.described()).unwrap_or_default();
+    denied(format!("permission denied for {name}: its {what} have changed since {since}"))
+}

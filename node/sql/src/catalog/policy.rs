@@ -1,0 +1,129 @@
+//! Row-level security in its stored form. All of it is written from `Version::V0_2` on.
+//!
+//! A condition is stored like a view whose query is `SELECT condition`, so it names objects and
+//! the columns of its table by id.
+
+use crdb_sqlfront::ast;
+use prost::{Enumeration, Message};
+
+use super::role::RoleId;
+use super::{TableDesc, ViewDesc};
+
+/// The row-level security of a table. Written from `Version::V0_2` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct RowSecurity {
+    #[prost(bool, tag = "1")]
+    pub(crate) is_enabled: bool,
+    /// Whether the policies also apply to the table's owner.
+    #[prost(bool, tag = "2")]
+    pub(crate) is_forced: bool,
+    /// The policies, sorted by name.
+    #[prost(message, repeated, tag = "3")]
+    pub(crate) policies: Vec<Policy>,
+}
+
+/// A policy. Written from `Version::V0_2` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Policy {
+    #[prost(uint32, tag = "1")]
+    pub(crate) oid: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    #[prost(enumeration = "PolicyCommand", tag = "3")]
+    pub(crate) command: i32,
+    /// Whether a row must satisfy it in addition to one of the permissive policies.
+    #[prost(bool, tag = "4")]
+    pub(crate) is_restrictive: bool,
+    /// The roles whose members it applies to.
+    #[prost(uint64, repeated, tag = "5")]
+    pub(crate) roles: Vec<RoleId>,
+    /// The condition on existing rows.
+    #[prost(message, optional, tag = "6")]
+    pub(crate) using: Option<ViewDesc>,
+    /// The condition on new rows, if it differs.
+    #[prost(message, optional, tag = "7")]
+    pub(crate) check: Option<ViewDesc>,
+}
+
+/// The statements that a policy applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum PolicyCommand {
+    All = 0,
+    Select = 1,
+    Insert = 2,
+    Update = 3,
+    Delete = 4,
+}
+
+impl From<ast::PolicyCommand> for PolicyCommand {
+    fn from(command: ast::PolicyCommand) -> Self {
+        match command {
+            ast::PolicyCommand::All => Self::All,
+            ast::PolicyCommand::Select => Self::Select,
+            ast::PolicyCommand::Insert => Self::Insert,
+            ast::PolicyCommand::Update => Self::Update,
+            ast::PolicyCommand::Delete => Self::Delete,
+        }
+    }
+}
+
+impl PolicyCommand {
+    /// Returns the keyword, and the code in `pg_policy`.
+    pub(crate) fn names(self) -> (&'static str, &'static str) {
+        match self {
+            Self::All => ("ALL", "*"),
+            Self::Select => ("SELECT", "r"),
+            Self::Insert => ("INSERT", "a"),
+            Self::Update => ("UPDATE", "w"),
+            Self::Delete => ("DELETE", "d"),
+        }
+    }
+}
+
+impl Policy {
+    pub(crate) fn conditions(&self) -> impl Iterator<Item = &ViewDesc> {
+        self.using.iter().chain(&self.check)
+    }
+
+    /// Lists the ids of the relations and types that its conditions name, with repetitions.
+    pub(crate) fn used_objects(&self) -> impl Iterator<Item = u64> {
+        self.conditions().flat_map(ViewDesc::used_objects)
+    }
+
+    /// Returns its name and table, as messages about dependencies have them.
+    pub(crate) fn described(&self, table: &TableDesc) -> String {
+        format!("policy {} on {}", self.name, table.described())
+    }
+}
+
+impl TableDesc {
+    pub(crate) fn policies(&self) -> &[Policy] {
+        self.elements.row_security.as_ref().map_or(&[], |it| &it.policies)
+    }
+
+    /// Whether row-level security is enabled.
+    pub(crate) fn has_row_security(&self) -> bool {
+        self.elements.row_security.as_ref().is_some_and(|it| it.is_enabled)
+    }
+
+    /// Whether row-level security also applies to the owner.
+    pub(crate) fn forces_row_security(&self) -> bool {
+        self.elements.row_security.as_ref().is_some_and(|it| it.is_forced)
+    }
+
+    /// Edits the row-level security, and stores none if nothing is left of it.
+    pub(crate) fn edit_row_security(&mut self, edit: impl FnOnce(&mut RowSecurity)) {
+        let stored = &mut self.elements.row_security;
+        let security = stored.get_or_insert_default();
+        edit(security);
+        security.policies.sort_by(|a, b| a.name.cmp(&b.name));
+        stored.take_if(|it| *it == RowSecurity::default());
+    }
+
+    /// Lists the ids of the relations and types that its query or its policies name.
+    pub(crate) fn used_objects(&self) -> impl Iterator<Item = u64> {
+        let policies = self.policies().iter().flat_map(Policy::used_objects);
+        self.view.iter().flat_map(ViewDesc::used_objects).chain(policies)
+    }
+}

@@ -1,0 +1,43 @@
+//! The checks of row-level security on the rows that a statement writes.
+
+use crdb_value::{Datum, Result};
+
+use crate::catalog::{TableDesc, denied};
+use crate::exec::ExecCtx;
+use crate::exec::apply::apply;
+use crate::exec::build::build;
+use crate::plan::PolicyCheck;
+
+/// The row that a check is for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CheckedRow {
+    New,
+    /// The existing row that an ON CONFLICT would update.
+    Conflicting,
+}
+
+/// Fails with 42501 unless a row passes all checks.
+pub(super) async fn check_policies(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    checks: &[PolicyCheck],
+    (kind, row): (CheckedRow, &[Datum]),
+) -> Result<()> {
+    for PolicyCheck { name, subqueries, condition } in checks {
+        let passes = if subqueries.is_empty() {
+            condition.eval_bool(&ctx.eval(), row)?
+        } else {
+            let row = Box::pin(apply(ctx, row.to_vec(), subqueries, build)).await?;
+            condition.eval_bool(&ctx.eval(), &row)?
+        };
+        if !passes {
+            let name = name.as_ref().map(|it| format!(" \"{it}\"")).unwrap_or_default();
+            let side = if kind == CheckedRow::Conflicting { " (USING expression)" } else { "" };
+            return Err(denied(format!(
+                "new row violates row-level security policy{name}{side} for table \"{}\"",
+                table.name
+            )));
+        }
+    }
+    Ok(())
+}
