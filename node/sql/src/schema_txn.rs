@@ -12,8 +12,9 @@
 //! This module has the state. `schema::staging`, `locks` and `commit` have the steps.
 //!
 //! Invariants:
-//! 1. The transaction has a lock on every published object that the draft changes, so nobody else
-//!    has changed it. No other statement uses a table in a way that its lock excludes.
+//! 1. The transaction has a lock on every published object whose definition the draft changes, so
+//!    nobody else has changed that. No other statement uses a table in a way that its lock
+//!    excludes. Changes of owners, privileges and roles are merged instead; see `catalog::merge`.
 //! 2. Locks are intents of the transaction, and the draft is written by it. If it loses them, it
 //!    cannot commit.
 //! 3. A savepoint covers the draft and the locks together.
@@ -133,6 +134,9 @@ impl SchemaTxn {
         let snapshot = self.node.catalog().pin().await?;
         let (base, state) = (snapshot.data(), &mut *self.state.lock());
         let view = state.view.take().filter(|view| Arc::ptr_eq(&view.base, &base));
+        if view.is_none() {
+            Arc::make_mut(&mut state.staged).draft.rebase(&base);
+        }
         let view = state.view.insert(view.unwrap_or_else(|| View {
             data: state.staged.draft.apply_to(&base, state.ids.start),
             number: self.node.next_view_number(),

@@ -9,6 +9,7 @@ use crdb_keys::{Key, layout};
 use crdb_value::Result;
 
 use super::lock::LockMode;
+use super::merge::Versions;
 use super::{CatalogData, DescState, Descriptor, TableDesc};
 
 /// A set of writes to the catalog.
@@ -18,6 +19,10 @@ pub(crate) struct Draft {
     descriptors: BTreeMap<u64, (Option<Descriptor>, usize)>,
     /// The writes of other keys, such as names and audit events.
     others: BTreeMap<Key, Option<Bytes>>,
+    /// The published descriptors from which those of a transaction were derived.
+    origins: BTreeMap<u64, Descriptor>,
+    /// The name of an object whose change could not be merged with a published one.
+    unmerged: Option<String>,
 }
 
 /// Returns the weakest lock under which statements that still know `old` stay correct.
@@ -74,11 +79,11 @@ impl Draft {
     /// Creates the draft that writes `descriptors`, without encoding them. Their sizes count as 0.
     pub(crate) fn of_descriptors(descriptors: &[Descriptor]) -> Self {
         let descriptors = descriptors.iter().map(|it| (it.id(), (Some(it.clone()), 0))).collect();
-        Self { descriptors, others: BTreeMap::new() }
+        Self { descriptors, ..Self::default() }
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.descriptors.is_empty() && self.others.is_empty()
+        self.descriptors.is_empty() && self.others.is_empty() && self.unmerged.is_none()
     }
 
     /// Returns the size of the writes in bytes.
@@ -88,8 +93,30 @@ impl Draft {
         others.chain(self.descriptors.values().map(|(_, bytes)| *bytes)).sum()
     }
 
-    /// Adds later writes.
-    pub(crate) fn extend(&mut self, later: Self) {
+    /// Merges the draft with the changes that `base` has to its descriptors; see `merge`.
+    pub(crate) fn rebase(&mut self, base: &CatalogData) {
+        for (id, origin) in std::mem::take(&mut self.origins) {
+            let (published, mut conflicts) = (base.descriptor(id), false);
+            match (self.descriptors.get_mut(&id).and_then(|(own, _)| own.as_mut()), &published) {
+                (Some(own), Some(published)) => {
+                    let all = Versions { origin: &origin, own: &*own, published };
+                    *own = all.merge_descriptors(&mut conflicts);
+                }
+                (None, Some(published)) => conflicts = !published.has_same_owner(&origin),
+                (Some(_), None) => conflicts = self.descriptors.remove(&id).is_some(),
+                (None, None) => {}
+            }
+            if conflicts {
+                self.unmerged = Some(origin.name().map_or("", |(_, name)| name).to_owned());
+            }
+            self.origins.extend(published.map(|it| (id, it)));
+        }
+    }
+
+    /// Adds later writes, which were computed from this draft on top of `base`.
+    pub(crate) fn extend(&mut self, later: Self, base: &CatalogData) {
+        let origins = later.descriptors.keys().filter_map(|id| Some((*id, base.descriptor(*id)?)));
+        self.origins.extend(origins);
         self.descriptors.extend(later.descriptors);
         self.others.extend(later.others);
     }
@@ -109,8 +136,9 @@ impl Draft {
     }
 
     /// Returns the locks that the draft needs on the objects of `base`: those that it changes, and
-    /// the relations and types that it starts to depend on.
-    pub(crate) fn needed_locks(&self, base: &CatalogData) -> BTreeMap<u64, LockMode> {
+    /// the relations and types that it starts to depend on. If the cluster `merges` changes of
+    /// access fields, those need none.
+    pub(crate) fn needed_locks(&self, base: &CatalogData, merges: bool) -> BTreeMap<u64, LockMode> {
         let mut needed = BTreeMap::new();
         let mut need = |id: u64, mode: LockMode| {
             let known = needed.entry(id).or_insert(mode);
@@ -118,6 +146,13 @@ impl Draft {
         };
         for (id, new) in self.changes() {
             let old = base.descriptor(id);
+            let is_access = |old: &Descriptor| {
+                matches!(old, Descriptor::Role(_))
+                    || new.is_some_and(|it| it.has_same_definition(old))
+            };
+            if merges && old.as_ref().is_some_and(is_access) {
+                continue;
+            }
             old.iter().for_each(|old| need(id, lock_for_change(old, new)));
             // The new query of a view may read other columns of the same tables.
             let kept = old.filter(|old| match (old, new) {
@@ -152,8 +187,14 @@ impl Draft {
     }
 
     /// Describes a change in `base` that the draft cannot be published after, if there is one.
-    /// Locks prevent all but these: a name was taken, or an object gained or lost a dependency.
+    /// Locks prevent all but these: an access field has changed, a name was taken, or an object
+    /// gained or lost a dependency.
     pub(crate) fn conflict_with(&self, base: &CatalogData) -> Option<String> {
+        if let Some(name) = &self.unmerged {
+            return Some(format!(
+                "the owner, privileges or attributes of \"{name}\" have changed meanwhile"
+            ));
+        }
         let names: BTreeSet<_> = self.written().filter_map(Descriptor::name).collect();
         let removed: BTreeSet<u64> = self.removed().collect();
         let describe = |it: &Descriptor| it.name().map_or("", |(_, name)| name).to_owned();

@@ -40,6 +40,7 @@ mod key_owners;
 mod late_writes;
 mod lease;
 mod lock;
+mod merge;
 pub(crate) mod operator_class;
 pub(crate) mod partition;
 mod pins;

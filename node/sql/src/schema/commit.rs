@@ -62,15 +62,17 @@ impl SchemaTxn {
     fn next_version(&self, base: &Snapshot) -> Result<Vec<(Key, Option<Bytes>)>> {
         let (state, now) = (self.state.lock(), self.node.clock.wall_nanos());
         let staged = state.staged();
-        if let Some(conflict) = staged.draft.conflict_with(base) {
+        let mut draft = staged.draft.clone();
+        draft.rebase(base);
+        if let Some(conflict) = draft.conflict_with(base) {
             return Err(retry_error(&conflict));
         }
-        base.check_unreserved(&staged.draft)?;
+        base.check_unreserved(&draft)?;
         let mut change = Change::new(base);
-        change.writes = staged.draft.writes(base);
+        change.writes = draft.writes(base);
         change.writes.extend(staged.locks.iter().map(|it| (layout::descriptor_key(it.id), None)));
         change.dropped = [&staged.dropped[..], &state.orphans].concat();
-        for table in staged.draft.removed().filter_map(|id| base.table_by_id(id)) {
+        for table in draft.removed().filter_map(|id| base.table_by_id(id)) {
             change.drop_table_zones(base, table, true);
         }
         self.node.schedule_deletion(base, &mut change, now);

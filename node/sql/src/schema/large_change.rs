@@ -123,7 +123,7 @@ impl SqlNode {
         let Decided { base, change, .. } = &decided;
         base.check_writes_unreserved(&change.writes)?;
         if base.locks().next().is_some() {
-            let needed = Draft::of(&change.writes)?.needed_locks(base);
+            let needed = Draft::of(&change.writes)?.needed_locks(base, self.merges_access());
             if let Some(lock) = base.locks().find(|it| needed.keys().any(|id| it.is_on(*id))) {
                 let session = &lock.session;
                 return Err(retry_error(&format!("session {session} has locked an object")));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::Result;
 
 use super::change::{Change, Decision};
@@ -33,6 +34,11 @@ impl Applied {
 }
 
 impl SqlNode {
+    /// Whether changes of access fields take no locks. The commit of an old node would undo them.
+    pub(super) fn merges_access(&self) -> bool {
+        self.settings.get(CLUSTER_VERSION) >= Version::V0_2
+    }
+
     /// Like [`Self::publish_change`], but first waits for the transactions that have locked an
     /// object of the change.
     pub(crate) async fn change_catalog<T>(
@@ -57,13 +63,15 @@ impl SqlNode {
                 Ok(match decide(snapshot, now)? {
                     Decision::Wait | Decision::WaitFor(_) => Decision::Wait,
                     Decision::Done(value) => Decision::Done(Ok(value)),
-                    Decision::Publish(change, value) => match blocking_lock(snapshot, &change)? {
-                        Some(lock) => Decision::Done(Err(lock)),
-                        None => {
-                            publishing(&value, snapshot.version() + 1);
-                            Decision::Publish(change, Ok(value))
+                    Decision::Publish(change, value) => {
+                        match blocking_lock(self, snapshot, &change)? {
+                            Some(lock) => Decision::Done(Err(lock)),
+                            None => {
+                                publishing(&value, snapshot.version() + 1);
+                                Decision::Publish(change, Ok(value))
+                            }
                         }
-                    },
+                    }
                 })
             });
             match attempt.await? {
@@ -95,10 +103,14 @@ impl SqlNode {
 }
 
 /// Finds a lock on an object that `change` needs.
-fn blocking_lock(snapshot: &Snapshot, change: &Change) -> Result<Option<Arc<SchemaLock>>> {
+fn blocking_lock(
+    node: &SqlNode,
+    snapshot: &Snapshot,
+    change: &Change,
+) -> Result<Option<Arc<SchemaLock>>> {
     if snapshot.locks().next().is_none() {
         return Ok(None);
     }
-    let needed = Draft::of(&change.writes)?.needed_locks(snapshot);
+    let needed = Draft::of(&change.writes)?.needed_locks(snapshot, node.merges_access());
     Ok(snapshot.locks().find(|it| needed.keys().any(|id| it.is_on(*id))).cloned())
 }

@@ -12,7 +12,7 @@ use super::change::{Change, Decision};
 use super::deadlock::DeadlockCheck;
 use super::locks::borrowed;
 use crate::catalog::elements::IndexState;
-use crate::catalog::{DescState, Descriptor, Draft, LockMode, Snapshot, TableDesc};
+use crate::catalog::{CatalogData, DescState, Descriptor, Draft, LockMode, Snapshot, TableDesc};
 use crate::schema_txn::{Loan, SchemaTxn};
 
 /// Returns the error for a change that would have to move replicas first.
@@ -83,12 +83,12 @@ impl SchemaTxn {
             }
             let draft = Draft::of(&change.writes)?;
             snapshot.check_unreserved(&draft)?;
-            let mut missing = draft.needed_locks(snapshot.published());
+            let mut missing = draft.needed_locks(snapshot.published(), self.node.merges_access());
             missing.retain(|object, mode| !self.state.lock().has_lock(*object, *mode));
-            drop(snapshot);
             if missing.is_empty() {
-                return self.add(draft, change).map(|()| value);
+                return self.add(snapshot.published(), draft, change).map(|()| value);
             }
+            drop(snapshot);
             for (object, mode) in missing {
                 self.acquire(loan, mode, object, 0).await?;
             }
@@ -108,11 +108,11 @@ impl SchemaTxn {
     }
 
     /// Adds a change to the draft, without the records of its jobs.
-    fn add(&self, draft: Draft, change: Change) -> Result<()> {
+    fn add(&self, base: &CatalogData, draft: Draft, change: Change) -> Result<()> {
         let (state, most) = (&mut *self.state.lock(), self.node.limits.schema_txn_bytes);
         state.ids.start = change.next_id;
         let staged = state.edit();
-        staged.draft.extend(draft);
+        staged.draft.extend(draft, base);
         staged.dropped.extend(change.dropped);
         Change::check_size(staged.draft.bytes(), most)
     }

@@ -4,7 +4,7 @@
 //! 1. A statement or call is one catalog version, which also holds its audit event.
 //! 2. It is authorized at the version that it changes.
 //! 3. It returns only when every live node knows that version. It waits for no transaction, because
-//!    each statement is checked against the newest catalog.
+//!    each statement is checked against the newest catalog, and for no lock (`catalog::merge`).
 //! 4. Every owner and grantee is a role that exists.
 
 mod edits;
