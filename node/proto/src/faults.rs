@@ -56,7 +56,8 @@ impl fmt::Display for Slowness {
             SlowCause::RoundTrip => compared("an added network delay"),
             SlowCause::Jitter => compared("a network jitter"),
             SlowCause::Unreachable => {
-                "is unreachable for most of its peers, or of its region".to_owned()
+                let verb = if self.recovering { "was" } else { "is" };
+                format!("{verb} unreachable for most of its peers, or of its region")
             }
             SlowCause::DiskStall => format!("has a disk that stalls, last for {own} ms"),
         })?;

@@ -31,7 +31,7 @@ pub use self::routes::Reroute;
 use self::routes::Router;
 use self::slowness::Delays;
 pub use self::slowness::Measurements;
-use self::window::{from_millis, median, to_millis};
+use self::window::{Hysteresis, from_millis, median, to_millis};
 use crate::Limits;
 
 /// The state of a node and its cluster at the start of a round.
@@ -70,6 +70,8 @@ pub struct HealthMonitor {
     unpinged_rounds: Option<u32>,
     report: HealthReport,
     unreachable_since: Option<Duration>,
+    /// The recovery period after the node was unreachable.
+    reachability: Hysteresis,
     /// The time of the last round.
     now: Duration,
 }
@@ -87,6 +89,7 @@ impl HealthMonitor {
             unpinged_rounds: None,
             report: HealthReport::default(),
             unreachable_since: None,
+            reachability: Hysteresis::default(),
             now: Duration::ZERO,
         }
     }
@@ -131,13 +134,18 @@ impl HealthMonitor {
     pub fn on_ping(&mut self, now: Duration, from: NodeId, ping: &Ping) -> Pong {
         self.unpinged_rounds = Some(0);
         self.links.entry(from).and_modify(|it| it.pinged = Some(now));
+        let askers = self.links.get(&from).and_then(|it| it.report.slowness);
         let offers = ping.wanted.iter().filter_map(|node| {
             let link = self.links.get(&NodeId(*node))?;
             Some(RelayOffer {
                 node: *node,
                 age_millis: to_millis(now.saturating_sub(link.answered?)),
                 round_trip_millis: to_millis(link.round_trips.recurring()),
-                healthy: link.report.serves && link.report.slowness.is_none(),
+                healthy: link.report.serves
+                    && match askers {
+                        Some(askers) => !is_as_slow(&link.report, askers),
+                        None => link.report.slowness.is_none(),
+                    },
             })
         });
         let shortest = self.links.get(&from).and_then(Link::shortest);
@@ -263,14 +271,20 @@ impl HealthMonitor {
         let cut_off = peers.iter().filter(|it| it.link_faults.iter().any(is_cut)).count();
         let is_unreachable = cut_off * 2 > peers.len() || self.is_cut_off_from_region();
         self.unreachable_since = is_unreachable.then(|| self.unreachable_since.unwrap_or(now));
-        let unreachable =
-            self.unreachable_since.filter(|it| now >= *it + self.limits.unreachable_min);
-        let unreachable = unreachable
-            .map(|_| Slowness { cause: SlowCause::Unreachable.into(), ..Slowness::default() });
+        let lasts =
+            self.unreachable_since.is_some_and(|it| now >= it + self.limits.unreachable_min);
+        if lasts {
+            self.reachability.record(now, self.limits.node_recovery, &self.limits);
+        }
+        let unreachable = (lasts || self.reachability.holds(now)).then(|| Slowness {
+            cause: SlowCause::Unreachable.into(),
+            recovering: !is_unreachable,
+            ..Slowness::default()
+        });
         let regional = self.links.values().filter(|it| it.region == PeerRegion::Same);
         let regional = Vec::from_iter(regional.filter_map(|it| it.fresh_report(&self.limits)));
         let delayed = self.delays.judge(now, [&peers, &regional], peers.len(), &self.limits);
-        let slowness = unreachable.or(delayed)?;
+        let slowness = unreachable.into_iter().chain(delayed).max_by_key(severity)?;
         let is_slow = |it: &HealthReport| is_as_slow(it, slowness);
         let slow = 1 + peers.iter().filter(|it| is_slow(it)).count();
         let serving = peers.iter().filter(|it| it.serves && !is_slow(it)).count();
@@ -278,8 +292,16 @@ impl HealthMonitor {
     }
 }
 
-/// Whether a peer is no better than a node with the slowness `own`. One that only waits out its
-/// recovery period takes work back from a node that is still slow.
+/// Orders verdicts. A node takes work from one with a higher severity.
+fn severity(slowness: &Slowness) -> u8 {
+    match slowness.cause() {
+        _ if slowness.recovering => 0,
+        SlowCause::Unreachable => 2,
+        _ => 1,
+    }
+}
+
+/// Whether a peer is no better than a node with the slowness `own`.
 fn is_as_slow(peer: &HealthReport, own: Slowness) -> bool {
-    peer.slowness.is_some_and(|it| own.recovering || !it.recovering)
+    peer.slowness.is_some_and(|it| severity(&it) >= severity(&own))
 }

@@ -120,7 +120,9 @@ impl Delays {
                     _ => Some(median(delays.map(Reverse))?.0),
                 }
             };
-            let others = from_millis(groups.into_iter().filter_map(typical).max()?);
+            // Nor must it end because the last fast peer is gone.
+            let last = known.map(|it| it.peers_millis);
+            let others = from_millis(groups.into_iter().filter_map(typical).max().or(last)?);
             let limit = threshold(cause, limits).max(others.saturating_mul(limits.slow_factor));
             // A node near the limit must not cross it back and forth.
             (own >= if known.is_some() { limit / 2 } else { limit }).then(|| Slowness {

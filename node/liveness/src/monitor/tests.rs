@@ -448,3 +448,43 @@ fn a_node_that_is_cut_off_from_its_region_sheds_its_work() {
         assert!([1, 2, 3].iter().all(|id| !cluster.node(*id).monitor.sheds_clients()));
     }
 }
+
+#[test]
+fn slow_disks_stay_reported_when_the_last_fast_node_dies() {
+    let mut cluster = Cluster::settled("aaa");
+    for id in [1, 2] {
+        cluster.node(id).measured.sync = ms(300);
+        cluster.run(8_000);
+    }
+    cluster.node(3).is_paused = true;
+    cluster.run(60_000);
+    assert_eq!([1, 2].map(|id| cluster.slowness(id).map(|it| it.recovering)), [Some(false); 2]);
+}
+
+#[test]
+fn an_unreachable_node_has_a_recovery_period() {
+    let mut cluster = Cluster::settled("aaabb");
+    cluster.link(&[1], &[2, 3], None);
+    cluster.run(7_000);
+    cluster.link(&[1], &[2, 3], Some(0));
+    cluster.run(25_000);
+    assert!(cluster.slowness(1).is_some_and(|it| it.recovering && it.sheds));
+    cluster.run(15_000);
+    assert_eq!(cluster.slowness(1), None);
+}
+
+#[test]
+fn an_unreachable_node_sheds_its_work_to_slow_ones() {
+    for slow in [[2, 4], [2, 3]] {
+        let mut cluster = Cluster::settled("aaabb");
+        cluster.nodes.values_mut().for_each(|it| it.around.may_leave_region = false);
+        for id in slow {
+            cluster.node(id).measured.sync = ms(300);
+            cluster.run(7_000);
+        }
+        cluster.link(&[1], &[2, 3], None);
+        cluster.run(7_000);
+        assert!(cluster.node(1).monitor.sheds_clients(), "{slow:?}");
+        assert!([2, 3].iter().any(|id| !cluster.node(*id).monitor.sheds_clients()), "{slow:?}");
+    }
+}
