@@ -1,7 +1,7 @@
 //! A broken link and a slow node. The benchmark `gray-failures` measures the times.
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_proto::admin::{NodeStatus, SlowCause};
+use crdb_proto::admin::{DecommissionPreflightRequest, NodeStatus, SlowCause, WhatIfRequest};
 use crdb_testkit::Timeout;
 use crdb_workload::cluster::{Cluster, ClusterOptions};
 use crdb_workload::gray::GrayFault;
@@ -84,12 +84,26 @@ async fn check_relayed(cluster: &Cluster, round: u32) -> Result<()> {
     Ok(())
 }
 
+async fn check_relay_must_stay(cluster: &Cluster) -> Result<()> {
+    let [first, _, third] = nodes(cluster)?;
+    let (mut admin, nodes) = (first.admin().await?, vec![id(third).await?]);
+    let request = WhatIfRequest { nodes: nodes.clone(), ..WhatIfRequest::default() };
+    let outcome = admin.what_if(request).await?.into_inner();
+    ensure!(outcome.cluster_unavailable, "{outcome:?}");
+    let request = DecommissionPreflightRequest { nodes, ..<_>::default() };
+    let checked = admin.decommission_preflight(request).await?.into_inner();
+    let mut blockers = checked.nodes.iter().flat_map(|it| &it.blockers);
+    ensure!(blockers.any(|it| it.reason.contains("could relay")), "{checked:?}");
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_secure_cluster_serves_across_a_broken_link_and_reports_it() -> Result<()> {
     let mut cluster = start(&ClusterOptions::default(), Some(&TestCa::new()?)).await?;
     cluster.links().cut(0, 1);
     cluster.links().cut(1, 0);
     check_relayed(&cluster, 1).await?;
+    check_relay_must_stay(&cluster).await?;
     cluster.restart_as(1, &Release::Current).await?;
     check_relayed(&cluster, 2).await.context("after the restart")?;
     cluster.links().heal();

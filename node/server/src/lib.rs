@@ -29,6 +29,7 @@ mod backup_gauges;
 mod clock;
 mod clock_guard;
 pub mod cluster_view;
+mod connectivity;
 mod critical_localities;
 mod decommission;
 pub mod formation;

@@ -23,7 +23,7 @@ pub(crate) struct PreflightReport {
 
 #[derive(Debug, Default)]
 struct NodeReplicas {
-    replicas: u64,
+    ranges: Vec<u64>,
     bytes: u64,
     blockers: BTreeMap<String, Vec<u64>>,
 }
@@ -54,7 +54,7 @@ pub(crate) fn preflight(
         }
         for node in holders {
             let held = report.nodes.entry(node).or_default();
-            held.replicas += 1;
+            held.ranges.push(range.descriptor.range_id);
             held.bytes += range.status.as_ref().map_or(0, |status| status.approximate_bytes);
             if let RangeOutcome::Blocked(reason) = &outcome {
                 held.blockers.entry(reason.clone()).or_default().push(range.descriptor.range_id);
@@ -65,6 +65,14 @@ pub(crate) fn preflight(
 }
 
 impl PreflightReport {
+    /// Refuses the removal of `targets` for a reason that concerns no range in particular.
+    pub(crate) fn block(&mut self, targets: &BTreeSet<NodeId>, reason: &str) {
+        for node in targets {
+            let held = self.nodes.entry(*node).or_default();
+            held.blockers.insert(reason.to_owned(), held.ranges.clone());
+        }
+    }
+
     pub(crate) fn verdict(&self) -> Verdict {
         if self.nodes.values().any(|held| !held.blockers.is_empty()) {
             Verdict::Refused
@@ -87,9 +95,9 @@ impl PreflightReport {
         NodeReadiness {
             node_id: node.get(),
             decommissioned: false,
-            replicas: held.replicas,
+            replicas: held.ranges.len() as u64,
             bytes: held.bytes,
-            blocking_ranges: held.blockers.values().map(|ranges| ranges.len() as u64).sum(),
+            blocking_ranges: BTreeSet::from_iter(held.blockers.values().flatten()).len() as u64,
             blockers: blockers.collect(),
         }
     }

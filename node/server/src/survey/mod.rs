@@ -22,6 +22,7 @@ use crdb_keys::{Key, NodeId, Span, layout};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crdb_proto::peer::ReplicaReport;
 
+use crate::connectivity::Connectivity;
 use crate::quorum::has_quorum;
 
 /// The ranges of a cluster and the state of their replicas.
@@ -33,6 +34,7 @@ pub(crate) struct Survey {
     pub(crate) up: BTreeSet<NodeId>,
     /// The sorted keys at which the nodes were asked to divide the sizes of ranges.
     pub(crate) cuts: Vec<Key>,
+    pub(crate) connectivity: Connectivity,
 }
 
 /// A range, with the reports of its current replicas.
@@ -62,7 +64,7 @@ impl Survey {
                 range.reports.push((node, report));
             }
         }
-        Self { ranges, up, cuts }
+        Self { ranges, up, cuts, connectivity: Connectivity::default() }
     }
 
     /// Whether the reports of leaseholders cover all keys, so that hints would add nothing.

@@ -197,3 +197,14 @@ fn what_if_counts_a_leaderless_range_and_notes_a_lagging_one() {
     assert!(answer.summary.starts_with("If n2 fails, 1 table would be unavailable"), "{answer:?}");
     assert_eq!(answer.notes(), ["Ranges that may stall until a replica has caught up: 1."]);
 }
+
+#[test]
+fn what_if_counts_the_quorums_that_need_a_relay() {
+    let statuses = crate::connectivity::tests::nodes("aaaaa", &[(1, 2), (1, 4), (2, 5)]);
+    let survey = Survey { connectivity: Connectivity::new(&statuses, true), ..survey(ALL, &[]) };
+    let effect = |failed| {
+        let answer = what_if::predict(&survey, &nodes(&[failed]), vec![table(101)], &[]);
+        answer.rows()[0][3].clone()
+    };
+    assert_eq!([1, 3].map(effect), ["loses spare", "loses quorum"]);
+}

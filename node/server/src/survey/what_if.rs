@@ -104,7 +104,11 @@ fn impact<'a>(
     let mut impact = RangeImpact::default();
     for range in ranges {
         let survives = |also: Option<NodeId>| {
-            has_quorum(&range.descriptor, |node| up.contains(&node) && Some(node) != also)
+            let is_up = |node| up.contains(&node) && Some(node) != also;
+            range.voters().filter(|it| is_up(*it)).any(|leader| {
+                let follows = |it| is_up(it) && survey.connectivity.connects([leader, it], is_up);
+                has_quorum(&range.descriptor, follows)
+            })
         };
         impact.ranges += 1;
         if !survives(None) || survey.is_unavailable(range) {

@@ -31,7 +31,7 @@ use tracing::info;
 use super::errors::invalid;
 use super::membership::{LivenessSnapshot, MembershipFailure, MembershipUpdate};
 use super::ranges::{read_ranges, span_configs};
-use super::{drain, events};
+use super::{drain, events, survey};
 use crate::clock::elapsed;
 use crate::cluster_view::admin_membership;
 use crate::decommission::{
@@ -71,7 +71,10 @@ pub(super) async fn run_preflight(
     let stores = member.gossip_client.probe_stores(member.process.limits().probe_timeout).await;
     let configs = span_configs(member)?;
     let snapshot = ClusterSnapshot::new(&configs, &stores, &targets);
-    let report = preflight(&snapshot, &ranges, &targets, options(member, strict));
+    let mut report = preflight(&snapshot, &ranges, &targets, options(member, strict));
+    if let Some(reason) = relay_blocker(member, &targets) {
+        report.block(&targets, &reason);
+    }
     let named = member.process.limits().decommission_listed_max;
     let readiness = |node: &NodeId| NodeReadiness {
         decommissioned: !targets.contains(node),
@@ -86,6 +89,15 @@ pub(super) async fn run_preflight(
         warnings: report.warnings(),
         free_bytes: free.map(|s| s.capacity_bytes.saturating_sub(s.used_bytes)).sum(),
     })
+}
+
+/// Returns the reason why `nodes` must stay, if a broken link has no other relay.
+fn relay_blocker(member: &Member, nodes: &BTreeSet<NodeId>) -> Option<String> {
+    let [one, other] = *survey::connectivity(member).cut_by(nodes).first()?;
+    Some(format!(
+        "the link between {one} and {other} is broken, and no remaining node could relay its \
+         traffic: repair it first, or add a node"
+    ))
 }
 
 fn options(member: &Member, strict: bool) -> PreflightOptions {
@@ -193,7 +205,8 @@ async fn check_processes(
     Ok(())
 }
 
-/// Refuses to finish a decommission while a range has, or may have, a replica on `nodes`.
+/// Refuses to finish a decommission while a range has, or may have, a replica on `nodes`, or a
+/// broken link needs them.
 async fn check_empty(
     member: &Member,
     liveness: &LivenessSnapshot,
@@ -210,7 +223,8 @@ async fn check_empty(
     }
     // Another client may have begun the decommission, and still be waiting for this.
     member.gossip_client.announce_membership().await;
-    let mut blockers = Vec::new();
+    let relay = relay_blocker(member, &leaving.iter().copied().map(NodeId).collect());
+    let mut blockers = Vec::from_iter(relay);
     for range in read_ranges(member).await? {
         let id = range.descriptor.range_id;
         if range.status.is_none() {

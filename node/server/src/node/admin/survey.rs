@@ -11,11 +11,13 @@ use crdb_proto::admin::{
 };
 use crdb_proto::kv::{NodeDescriptor, RangeDescriptor};
 use crdb_proto::peer::InspectQuery;
+use crdb_settings::RELAY_OUTSIDE_REGION;
 use crdb_sql::{Inventory, ObjectKind};
 use tokio::sync::Mutex;
 use tonic::{Code, Status};
 
 use crate::clock::elapsed;
+use crate::connectivity::Connectivity;
 use crate::node::member::Member;
 use crate::status_detail::{UNKNOWN_NODE, UNKNOWN_OBJECT, UNKNOWN_RANGE, status};
 use crate::survey::{Survey, details, distribution, what_if};
@@ -84,7 +86,16 @@ async fn take(member: &Member, cuts: Vec<Key>, previous: Option<&TimedSurvey>) -
         let earlier = previous.iter().flat_map(|it| &it.survey.ranges);
         hints.extend(earlier.map(|range| range.descriptor.clone()));
     }
-    TimedSurvey { survey: Survey::new(reports, &hints, up, query.cuts), began, silent_nodes }
+    let connectivity = connectivity(member);
+    let survey = Survey { connectivity, ..Survey::new(reports, &hints, up, query.cuts) };
+    TimedSurvey { survey, began, silent_nodes }
+}
+
+/// Returns the broken links that the nodes have reported.
+pub(super) fn connectivity(member: &Member) -> Connectivity {
+    let process = &member.process;
+    let nodes = process.view.status(process.clock.now(), elapsed(), 0).nodes;
+    Connectivity::new(&nodes, process.settings.get(RELAY_OUTSIDE_REGION))
 }
 
 /// Reads the meta entries, unless their range has no quorum or is slow.
