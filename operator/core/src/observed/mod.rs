@@ -483,6 +483,14 @@ impl ClusterView {
         down * 2 >= all
     }
 
+    /// Whether the cluster cannot serve, so that no new lease would end the unavailability.
+    pub fn has_lost_quorum(&self) -> bool {
+        match self.ranges {
+            Some(ranges) => ranges.unavailable > 0 && self.is_outage(),
+            None => self.nodes.iter().all(|node| node.liveness != Liveness::Live),
+        }
+    }
+
     /// Whether a newer node has taken over the address of `node`.
     pub fn has_successor(&self, node: &MemberView) -> bool {
         let mut later = self.nodes.iter().filter(|other| other.node_id > node.node_id);

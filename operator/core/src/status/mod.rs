@@ -477,6 +477,10 @@ fn available(initialized: bool, observed: &Observed, limits: &Limits) -> Conditi
             let text = format!("{} of {} ranges have no quorum", ranges.unavailable, ranges.total);
             update(State::False, Reason::RangesUnavailable, text)
         }
+        // The readiness of pods lags behind.
+        Some(view) if view.has_lost_quorum() => {
+            update(State::False, Reason::NoSQLEndpoint, "no node is live".to_owned())
+        }
         Some(ClusterView { ranges: Some(_), .. }) => update(
             State::True,
             Reason::QuorumHealthy,

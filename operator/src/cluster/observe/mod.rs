@@ -21,7 +21,8 @@ mod kubernetes;
 mod machines;
 mod storage_classes;
 
-use crdb_operator_core::observed::Observed;
+use crdb_api::conditions;
+use crdb_operator_core::observed::{ClusterView, Observed};
 use crdb_operator_core::planner::DecommissionQueries;
 use crdb_operator_core::validate::Desired;
 use kube::ResourceExt as _;
@@ -52,6 +53,38 @@ pub(super) async fn observe_database(
     ctx: &Context,
     object: &ClusterObject<'_>,
     desired: Option<&Desired>,
+    objects: Observed,
+) -> Observed {
+    let mut observed = observe_nodes(ctx, object, objects.clone()).await;
+    let Some(desired) = desired else { return observed };
+    // The queries need a quorum. Their timeouts must not delay the report that it is lost.
+    let is_available = conditions::is_true(&object.status().conditions, conditions::AVAILABLE);
+    let mut latest = observed.clone();
+    let outage = async {
+        while !latest.view().is_some_and(ClusterView::has_lost_quorum) {
+            tokio::time::sleep(ctx.limits.health_poll_interval).await;
+            latest = observe_nodes(ctx, object, objects.clone()).await;
+        }
+        latest
+    };
+    tokio::select! {
+        biased;
+        latest = Box::pin(outage), if is_available => observed = latest,
+        () = Box::pin(query(ctx, object, desired, &mut observed)) => {}
+    }
+    observed.repair = ctx.clusters.with(object.key, |state| {
+        state.repair = observed.track_repair(state.repair.clone(), &now(), &ctx.limits);
+        state.repair.clone()
+    });
+    let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
+    observed.ignore_stalls_after(now().0.as_second() - stalled_after);
+    observed
+}
+
+/// Adds the statuses and the certificates of the nodes.
+async fn observe_nodes(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
     mut observed: Observed,
 ) -> Observed {
     let key = object.key;
@@ -66,31 +99,33 @@ pub(super) async fn observe_database(
     let ranges = observed.view().and_then(|view| view.ranges).unwrap_or_default();
     observed.unavailable_for =
         ctx.clusters.with(key, |state| state.unavailable_for(ranges.unavailable > 0));
-    let Some(desired) = desired else { return observed };
+    observed
+}
 
+/// Adds the machines, the storage classes and the results of the queries to a gateway node.
+async fn query(
+    ctx: &Context,
+    object: &ClusterObject<'_>,
+    desired: &Desired,
+    observed: &mut Observed,
+) {
+    let key = object.key;
     let applied_at = ctx.clusters.with(key, |state| state.databases_applied_at);
     observed.databases_applied_recently =
         applied_at.is_some_and(|at| at.elapsed() < ctx.limits.reapply_interval);
-    observed.machines = machines::read(ctx, key, desired, &observed).await;
-    observed.retaining_classes = storage_classes::read(&ctx.client, desired, &observed).await;
-    let queries = DecommissionQueries::select(desired, &object.status(), &observed);
+    observed.machines = machines::read(ctx, key, desired, observed).await;
+    observed.retaining_classes = storage_classes::read(&ctx.client, desired, observed).await;
+    let queries = DecommissionQueries::select(desired, &object.status(), observed);
     let together = queries.as_ref().map(|queries| queries.together.clone()).unwrap_or_default();
     let (settings, joint_preflight, (preflights, progress), zone_configs) = tokio::join!(
-        database::settings(ctx, key, &observed),
-        database::joint_preflight(ctx, key, &observed, together),
-        database::decommissions(ctx, key, &observed, queries),
-        database::zone_configs(ctx, desired, &observed),
+        database::settings(ctx, key, observed),
+        database::joint_preflight(ctx, key, observed, together),
+        database::decommissions(ctx, key, observed, queries),
+        database::zone_configs(ctx, desired, observed),
     );
     observed.balancer.settings = settings;
     observed.preflights = preflights;
     observed.joint_preflight = joint_preflight;
     observed.progress = progress;
     observed.zone_configs = zone_configs;
-    observed.repair = ctx.clusters.with(key, |state| {
-        state.repair = observed.track_repair(state.repair.clone(), &now(), &ctx.limits);
-        state.repair.clone()
-    });
-    let stalled_after = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
-    observed.ignore_stalls_after(now().0.as_second() - stalled_after);
-    observed
 }
