@@ -4,13 +4,14 @@ use std::time::SystemTime;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyUsagePurpose, SerialNumber, SignatureAlgorithm,
+    Issuer, KeyUsagePurpose, SanType, SerialNumber, SignatureAlgorithm,
 };
 use rustls::SignatureScheme;
 use rustls::pki_types::ServerName;
 use rustls::sign::Signer;
 use sha2::{Digest as _, Sha256};
 
+use crate::binding::is_name;
 use crate::certificate::{CertificateInfo, NODE_NAME, date_time, parse};
 use crate::error::Error;
 use crate::key_pair::{KeyPair, signing_key};
@@ -107,8 +108,18 @@ impl Authority {
         &self.pem.key_pem
     }
 
-    /// Issues a certificate with a new ECDSA P-256 key.
+    /// Issues a certificate with a new ECDSA P-256 key, and without a cluster name.
     pub fn issue(&self, subject: &Subject, validity: Validity) -> Result<KeyPair, Error> {
+        self.issue_for(None, subject, validity)
+    }
+
+    /// Issues a certificate with a new ECDSA P-256 key, and with the name of `cluster`.
+    pub fn issue_for(
+        &self,
+        cluster: Option<&str>,
+        subject: &Subject,
+        validity: Validity,
+    ) -> Result<KeyPair, Error> {
         let mut params = match subject {
             Subject::Node { hosts } => {
                 check_hosts(hosts)?;
@@ -121,6 +132,16 @@ impl Authority {
             }
             Subject::Client { user } => params(user, Vec::new(), validity)?,
         };
+        if let Some(name) = cluster {
+            if !is_name(name) {
+                return Err(Error::Invalid(format!("{name:?} is not a cluster name")));
+            }
+            if self.certificate.constrains_uris {
+                let why = "the CA has name constraints on URIs, so it cannot name a cluster";
+                return Err(Error::Invalid(why.to_owned()));
+            }
+            params.subject_alt_names.push(SanType::URI(name.try_into().map_err(cannot_issue)?));
+        }
         params.is_ca = IsCa::ExplicitNoCa;
         params.extended_key_usages.push(ExtendedKeyUsagePurpose::ClientAuth);
         // During a rotation two CAs have the same name, and OpenSSL tells them apart by this.

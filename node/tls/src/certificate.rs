@@ -16,6 +16,8 @@ use crate::error::Error;
 
 /// The common name of node certificates. No SQL user can have it.
 pub const NODE_NAME: &str = "node";
+/// The start of a URI that names a cluster.
+pub(crate) const CLUSTER_SCHEME: &str = "crdb://";
 
 /// A parsed certificate. Parsing verifies nothing.
 #[derive(Clone, PartialEq, Eq)]
@@ -24,12 +26,16 @@ pub struct CertificateInfo {
     pub common_name: String,
     /// The DNS names and IP addresses among the subject alternative names.
     pub hosts: Vec<String>,
+    /// The cluster names among the subject alternative names: the URIs that start with `crdb://`.
+    pub clusters: Vec<String>,
     /// The start of the validity period.
     pub not_before: SystemTime,
     /// The end of the validity period.
     pub not_after: SystemTime,
     /// Whether it may sign other certificates.
     pub is_ca: bool,
+    /// Whether it has name constraints on URIs. webpki then refuses every URI under it.
+    pub constrains_uris: bool,
     /// The SHA-256 hash of the DER encoding, in lower-case hexadecimal.
     pub fingerprint: String,
     pub(crate) der: CertificateDer<'static>,
@@ -62,12 +68,15 @@ impl CertificateInfo {
         };
         let alternatives = parsed.subject_alternative_name().ok().flatten();
         let alternatives = alternatives.iter().flat_map(|names| &names.value.general_names);
+        let alternatives: Vec<_> = alternatives.collect();
         Ok(Self {
             common_name,
-            hosts: alternatives.filter_map(host).collect(),
+            hosts: alternatives.iter().copied().filter_map(host).collect(),
+            clusters: alternatives.iter().copied().filter_map(cluster).collect(),
             not_before: system_time(parsed.validity().not_before),
             not_after: system_time(parsed.validity().not_after),
             is_ca: parsed.is_ca(),
+            constrains_uris: constrains_uris(&parsed),
             fingerprint: hex::encode(Sha256::digest(der)),
             der: CertificateDer::from(der.to_vec()),
         })
@@ -78,6 +87,18 @@ impl CertificateInfo {
     pub fn is_signed_by(&self, ca: &Self) -> bool {
         let (Ok(own), Ok(ca)) = (parse(&self.der), parse(&ca.der)) else { return false };
         own.issuer() == ca.subject() && own.verify_signature(Some(ca.public_key())).is_ok()
+    }
+
+    /// Whether the issuer of this certificate has the name of `ca`. It verifies no signature.
+    pub(crate) fn names_issuer(&self, ca: &Self) -> bool {
+        let (Ok(own), Ok(ca)) = (parse(&self.der), parse(&ca.der)) else { return false };
+        own.issuer().as_raw() == ca.subject().as_raw()
+    }
+
+    /// Whether this is the certificate of a SQL user other than root.
+    #[must_use]
+    pub fn is_ordinary_user(&self) -> bool {
+        !self.is_node() && self.common_name != "root"
     }
 
     /// Whether this is a node's certificate.
@@ -163,6 +184,19 @@ fn host(name: &GeneralName<'_>) -> Option<String> {
         }
         _ => None,
     }
+}
+
+fn cluster(name: &GeneralName<'_>) -> Option<String> {
+    match *name {
+        GeneralName::URI(uri) if uri.starts_with(CLUSTER_SCHEME) => Some(uri.to_owned()),
+        _ => None,
+    }
+}
+
+fn constrains_uris(certificate: &X509Certificate<'_>) -> bool {
+    let Ok(Some(constraints)) = certificate.name_constraints() else { return false };
+    let lists = [&constraints.value.permitted_subtrees, &constraints.value.excluded_subtrees];
+    lists.into_iter().flatten().flatten().any(|it| matches!(it.base, GeneralName::URI(_)))
 }
 
 fn system_time(time: ASN1Time) -> SystemTime {

@@ -2,21 +2,19 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
+use rustls::ClientConfig;
+use rustls::client::Resumption;
+use rustls::pki_types::ServerName;
 use rustls::sign::SingleCertAndKey;
-use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
-use crate::certificate::{CertificateInfo, NODE_NAME, decode_pem};
+use crate::certificate::{CertificateInfo, NODE_NAME};
 use crate::error::Error;
 use crate::handshake_error::HandshakeError;
 use crate::key_pair::KeyPair;
+use crate::verifier::{ServerVerifier, TrustStore};
 
 /// The checks of a server's certificate. The text is a bundle of trusted CAs in PEM.
 #[derive(Clone, Copy, Debug)]
@@ -70,7 +68,23 @@ impl Client {
         identity: Option<&KeyPair>,
         protocol: Protocol,
     ) -> Result<Self, Error> {
-        let verifier = Verifier::new(verification)?;
+        let trust = match verification {
+            Verification::None => None,
+            Verification::Ca(bundle) | Verification::Full(bundle) => {
+                Some(Arc::new(TrustStore::for_client(bundle)?))
+            }
+        };
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let checks_name = matches!(verification, Verification::Full(_));
+        Self::with_verifier(ServerVerifier { provider, trust, checks_name }, identity, protocol)
+    }
+
+    pub(crate) fn with_verifier(
+        verifier: ServerVerifier,
+        identity: Option<&KeyPair>,
+        protocol: Protocol,
+    ) -> Result<Self, Error> {
+        let verifies = verifier.trust.is_some();
         let builder = ClientConfig::builder_with_provider(Arc::clone(&verifier.provider))
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::invalid("cannot configure TLS", error))?
@@ -83,7 +97,6 @@ impl Client {
         };
         config.alpn_protocols = vec![protocol.alpn().to_vec()];
         config.resumption = Resumption::disabled();
-        let verifies = !matches!(verification, Verification::None);
         let requires_node = verifies && matches!(protocol, Protocol::Grpc | Protocol::Peer);
         Ok(Self { config: Arc::new(config), requires_node })
     }
@@ -119,87 +132,4 @@ pub(crate) fn server_name(host: &str) -> Result<ServerName<'static>, Error> {
     let bare = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
     ServerName::try_from(bare.to_owned())
         .map_err(|_| Error::Invalid(format!("{host:?} is neither a DNS name nor an IP address")))
-}
-
-pub(crate) fn root_store(bundle: &str) -> Result<RootCertStore, Error> {
-    let mut roots = RootCertStore::empty();
-    for der in decode_pem(bundle)? {
-        roots.add(der).map_err(|error| Error::invalid("unsupported CA certificate", error))?;
-    }
-    Ok(roots)
-}
-
-/// The verifier for libpq's three levels, built from the checks of rustls. At every level the
-/// server must prove that it has the certificate's key, which channel binding relies on.
-#[derive(Debug)]
-pub(crate) struct Verifier {
-    provider: Arc<CryptoProvider>,
-    roots: Option<RootCertStore>,
-    checks_name: bool,
-}
-
-impl Verifier {
-    pub(crate) fn new(verification: Verification<'_>) -> Result<Self, Error> {
-        let roots = match verification {
-            Verification::None => None,
-            Verification::Ca(bundle) | Verification::Full(bundle) => Some(root_store(bundle)?),
-        };
-        let checks_name = matches!(verification, Verification::Full(_));
-        Ok(Self {
-            provider: Arc::new(rustls::crypto::ring::default_provider()),
-            roots,
-            checks_name,
-        })
-    }
-}
-
-impl ServerCertVerifier for Verifier {
-    fn verify_server_cert(
-        &self,
-        leaf: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        name: &ServerName<'_>,
-        _ocsp: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        if let Some(roots) = &self.roots {
-            let leaf = ParsedCertificate::try_from(leaf)?;
-            let algorithms = self.provider.signature_verification_algorithms.all;
-            verify_server_cert_signed_by_trust_anchor(
-                &leaf,
-                roots,
-                intermediates,
-                now,
-                algorithms,
-            )?;
-            if self.checks_name {
-                verify_server_name(&leaf, name)?;
-            }
-        }
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls12_signature(message, leaf, signature, algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        leaf: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, leaf, signature, algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
-    }
 }

@@ -5,6 +5,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::binding::Binding;
 use crate::certificate::CertificateInfo;
 use crate::error::Error;
 use crate::key_pair::KeyPair;
@@ -78,6 +79,7 @@ impl CertsDir {
         let path = self.ca_path();
         let pem = read_pem_file(&path)?;
         CertificateInfo::parse_all(&pem).map_err(|error| error.in_file(&path))?;
+        Binding::parse(&pem).map_err(|error| error.in_file(&path))?;
         Ok(pem)
     }
 

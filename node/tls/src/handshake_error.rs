@@ -1,9 +1,10 @@
 //! Failed handshakes, explained.
 
 use std::io;
+use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rustls::{AlertDescription, CertificateError};
+use rustls::{AlertDescription, CertificateError, OtherError};
 
 use crate::certificate::format_time;
 
@@ -75,6 +76,16 @@ impl From<HandshakeError> for io::Error {
     }
 }
 
+/// The reason for refusing a certificate that rustls accepts. It completes a sentence about it.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Refusal(String);
+
+/// Returns the error with which a verifier refuses a certificate for `reason`.
+pub(crate) fn refusal(reason: String) -> rustls::Error {
+    CertificateError::Other(OtherError(Arc::new(Refusal(reason)))).into()
+}
+
 fn describe(error: &rustls::Error, other: &str) -> String {
     use AlertDescription as Alert;
     let refused = |why: &str| format!("the {other} refused our certificate: {why}");
@@ -96,6 +107,9 @@ fn describe(error: &rustls::Error, other: &str) -> String {
         rustls::Error::AlertReceived(Alert::BadCertificate | Alert::UnsupportedCertificate) => {
             refused("its name or key usage is wrong")
         }
+        rustls::Error::AlertReceived(Alert::CertificateUnknown) => refused(
+            "it may belong to another cluster or an expired CA; that side's log has the reason",
+        ),
         error => format!("the TLS handshake failed: {error}"),
     }
 }
@@ -134,6 +148,7 @@ pub(crate) fn describe_certificate(error: &CertificateError) -> String {
              clientAuth"
                 .to_owned()
         }
+        CertificateError::Other(other) if other.0.is::<Refusal>() => other.0.to_string(),
         error => format!("is invalid: {error}"),
     }
 }

@@ -6,12 +6,14 @@
 //! ```
 //!
 //! The common name of a certificate is its role: [`NODE_NAME`] for a node, otherwise a SQL user.
+//! Its issuer, and a [`Binding`] where the issuer is shared, tie it to one cluster.
 //!
 //! Invariants:
 //! 1. No private key appears in an error or in `Debug` output.
 //! 2. Sessions are never resumed, so every connection is verified against the current CAs.
 
 mod authority;
+mod binding;
 mod certificate;
 mod client;
 mod error;
@@ -21,8 +23,10 @@ mod key_pair;
 mod server;
 #[cfg(test)]
 mod tests;
+mod verifier;
 
 pub use authority::{Authority, Subject, Validity};
+pub use binding::{Binding, Unnamed};
 pub use certificate::{CertificateInfo, NODE_NAME, format_time, server_end_point};
 pub use client::{Client, Protocol, Verification};
 pub use error::Error;

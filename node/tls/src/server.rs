@@ -7,27 +7,31 @@ use rustls::ServerConfig;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
-use rustls::server::{Acceptor, NoServerSessionStorage, WebPkiClientVerifier};
+use rustls::server::{Acceptor, NoServerSessionStorage};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::certificate::{CertificateInfo, NODE_NAME, format_time, server_end_point};
-use crate::client::{Client, Protocol, Verification, Verifier, root_store, server_name};
+use crate::binding::Binding;
+use crate::certificate::{CertificateInfo, NODE_NAME, server_end_point};
+use crate::client::{Client, Protocol, server_name};
 use crate::error::Error;
 use crate::handshake_error::{HandshakeError, describe_certificate};
 use crate::key_pair::KeyPair;
+use crate::verifier::{ClientVerifier, ServerVerifier, TrustStore};
 
 /// A node's certificate and CAs, with its configurations as a server and as a client of its peers.
 #[derive(Debug)]
 pub struct Server {
     authorities: Vec<CertificateInfo>,
     certificate: CertificateInfo,
+    not_after: SystemTime,
     key: Arc<CertifiedKey>,
+    trust: Arc<TrustStore>,
     end_point: Option<Vec<u8>>,
     client_verifier: Arc<dyn ClientCertVerifier>,
-    server_verifier: Verifier,
+    server_verifier: ServerVerifier,
     rpc: Arc<ServerConfig>,
     postgres: Arc<ServerConfig>,
     http: Arc<ServerConfig>,
@@ -50,11 +54,13 @@ impl Server {
     /// Creates the configurations. [`Server::check`] tells whether peers will accept them.
     pub fn new(ca_bundle: &str, node: &KeyPair) -> Result<Self, Error> {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let (roots, key) = (Arc::new(root_store(ca_bundle)?), node.certified()?);
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots, Arc::clone(&provider));
-        let unusable = |error| Error::invalid("unusable CA bundle", error);
-        let required = verifier.clone().build().map_err(unusable)?;
-        let optional = verifier.allow_unauthenticated().build().map_err(unusable)?;
+        let (key, chain) = (node.certified()?, CertificateInfo::parse_all(&node.certificate_pem)?);
+        let trust = Arc::new(TrustStore::for_node(ca_bundle, &chain)?);
+        let [required, optional] = [true, false].map(|is_mandatory| {
+            let (provider, trust) = (Arc::clone(&provider), Arc::clone(&trust));
+            Arc::new(ClientVerifier::new(provider, trust, is_mandatory))
+                as Arc<dyn ClientCertVerifier>
+        });
         let config = |verifier: &Arc<dyn ClientCertVerifier>, protocols: &[Protocol]| {
             let mut config = ServerConfig::builder_with_provider(Arc::clone(&provider))
                 .with_safe_default_protocol_versions()
@@ -66,19 +72,29 @@ impl Server {
             config.send_tls13_tickets = 0;
             Ok::<_, Error>(Arc::new(config))
         };
-        let client = |protocol| Client::new(Verification::Full(ca_bundle), Some(node), protocol);
+        let verifier = ServerVerifier {
+            provider: Arc::clone(&provider),
+            trust: Some(Arc::clone(&trust)),
+            checks_name: true,
+        };
+        let client = |protocol| Client::with_verifier(verifier.clone(), Some(node), protocol);
         let certificate = CertificateInfo::parse_first(&node.certificate_pem)?;
+        let authorities = CertificateInfo::parse_all(ca_bundle)?;
+        let signers = authorities.iter().filter(|ca| chain.iter().any(|it| it.is_signed_by(ca)));
+        let ca_end = signers.map(|ca| ca.not_after).max().unwrap_or(certificate.not_after);
         Ok(Self {
-            authorities: CertificateInfo::parse_all(ca_bundle)?,
+            authorities,
+            not_after: certificate.not_after.min(ca_end),
             end_point: server_end_point(&certificate.der),
             certificate,
-            server_verifier: Verifier::new(Verification::Full(ca_bundle))?,
             rpc: config(&required, &[Protocol::Peer, Protocol::Grpc])?,
             postgres: config(&optional, &[Protocol::Postgres])?,
             http: config(&optional, &[Protocol::Http])?,
             grpc_client: client(Protocol::Grpc)?,
             peer_client: client(Protocol::Peer)?,
+            server_verifier: verifier,
             client_verifier: required,
+            trust,
             key,
         })
     }
@@ -94,13 +110,6 @@ impl Server {
                 self.certificate.common_name
             ));
         }
-        // webpki ignores the validity of a trust anchor, but OpenSSL's clients do not.
-        let top = self.key.cert.last().map(|der| CertificateInfo::from_der(der)).transpose()?;
-        let signers = self.authorities.iter().filter(|ca| top.iter().any(|t| t.is_signed_by(ca)));
-        if let Some(end) = signers.map(|ca| ca.not_after).max().filter(|end| *end < now) {
-            let end = format_time(end);
-            return invalid(format!("is signed by a CA that expired at {end}; create a new CA"));
-        }
         let Some((leaf, rest)) = self.key.cert.split_first() else { return Ok(()) };
         let (name, now) = (server_name(host)?, unix_time(now));
         let as_server = self.server_verifier.verify_server_cert(leaf, rest, &name, &[], now);
@@ -109,6 +118,23 @@ impl Server {
             Err(rustls::Error::InvalidCertificate(error)) => invalid(describe_certificate(&error)),
             Err(error) => invalid(format!("is invalid: {error}")),
         }
+    }
+
+    /// Checks that a node can change to these certificates while its peers still have `loaded`.
+    /// A change of the bundle is deliberate, and passes.
+    pub fn check_change_from(&self, loaded: &Self, now: SystemTime) -> Result<(), Error> {
+        let is_same_bundle =
+            self.authorities == loaded.authorities && self.binding() == loaded.binding();
+        let accepts = |verifier: &Self, holder: &Self| verifier.trusts(&holder.key.cert, now);
+        let is_compatible = accepts(self, loaded) && accepts(loaded, self);
+        if is_same_bundle && !is_compatible && accepts(loaded, loaded) {
+            return Err(Error::Invalid(
+                "the node certificate has another issuer than the loaded one, so nodes would \
+                 refuse each other; first add both issuers to ca.crt on all nodes"
+                    .to_owned(),
+            ));
+        }
+        Ok(())
     }
 
     /// Whether the chain of an established connection is still valid under these CAs at `now`.
@@ -164,6 +190,18 @@ impl Server {
     #[must_use]
     pub fn authorities(&self) -> &[CertificateInfo] {
         &self.authorities
+    }
+
+    /// The accepted cluster names.
+    #[must_use]
+    pub fn binding(&self) -> &Binding {
+        self.trust.binding()
+    }
+
+    /// The time at which the node's certificate or its CA expires.
+    #[must_use]
+    pub fn not_after(&self) -> SystemTime {
+        self.not_after
     }
 
     /// The node's certificate.

@@ -143,3 +143,163 @@ fn files_are_read_as_people_save_them_but_open_keys_are_refused() {
     assert!(message.contains("permissions 0644") && message.contains("chmod 600"), "{message}");
     assert!(dir.client_paths("../node").is_err());
 }
+
+/// A root CA that issues intermediate CAs.
+struct Company {
+    pem: String,
+    issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
+}
+
+fn ca_params(name: &str) -> rcgen::CertificateParams {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params
+}
+
+impl Company {
+    fn new() -> Self {
+        let (params, key) = (ca_params("company"), rcgen::KeyPair::generate().unwrap());
+        let pem = params.self_signed(&key).unwrap().pem();
+        Self { pem, issuer: rcgen::Issuer::new(params, key) }
+    }
+
+    /// Issues an intermediate CA. All have the same name, so only their keys tell them apart.
+    fn intermediate(&self) -> Authority {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate = ca_params("team").signed_by(&key, &self.issuer).unwrap();
+        Authority::from_pem(&certificate.pem(), &key.serialize_pem()).unwrap()
+    }
+}
+
+/// Issues a certificate for `node` or a user, followed by its CA.
+fn chain(ca: &Authority, cluster: Option<&str>, name: &str) -> KeyPair {
+    let subject = match name {
+        NODE_NAME => Subject::Node { hosts: vec!["::1".to_owned()] },
+        user => Subject::Client { user: user.to_owned() },
+    };
+    let mut pair = ca.issue_for(cluster, &subject, until(2300)).unwrap();
+    pair.certificate_pem.push_str(ca.certificate_pem());
+    pair
+}
+
+/// Returns whether `server` accepts a client, after checking that all protocols and the check of
+/// an open connection agree.
+async fn admits(server: &Server, identity: &KeyPair) -> bool {
+    let links = CertificateInfo::parse_all(&identity.certificate_pem).unwrap();
+    let links: Vec<_> = links.into_iter().map(|link| link.der).collect();
+    let expected = server.trusts(&links, year(2030));
+    for protocol in [Protocol::Grpc, Protocol::Peer, Protocol::Postgres, Protocol::Http] {
+        let client = Client::new(Verification::None, Some(identity), protocol).unwrap();
+        let ((near, far), allowed) = (tokio::io::duplex(1 << 16), [protocol]);
+        let both = tokio::join!(client.connect("::1", near), server.accept(far, &allowed));
+        assert_eq!(both.1.is_ok(), expected, "{protocol:?}");
+    }
+    expected
+}
+
+#[tokio::test]
+async fn clusters_under_one_root_refuse_each_other() {
+    let company = Company::new();
+    let (a, b) = (company.intermediate(), company.intermediate());
+    let start = |bundle: &str, ca| Server::new(bundle, &chain(ca, None, "node")).unwrap();
+    let (ours, theirs) = (start(&company.pem, &a), start(&company.pem, &b));
+    ours.check("::1", year(2030)).unwrap();
+    for name in ["root", "node", "app"] {
+        assert!(admits(&ours, &chain(&a, None, name)).await, "{name}");
+        let mut foreign = chain(&b, None, name);
+        assert!(!admits(&ours, &foreign).await, "{name}");
+        foreign.certificate_pem.push_str(a.certificate_pem());
+        assert!(!admits(&ours, &foreign).await, "{name}, with our issuer appended");
+    }
+    let outcome = handshake(&theirs, ours.grpc_client(), "::1").await;
+    assert!(outcome.contains("server's certificate is from an intermediate CA"), "{outcome}");
+    let client = Client::new(Verification::Full(&company.pem), None, Protocol::Postgres).unwrap();
+    assert_eq!(handshake(&ours, &client, "::1").await, "accepted None");
+
+    // The issuer changes one node at a time only if the bundle lists both.
+    let error = theirs.check_change_from(&ours, year(2030)).unwrap_err().to_string();
+    assert!(error.contains("add both issuers"), "{error}");
+    start(&company.pem, &a).check_change_from(&ours, year(2030)).unwrap();
+    theirs.check_change_from(&ours, year(2301)).expect("the loaded certificate has expired");
+    let both = format!("{}{}{}", company.pem, a.certificate_pem(), b.certificate_pem());
+    let (old, new) = (start(&both, &a), start(&both, &b));
+    new.check_change_from(&old, year(2030)).unwrap();
+    for (server, client) in [(&old, &new), (&new, &old)] {
+        let outcome = handshake(server, client.grpc_client(), "::1").await;
+        assert_eq!(outcome, "accepted Some(\"node\")");
+    }
+}
+
+#[tokio::test]
+async fn clusters_with_one_issuer_refuse_each_other_by_name() {
+    const OURS: Option<&str> = Some("crdb://example.com/a");
+    const THEIRS: Option<&str> = Some("crdb://example.com/ab");
+    let company = Company::new();
+    let (ca, sibling) = (company.intermediate(), company.intermediate());
+    let start = |lines: &str, cluster| {
+        Server::new(&format!("{lines}{}", company.pem), &chain(&ca, cluster, "node")).unwrap()
+    };
+    let named = "crdb-cluster: crdb://example.com/a\n";
+    for (unnamed, accepted) in [
+        ("crdb-unnamed: all\n", &["root", "node", "app"][..]),
+        ("crdb-unnamed: users\n", &["app"][..]),
+        ("", &[][..]),
+    ] {
+        let lines = format!("{named}{unnamed}");
+        let server = start(&lines, OURS);
+        assert_eq!(server.binding().to_string(), lines);
+        for name in ["root", "node", "app"] {
+            assert!(admits(&server, &chain(&ca, OURS, name)).await, "{lines}{name}");
+            assert!(!admits(&server, &chain(&ca, THEIRS, name)).await, "{lines}{name}");
+            assert!(!admits(&server, &chain(&sibling, OURS, name)).await, "{lines}{name}");
+            let is_admitted = admits(&server, &chain(&ca, None, name)).await;
+            assert_eq!(is_admitted, accepted.contains(&name), "{lines}{name}");
+        }
+    }
+    let (bound, open) = (start(named, OURS), start("", THEIRS));
+    assert!(admits(&open, &chain(&ca, OURS, "root")).await);
+    let outcome = handshake(&open, bound.grpc_client(), "::1").await;
+    assert!(outcome.contains("belongs to the cluster \"crdb://example.com/ab\""), "{outcome}");
+    let outcome = handshake(&bound, open.grpc_client(), "::1").await;
+    assert!(outcome.contains("it may belong to another cluster"), "{outcome}");
+    let error = start(named, None).check("::1", year(2030)).unwrap_err().to_string();
+    assert!(error.contains("names no cluster"), "{error}");
+}
+
+#[test]
+fn a_malformed_binding_is_an_error() {
+    for text in [
+        "crdb-cluster:",
+        "crdb-cluster: shop",
+        "crdb-cluster: crdb://a b",
+        "crdb-cluster crdb://a",
+        "crdb-unnamed: all",
+        "crdb-cluster: crdb://a\ncrdb-unnamed: yes",
+        "crdb-cluster: crdb://a\ncrdb-unnamed: users\ncrdb-unnamed: all",
+    ] {
+        assert!(Binding::parse(text).is_err(), "{text}");
+    }
+    assert_eq!(Binding::parse("crdb CA\n# crdb-cluster: crdb://a").unwrap(), Binding::default());
+    let saved = Binding::parse("\u{feff}  crdb-cluster:crdb://a \r\n").unwrap();
+    assert_eq!(saved.to_string(), "crdb-cluster: crdb://a\n");
+}
+
+#[tokio::test]
+async fn a_ca_counts_only_while_it_is_valid() {
+    let future = Validity { not_before: year(2200), not_after: year(2400) };
+    for (validity, expected) in [(until(2002), "a CA that expired"), (future, "not valid before")] {
+        let (ca, invalid) = (ca(), Authority::generate("test CA", validity).unwrap());
+        let bundle = format!("{}{}", invalid.certificate_pem(), ca.certificate_pem());
+        let server = Server::new(&bundle, &node(&ca, 2300)).unwrap();
+        assert!(admits(&server, &user(&ca, 2300)).await);
+        assert!(!admits(&server, &user(&invalid, 2300)).await);
+        let outdated = Server::new(&bundle, &node(&invalid, 2300)).unwrap();
+        assert_eq!(outdated.not_after(), validity.not_after.min(year(2300)));
+        let client = Client::new(Verification::Ca(&bundle), None, Protocol::Postgres).unwrap();
+        for client in [&client, server.grpc_client()] {
+            let outcome = handshake(&outdated, client, "::1").await;
+            assert!(outcome.contains(expected), "{outcome}");
+        }
+    }
+}
