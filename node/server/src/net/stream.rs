@@ -18,7 +18,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::cipher::{self, Decryptor, Encryptor};
 use super::trust::TrustCheck;
-use crate::security::Credentials;
+use crate::security::{Credentials, UnnamedConnection};
 
 /// An established connection to a client or another node.
 #[derive(Debug)]
@@ -35,6 +35,7 @@ struct Encrypted {
     stream: TlsStream<TcpStream>,
     session: TlsSession,
     trust: Option<TrustCheck>,
+    _unnamed: Option<UnnamedConnection>,
 }
 
 /// The facts that the handshake of an accepted connection has established.
@@ -58,7 +59,8 @@ impl NetStream {
         host: &str,
     ) -> Result<Self, HandshakeError> {
         let (stream, session) = (client.connect(host, socket).await?.into(), TlsSession::default());
-        Ok(Self(Transport::Tls(Box::new(Encrypted { stream, session, trust: None }))))
+        let encrypted = Encrypted { stream, session, trust: None, _unnamed: None };
+        Ok(Self(Transport::Tls(Box::new(encrypted))))
     }
 
     /// Runs the server's side of a TLS handshake, and returns the protocol among `allowed` that the
@@ -70,6 +72,9 @@ impl NetStream {
     ) -> Result<(Self, Protocol), HandshakeError> {
         let server = credentials.current();
         let accepted = Box::pin(server.accept(socket, allowed)).await?;
+        let unnamed = accepted.client.as_ref();
+        let unnamed = unnamed.filter(|it| it.clusters.is_empty() && it.is_ordinary_user());
+        let _unnamed = unnamed.map(|it| credentials.unnamed.open(&it.common_name));
         let session = TlsSession {
             client_name: accepted.client.map(|client| client.common_name),
             end_point: server.end_point().map(<[u8]>::to_vec),
@@ -78,7 +83,8 @@ impl NetStream {
         let chain = accepted.stream.get_ref().1.peer_certificates();
         let chain = chain.filter(|_| accepted.protocol != Protocol::Postgres);
         let trust = chain.map(|chain| TrustCheck::new(Arc::clone(credentials), chain.to_vec()));
-        let encrypted = Box::new(Encrypted { stream: accepted.stream.into(), session, trust });
+        let encrypted =
+            Box::new(Encrypted { stream: accepted.stream.into(), session, trust, _unnamed });
         Ok((Self(Transport::Tls(encrypted)), accepted.protocol))
     }
 

@@ -11,6 +11,7 @@ use tokio::signal::unix::Signal;
 use tracing::{debug, info, warn};
 
 use super::config::SecurityConfig;
+use super::unnamed::UnnamedUse;
 use crate::clock::{elapsed, system_time};
 use crate::limits::Limits;
 
@@ -22,6 +23,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Credentials {
     pub(crate) config: SecurityConfig,
     pub(crate) limits: Limits,
+    pub(crate) unnamed: UnnamedUse,
     /// The advertised host, for which peers verify the certificate.
     host: String,
     loaded: RwLock<Loaded>,
@@ -63,6 +65,7 @@ impl Credentials {
         Ok(Self {
             config,
             limits,
+            unnamed: UnnamedUse::new(),
             host: host.to_owned(),
             loaded: RwLock::new(loaded),
             generation: AtomicU64::new(0),
@@ -86,9 +89,9 @@ impl Credentials {
         self.load_error.lock().clone()
     }
 
-    /// Whether the node's certificate has expired, so that no client can verify it.
+    /// Whether the node's certificate or its CA has expired, so that no client can verify it.
     pub(crate) fn has_expired(&self) -> bool {
-        self.current().certificate().not_after < system_time()
+        self.current().not_after() < system_time()
     }
 
     /// Polls the files, and reads them at once on SIGHUP. File notifications would miss the swap of
@@ -116,6 +119,8 @@ impl Credentials {
         // Unchanged files are checked too, so that their expiry is reported.
         let loaded = Files::read(&dir)?.check(&dir, &self.host)?;
         if self.loaded.read().files != loaded.files {
+            let change = loaded.server.check_change_from(&self.current(), system_time());
+            change.map_err(|it| it.in_file(&dir.node_paths().0))?;
             log_loaded(&loaded.server);
             *self.loaded.write() = loaded;
             self.generation.fetch_add(1, Ordering::AcqRel);
@@ -149,6 +154,7 @@ fn log_loaded(server: &Server) {
         fingerprint = certificate.fingerprint,
         expires = format_time(certificate.not_after),
         authorities = server.authorities().len(),
+        clusters = ?server.binding().clusters,
         "certificates loaded"
     );
 }

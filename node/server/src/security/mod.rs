@@ -9,6 +9,8 @@ mod config;
 mod credentials;
 #[cfg(test)]
 pub(crate) mod fixture;
+mod unnamed;
 
 pub use config::{HttpRoutes, SecurityConfig};
 pub(crate) use credentials::Credentials;
+pub(crate) use unnamed::UnnamedConnection;

@@ -5,8 +5,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, UNIX_EPOCH};
 
 use base64::Engine as _;
-use crdb_proto::admin::SetSettingRequest;
 use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::{CertificatesRequest, SetSettingRequest};
 use crdb_server::{Dialer, HttpRoutes, Node, NodeConfig, SecurityConfig, StartMode, StoreDir};
 use crdb_testkit::Timeout;
 use crdb_tls::{Authority, Client, Protocol, Subject, Validity, Verification};
@@ -55,7 +55,7 @@ struct SecureNode {
     node: Node,
     ca: Authority,
     sql: tokio_postgres::Client,
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 fn validity() -> Validity {
@@ -88,7 +88,7 @@ impl SecureNode {
         with_timeout(node.serving()).await.unwrap();
         let (sql, connection) = tokio_postgres::connect(&node.sql_url(), NoTls).await.unwrap();
         TaskTracker::new().spawn(connection);
-        Self { node, ca, sql, _dir: dir }
+        Self { node, ca, sql, dir }
     }
 
     fn client(&self, user: Option<&str>, protocol: Protocol) -> Client {
@@ -111,6 +111,14 @@ impl SecureNode {
         let socket = TcpStream::connect(self.node.http_address().to_string()).await.unwrap();
         let stream = self.client(certificate, Protocol::Http).connect(HOST, socket).await.unwrap();
         status_of(stream, path, login).await
+    }
+
+    /// Replaces a file of the node's certificates atomically.
+    fn replace(&self, name: &str, text: &str) {
+        let new = self.dir.path().join("new");
+        fs::write(&new, text).unwrap();
+        fs::set_permissions(&new, fs::Permissions::from_mode(0o600)).unwrap();
+        fs::rename(new, self.dir.path().join(name)).unwrap();
     }
 
     /// Waits until the event log has an event whose `info` contains all of `parts`.
@@ -257,4 +265,22 @@ async fn http_routes_need_tls_and_a_login_unless_a_flag_opens_them() {
     Timeout::Short.poll("guesses are throttled").until_async(guess).await.unwrap();
     assert_eq!(secure.https(None, "/metrics", "viewer:se:cret").await, "200");
     secure.wait_for_event(&["client_authentication_failed", "the password has expired"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_reports_its_binding_and_the_users_whose_certificates_name_no_cluster() {
+    let secure = SecureNode::start().await;
+    let lines = "crdb-cluster: crdb://test/a\ncrdb-unnamed: all\n";
+    secure.replace("ca.crt", &format!("{lines}{}", secure.ca.certificate_pem()));
+    assert_eq!(secure.https(Some("app"), "/health", "").await, "200");
+    let channel = secure.channel("root").await;
+    let report = async || {
+        let report = AdminClient::new(channel.clone()).certificates(CertificatesRequest {}).await;
+        let binding = report.unwrap().into_inner().binding.unwrap();
+        if binding.clusters.is_empty() { Err("no name is listed") } else { Ok(binding) }
+    };
+    let binding = Timeout::Short.poll("the bundle is loaded").until_async(report).await.unwrap();
+    assert_eq!(binding.clusters, ["crdb://test/a"]);
+    assert!(binding.accepts_unnamed_root && binding.accepts_unnamed_users);
+    assert_eq!(binding.last_unnamed_user, "app");
 }

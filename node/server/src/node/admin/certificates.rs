@@ -1,9 +1,9 @@
 //! The admin call that describes a node's certificates.
 
-use crdb_proto::admin::{Certificate, CertificatesResponse};
-use crdb_tls::CertificateInfo;
+use crdb_proto::admin::{Certificate, CertificateBinding, CertificatesResponse};
+use crdb_tls::{Binding, CertificateInfo, Unnamed};
 
-use crate::clock::unix_seconds;
+use crate::clock::{elapsed, unix_seconds};
 use crate::security::Credentials;
 
 /// Serves `Certificates`.
@@ -20,6 +20,18 @@ pub(super) fn describe(
         accepts_insecure_peers: credentials.is_none_or(|own| own.config.accept_insecure_peers),
         accepts_insecure_sql: credentials.is_none_or(|own| own.config.accept_insecure_sql),
         insecure_sql_sessions,
+        binding: credentials.zip(loaded.as_ref()).map(|(own, it)| binding(own, it.binding())),
+    }
+}
+
+fn binding(credentials: &Credentials, loaded: &Binding) -> CertificateBinding {
+    let (idle, last_unnamed_user) = credentials.unnamed.idle(elapsed());
+    CertificateBinding {
+        clusters: loaded.clusters.iter().cloned().collect(),
+        accepts_unnamed_root: loaded.unnamed == Unnamed::All,
+        accepts_unnamed_users: loaded.unnamed != Unnamed::Refused,
+        unnamed_idle_seconds: idle.as_secs(),
+        last_unnamed_user,
     }
 }
 
