@@ -34,6 +34,8 @@ pub struct Account {
     pub user: String,
     /// A digest of the user's password verifier at the login, so that a change ends the session.
     pub credential: [u8; 32],
+    /// The client's certificate chain at the login, in DER. The session ends with its validity.
+    pub certificates: Vec<Vec<u8>>,
 }
 
 /// The error for a refused login.
@@ -62,7 +64,7 @@ pub trait Backend: Send + Sync + 'static {
         password: Option<Password>,
     ) -> BoxFuture<'a, Result<Account, LoginError>>;
 
-    /// Whether the account may still log in, with the same password.
+    /// Whether the account may still log in, with the same password and certificate.
     fn is_current(&self, account: &Account) -> bool;
 
     /// Returns a connection to the admin API with the rights of `user`.

@@ -58,7 +58,8 @@ mod tests {
         let limits = Limits { sessions_max: 3, ..Limits::default() };
         let mut sessions = Sessions::new(limits);
         for (at, user) in (0..).zip(["ann", "bot", "bot", "bot", "bot"]) {
-            let account = Account { user: user.to_owned(), credential: [0; 32] };
+            let account =
+                Account { user: user.to_owned(), credential: [0; 32], certificates: Vec::new() };
             sessions.open([at; 32], account, Duration::from_secs(at.into()));
         }
         let open = |now| (0..5).filter(|at| sessions.find(&[*at; 32], now).is_some()).collect();

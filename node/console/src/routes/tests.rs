@@ -34,7 +34,8 @@ impl Backend for FakeNode {
     ) -> BoxFuture<'a, Result<Account, LoginError>> {
         let credential = [self.credential.load(Ordering::Relaxed); 32];
         let user = password.filter(|it| it.password == "right").map(|it| it.user);
-        Box::pin(async move { Ok(Account { user: user.ok_or(LoginError::Refused)?, credential }) })
+        let account = user.map(|user| Account { user, credential, certificates: Vec::new() });
+        Box::pin(async move { account.ok_or(LoginError::Refused) })
     }
 
     fn is_current(&self, account: &Account) -> bool {

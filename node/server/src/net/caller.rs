@@ -1,8 +1,10 @@
 //! The identity of the client of an RPC connection.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 use crdb_tls::NODE_NAME;
+use crdb_tls::rustls::pki_types::CertificateDer;
 
 use super::stream::NetStream;
 
@@ -11,6 +13,8 @@ use super::stream::NetStream;
 pub(crate) struct Caller {
     pub(crate) principal: Principal,
     pub(crate) address: SocketAddr,
+    /// The client's verified certificate and its intermediate CAs; empty if it presented none.
+    pub(crate) chain: Arc<[CertificateDer<'static>]>,
 }
 
 /// The role of a client.

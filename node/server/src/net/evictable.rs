@@ -27,7 +27,8 @@ pub(crate) struct Evictable {
 
 impl Evictable {
     pub(crate) fn new(stream: NetStream, slot: Slot, address: SocketAddr) -> Self {
-        let caller = Caller { principal: Principal::of(&stream), address };
+        let chain = stream.tls().map(|session| session.client_chain.clone()).unwrap_or_default();
+        let caller = Caller { principal: Principal::of(&stream), address, chain };
         Self { stream, evicted: Box::pin(slot.evicted()), slot, caller }
     }
 

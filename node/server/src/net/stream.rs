@@ -9,6 +9,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use crdb_tls::rustls::pki_types::CertificateDer;
 use crdb_tls::tokio_rustls::TlsStream;
 use crdb_tls::{Client, HandshakeError, Protocol};
 use socket2::SockRef;
@@ -43,6 +44,8 @@ struct Encrypted {
 pub(crate) struct TlsSession {
     /// The common name of the client's verified certificate, if it presented one.
     pub(crate) client_name: Option<String>,
+    /// That certificate and its intermediate CAs.
+    pub(crate) client_chain: Arc<[CertificateDer<'static>]>,
     /// The channel binding data of the certificate that this node presented.
     pub(crate) end_point: Option<Vec<u8>>,
 }
@@ -75,12 +78,13 @@ impl NetStream {
         let unnamed = accepted.client.as_ref();
         let unnamed = unnamed.filter(|it| it.clusters.is_empty() && it.is_ordinary_user());
         let _unnamed = unnamed.map(|it| credentials.unnamed.open(&it.common_name));
+        let chain = accepted.stream.get_ref().1.peer_certificates();
         let session = TlsSession {
+            client_chain: chain.unwrap_or_default().into(),
             client_name: accepted.client.map(|client| client.common_name),
             end_point: server.end_point().map(<[u8]>::to_vec),
         };
         // As in PostgreSQL, a SQL session outlives its certificate.
-        let chain = accepted.stream.get_ref().1.peer_certificates();
         let chain = chain.filter(|_| accepted.protocol != Protocol::Postgres);
         let trust = chain.map(|chain| TrustCheck::new(Arc::clone(credentials), chain.to_vec()));
         let encrypted =

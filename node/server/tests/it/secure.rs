@@ -284,3 +284,49 @@ async fn a_node_reports_its_binding_and_the_users_whose_certificates_name_no_clu
     assert!(binding.accepts_unnamed_root && binding.accepts_unnamed_users);
     assert_eq!(binding.last_unnamed_user, "app");
 }
+
+/// Sends a request for the console's session, and returns the body of the response.
+async fn console_session(secure: &SecureNode, client: &Client, method: &str, rest: &str) -> String {
+    let socket = TcpStream::connect(secure.node.http_address().to_string()).await.unwrap();
+    let mut stream = client.connect(HOST, socket).await.unwrap();
+    let start = format!("{method} /console/api/session HTTP/1.1\r\nHost: x\r\nConnection: close");
+    stream.write_all(format!("{start}\r\n{rest}").as_bytes()).await.unwrap();
+    let mut response = Vec::new();
+    // The node may close without notice.
+    drop(with_timeout(stream.read_to_end(&mut response)).await);
+    String::from_utf8(response).unwrap().split_once("\r\n\r\n").unwrap().1.to_owned()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_console_session_ends_when_the_ca_of_its_certificate_is_removed() {
+    let secure = SecureNode::start().await;
+    let (ours, old) =
+        (secure.ca.certificate_pem(), Authority::generate("old", validity()).unwrap());
+    secure.replace("ca.crt", &format!("{ours}{}", old.certificate_pem()));
+    let channel = secure.channel("root").await;
+    let trusts_both = async || {
+        let report = AdminClient::new(channel.clone()).certificates(CertificatesRequest {}).await;
+        (report.unwrap().into_inner().authorities.len() == 2).then_some(()).ok_or("one CA")
+    };
+    Timeout::Short.poll("the node trusts both CAs").until_async(trusts_both).await.unwrap();
+
+    let mut headers = Vec::new();
+    for ca in [&old, &secure.ca] {
+        let root = ca.issue(&Subject::Client { user: "root".to_owned() }, validity()).unwrap();
+        let client = Client::new(Verification::Full(ours), Some(&root), Protocol::Http).unwrap();
+        let login = "Content-Type: application/json\r\nContent-Length: 4\r\n\r\nnull";
+        let body = console_session(&secure, &client, "POST", login).await;
+        let token = body.split('"').nth(3).unwrap();
+        headers.push(format!("Authorization: Bearer {token}\r\n\r\n"));
+    }
+    let anonymous = secure.client(None, Protocol::Http);
+    let is_open = async |index: usize| {
+        let body = console_session(&secure, &anonymous, "GET", &headers[index]).await;
+        body.contains(r#""user":"root""#)
+    };
+    assert!(is_open(0).await && is_open(1).await);
+    secure.replace("ca.crt", ours);
+    let has_ended = async || if is_open(0).await { Err("it is open") } else { Ok(()) };
+    Timeout::Short.poll("the session ends").until_async(has_ended).await.unwrap();
+    assert!(is_open(1).await);
+}

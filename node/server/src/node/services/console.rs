@@ -14,6 +14,7 @@ use crdb_sql::{
     Column, Datum, FormatSettings, INTERNAL_APPLICATION, Login, Session, SessionArgs, SqlError,
     SqlState,
 };
+use crdb_tls::rustls::pki_types::CertificateDer;
 use futures::future::BoxFuture;
 use http::StatusCode;
 use http::request::Parts;
@@ -94,8 +95,10 @@ impl Backend for NodeBackend {
             let credential = member.sql.login(name).as_ref().map(credential).unwrap_or_default();
             let basic =
                 password.map(|it| BasicCredentials { user: it.user, password: it.password });
+            // Also with a password, which the host-based rules may leave unchecked.
+            let certificates = caller.chain.iter().map(|der| der.to_vec()).collect();
             match authenticator.identify_http(caller, basic).await {
-                Ok(user) => Ok(Account { user, credential }),
+                Ok(user) => Ok(Account { user, credential, certificates }),
                 Err(HttpRefusal::Throttled(wait)) => Err(LoginError::Throttled(wait)),
                 Err(HttpRefusal::Unavailable) => Err(LoginError::Unavailable),
                 Err(_) => Err(LoginError::Refused),
@@ -105,12 +108,16 @@ impl Backend for NodeBackend {
 
     fn is_current(&self, account: &Account) -> bool {
         let login = self.slot.member().and_then(|member| member.sql.login(&account.user));
+        let chain = account.certificates.iter().map(|der| CertificateDer::from(der.as_slice()));
+        let (chain, own) = (Vec::from_iter(chain), self.process.credentials.as_ref());
         login.is_some_and(|login| login.can_login && credential(&login) == account.credential)
+            && (chain.is_empty()
+                || own.is_some_and(|own| own.current().trusts(&chain, system_time())))
     }
 
     fn admin(&self, user: &str) -> AdminChannel {
         let principal = Principal::User(user.to_owned());
-        let caller = Caller { principal, address: ([0, 0, 0, 0], 0).into() };
+        let caller = Caller { principal, address: ([0, 0, 0, 0], 0).into(), chain: Arc::default() };
         let (admin, gate) = (self.admin.clone(), Arc::clone(&self.gate));
         AdminChannel::new(tower::service_fn(move |mut call: http::Request<tonic::body::Body>| {
             let (checked, admin) =
