@@ -11,7 +11,7 @@ use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use crdb_tls::{Authority, CertificateInfo, CertsDir, Subject, Validity};
+use crdb_tls::{Authority, Binding, CertificateInfo, CertsDir, Subject, Validity};
 use tempfile::NamedTempFile;
 
 use crate::cli::failure::Failure;
@@ -56,9 +56,10 @@ impl Request {
         if self.ca_key == path {
             return Err(Failure::bad_flag("--ca-key cannot be the file of the CA certificate"));
         }
-        let older = match self.dir.read_ca() {
-            Err(error) if error.is_not_found() => Vec::new(),
-            read => CertificateInfo::parse_all(&read?)?,
+        let (binding, older) = match self.dir.read_ca() {
+            Err(error) if error.is_not_found() => (Binding::default(), Vec::new()),
+            Err(error) => return Err(error.into()),
+            Ok(bundle) => (Binding::parse(&bundle)?, CertificateInfo::parse_all(&bundle)?),
         };
         let validity = self.validity(self.lifetime.unwrap_or(CA_LIFETIME))?;
         let authority = if has_key {
@@ -68,7 +69,8 @@ impl Request {
             Authority::generate(CA_NAME, validity)?
         };
         let all = [authority.certificate()].into_iter().chain(&older);
-        let bundle: String = all.map(CertificateInfo::to_pem).collect();
+        let mut bundle = binding.to_string();
+        bundle.extend(all.map(CertificateInfo::to_pem));
         let key = self.file(&self.ca_key, authority.key_pem().as_bytes(), KEY_MODE);
         let mut files = Vec::from_iter((!has_key).then_some(NewFile { may_replace: false, ..key }));
         files.push(self.file(&path, bundle.as_bytes(), CERTIFICATE_MODE));
@@ -82,8 +84,9 @@ impl Request {
             Subject::Client { user } => self.dir.client_paths(user)?,
         };
         let pkcs8 = key.with_extension("key.pk8");
-        let authority = self.authority()?;
-        let pair = authority.issue(subject, self.validity_under(authority.certificate())?)?;
+        let (authority, cluster) = self.authority()?;
+        let validity = self.validity_under(authority.certificate())?;
+        let pair = authority.issue_for(cluster.as_deref(), subject, validity)?;
         let der = pair.key_pkcs8_der()?;
         let mut files = vec![
             self.file(&certificate, pair.certificate_pem.as_bytes(), CERTIFICATE_MODE),
@@ -106,13 +109,20 @@ impl Request {
         self.ca_key.canonicalize().is_ok_and(|key| key == canonical)
     }
 
-    fn authority(&self) -> Result<Authority, Failure> {
+    /// Returns the CA, and the cluster name that `ca.crt` asks for.
+    fn authority(&self) -> Result<(Authority, Option<String>), Failure> {
         let bundle = self.dir.read_ca().map_err(|error| match error.is_not_found() {
             true => Failure::from(error).hint("run 'crdb cert create-ca' first."),
             false => error.into(),
         })?;
         let key = crdb_tls::read_key_file(&self.ca_key)?;
-        Ok(Authority::from_pem(&bundle, &key).map_err(|error| error.in_file(&self.ca_key))?)
+        let ca = Authority::from_pem(&bundle, &key).map_err(|error| error.in_file(&self.ca_key))?;
+        let mut clusters = Binding::parse(&bundle)?.clusters;
+        if clusters.len() > 1 {
+            return Err(Failure::new("ca.crt lists several cluster names")
+                .hint("use a copy of ca.crt that lists only the name for this certificate."));
+        }
+        Ok((ca, clusters.pop_first()))
     }
 
     fn validity(&self, lifetime: Duration) -> Result<Validity, Failure> {

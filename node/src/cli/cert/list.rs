@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::SystemTime;
 
 use crdb_shell::render::{Cell, Column, Format, render};
-use crdb_tls::{CertificateInfo, CertsDir, FileRole, ListedFile, NODE_NAME, format_time};
+use crdb_tls::{Binding, CertificateInfo, CertsDir, FileRole, ListedFile, NODE_NAME, format_time};
 
 use crate::cli::failure::Failure;
 
@@ -15,6 +15,8 @@ pub(super) fn table(dir: &CertsDir, format: Format, now: SystemTime) -> Result<S
     let files = dir.list()?;
     let bundle = files.iter().find(|file| file.role == FileRole::Ca);
     let cas = bundle.and_then(|file| file.contents.as_deref().ok()).unwrap_or_default();
+    // The row of ca.crt has the error of an unusable one.
+    let binding = dir.read_ca().and_then(|bundle| Binding::parse(&bundle)).unwrap_or_default();
     let mut rows = Vec::new();
     for file in &files {
         match (&file.role, file.contents.as_deref()) {
@@ -23,7 +25,9 @@ pub(super) fn table(dir: &CertsDir, format: Format, now: SystemTime) -> Result<S
                 rows.extend(cas.iter().map(|ca| row(file, Some(ca), validity_problem(ca, now))));
             }
             (role, Ok(chain)) => {
-                rows.push(row(file, chain.first(), problem(role, chain, cas, now)))
+                let refusal = || binding.check(chain.first()?).err().map(|why| format!("it {why}"));
+                let error = problem(role, chain, cas, now).or_else(refusal);
+                rows.push(row(file, chain.first(), error));
             }
         }
     }
@@ -45,6 +49,8 @@ fn row(
             ("Client", certificate.map(|it| format!("user: {}", it.common_name)))
         }
     };
+    let clusters = certificate.into_iter().flat_map(|it| &it.clusters);
+    let notes = notes.map(|notes| clusters.fold(notes, |text, name| text + "; cluster: " + name));
     let expires = certificate.map(|certificate| format_time(certificate.not_after));
     let (usage, own) = (Some(usage.to_owned()), Some(name(&file.certificate)));
     let cells = [usage, own, file.key.as_deref().map(name), expires, notes, error];

@@ -28,7 +28,10 @@ pub(crate) const EXAMPLES: &str = "Examples:
   crdb sql --certs-dir=certs
 
 A node needs ca.crt, node.crt and node.key, and reloads them when they change. A client needs
-ca.crt, and its own certificate and key unless it has a password. Neither needs the CA key.";
+ca.crt, and its own certificate and key unless it has a password. Neither needs the CA key.
+
+If clusters share a CA, add a line such as 'crdb-cluster: crdb://example.com/shop' to the ca.crt of
+each. New certificates then get that name, and nodes accept no others.";
 
 /// Commands of `cert`.
 #[derive(Debug, Clone, Subcommand)]

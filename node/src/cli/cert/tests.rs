@@ -159,3 +159,21 @@ fn the_list_says_what_is_wrong() {
     "#]]
     .assert_eq(&fixture.list(1));
 }
+
+#[test]
+fn certificates_get_the_cluster_name_of_the_bundle() {
+    let fixture = Fixture::new();
+    let bundle = fixture.certs().read_ca().unwrap();
+    let line = "crdb-cluster: crdb://example.com/shop\n";
+    fs::write(fixture.certs().ca_path(), format!("{bundle}{line}")).unwrap();
+    fixture.run(0, "create-node db1 --overwrite").unwrap();
+    let list = fixture.list(0);
+    assert!(list.contains("addresses: db1; cluster: crdb://example.com/shop,\n"), "{list}");
+    assert!(list.contains("user: ann,it names no cluster"), "{list}");
+
+    fixture.run(0, "create-ca --overwrite --ca-key=DIR/safe/new.key").unwrap();
+    assert!(fixture.certs().read_ca().unwrap().starts_with(line));
+    fs::write(fixture.certs().ca_path(), format!("{line}crdb-cluster: crdb://b\n{bundle}"))
+        .unwrap();
+    assert!(fixture.run(0, "create-client bob").unwrap_err().contains("several cluster names"));
+}
