@@ -51,6 +51,10 @@ networkPolicy:
   enabled: false
   apiServerPorts: [443, 6443]
 
+# The DNS name in the URI crdb://DOMAIN/NAMESPACE/CLUSTER that binds certificates to a cluster.
+# Kubernetes clusters that share a CA need different ones. Empty: cluster.local.
+trustDomain: ""
+
 # Leaves the user and group ids of database pods to the platform. Unset: true on OpenShift.
 assignedUserIDs:
 

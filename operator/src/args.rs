@@ -5,6 +5,8 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use crdb_operator_core::Limits;
+use crdb_operator_core::certificates::DEFAULT_TRUST_DOMAIN;
+use crdb_operator_core::validate::is_dns_name;
 
 use crate::fault::FaultPoint;
 
@@ -76,9 +78,21 @@ pub(crate) struct RunOptions {
     /// Leaves the user and group ids of pods to the platform. Default: true on OpenShift.
     #[arg(long, env = "CRDB_OPERATOR_ASSIGNED_USER_IDS", value_name = "BOOL")]
     pub(crate) assigned_user_ids: Option<bool>,
+    /// DNS name in the URI `crdb://DOMAIN/NAMESPACE/CLUSTER` that binds certificates to a cluster.
+    /// Kubernetes clusters that share a CA need different ones.
+    #[arg(long, env = "CRDB_OPERATOR_TRUST_DOMAIN", value_name = "DOMAIN")]
+    #[arg(default_value = DEFAULT_TRUST_DOMAIN, value_parser = trust_domain)]
+    pub(crate) trust_domain: String,
     /// Exits at this point of a reconcile, for tests.
     #[arg(long, env = "CRDB_OPERATOR_EXIT_AT", value_enum, hide = true)]
     pub(crate) exit_at: Option<FaultPoint>,
+}
+
+fn trust_domain(text: &str) -> Result<String, String> {
+    match is_dns_name(text) && !text.contains('*') {
+        true => Ok(text.to_owned()),
+        false => Err("write a DNS name in lower case, such as eu.example.com".to_owned()),
+    }
 }
 
 #[derive(Clone, Debug, ClapArgs)]

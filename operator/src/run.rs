@@ -100,6 +100,7 @@ async fn lead(
         leadership: election.leadership(),
         lease: format!("{}/{lease}", options.namespace),
         operator,
+        trust_domain: options.trust_domain.clone(),
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),
         limits: *limits,

@@ -55,6 +55,9 @@ spec:
             {{- if kindIs "bool" .Values.assignedUserIDs }}
             - --assigned-user-ids={{ .Values.assignedUserIDs }}
             {{- end }}
+            {{- with .Values.trustDomain }}
+            - --trust-domain={{ . }}
+            {{- end }}
             {{- range .Values.extraArgs }}
             - {{ toJson . }}
             {{- end }}

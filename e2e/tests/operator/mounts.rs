@@ -10,8 +10,8 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::keys;
-use crdb_proto::admin::{Certificate, CertificatesResponse};
-use crdb_tls::{CertificateInfo, KeyPair, Protocol, Server};
+use crdb_proto::admin::{Certificate, CertificateBinding, CertificatesResponse};
+use crdb_tls::{CertificateInfo, KeyPair, Protocol, Server, Unnamed};
 use futures::{Stream, stream};
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -97,7 +97,15 @@ impl Mounts {
             not_after_seconds: second(info.not_after),
             ..Certificate::default()
         };
+        let binding = mount.server.binding();
         CertificatesResponse {
+            binding: Some(CertificateBinding {
+                clusters: binding.clusters.iter().cloned().collect(),
+                accepts_unnamed_root: binding.unnamed == Unnamed::All,
+                accepts_unnamed_users: binding.unnamed != Unnamed::Refused,
+                unnamed_idle_seconds: u64::MAX,
+                last_unnamed_user: String::new(),
+            }),
             node: Some(describe(mount.server.certificate())),
             authorities: mount.server.authorities().iter().map(describe).collect(),
             insecure_sql_sessions: mount

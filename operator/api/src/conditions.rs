@@ -26,6 +26,8 @@ pub const DECOMMISSIONING: &str = "Decommissioning";
 pub const STORAGE_READY: &str = "StorageReady";
 /// Connections are protected by valid certificates.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
+/// Nodes refuse the certificates of other clusters, even from the same CA. Absent without TLS.
+pub const CERTIFICATES_BOUND: &str = "CertificatesBound";
 /// The SQL Service has an address and routes to ready nodes through the declared load balancer.
 pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
 /// The PodDisruptionBudget allows a pod to be evicted, for example by `kubectl drain`.

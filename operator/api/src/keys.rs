@@ -78,6 +78,9 @@ pub const ANNOTATION_ROTATION_PHASE: &str = "crdb.dev/rotation-phase";
 pub const ANNOTATION_ROTATION_LOADED: &str = "crdb.dev/rotation-loaded";
 /// The overlap in seconds that the request of the running rotation has asked for.
 pub const ANNOTATION_ROTATION_OVERLAP: &str = "crdb.dev/rotation-overlap";
+/// The Unix time at which all nodes had loaded a certificate with the cluster's name, while they
+/// still accept others.
+pub const ANNOTATION_NAMED: &str = "crdb.dev/named-at";
 /// The rotation or renewal request that a Secret's certificate was made for.
 pub const ANNOTATION_REQUEST: &str = "crdb.dev/request";
 /// Cluster id of the store on a volume.

@@ -293,6 +293,7 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             // The phases of a rotation have their own events.
             _ => (true, condition.status == "False"),
         },
+        conditions::CERTIFICATES_BOUND => (true, condition.reason == "NotBound"),
         conditions::STORAGE_READY => {
             let reason = condition.reason.as_str();
             // Degraded reports the failures.

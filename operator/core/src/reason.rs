@@ -88,6 +88,7 @@ reasons! {
     NodeSlow: Waiting,
     None: Current,
     NotAllNodesReady: Waiting,
+    NotBound: Current,
     OutOfMemory: Waiting,
     OwnerMissing: Waiting,
     Paused: Current,

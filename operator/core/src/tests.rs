@@ -1,5 +1,6 @@
 //! Tests of whole reconciles: the golden scripts and the simulation.
 
+mod binding;
 mod failures;
 mod issuer;
 mod released;

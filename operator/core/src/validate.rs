@@ -343,7 +343,7 @@ fn is_dns_label(name: &str) -> bool {
 
 /// Whether a name can be put into a certificate: DNS labels, of which the first may be `*`. A last
 /// label of digits would be read as an IP address.
-pub(crate) fn is_dns_name(name: &str) -> bool {
+pub fn is_dns_name(name: &str) -> bool {
     let is_label = |label: &str| {
         let allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         (1..=63).contains(&label.len())

@@ -112,10 +112,11 @@ fn list(tls: &TlsStatus, flags: &ListFlags, now: Timestamp) -> Result<String, Fa
 /// Returns the lines about whatever is not settled.
 fn remarks(cluster: &CrdbCluster, tls: &TlsStatus) -> Vec<String> {
     let status = cluster.status.as_ref();
-    let condition =
-        status.and_then(|it| conditions::find(&it.conditions, conditions::CERTIFICATES_VALID));
-    let problem = condition.filter(|it| it.status != "True");
-    let mut lines = Vec::from_iter(problem.map(|it| format!("{}: {}", it.reason, it.message)));
+    let find = |type_: &str| status.and_then(|it| conditions::find(&it.conditions, type_));
+    let invalid = find(conditions::CERTIFICATES_VALID).filter(|it| it.status != "True");
+    let unbound = find(conditions::CERTIFICATES_BOUND).filter(|it| it.status == "False");
+    let problems = invalid.into_iter().chain(unbound);
+    let mut lines = Vec::from_iter(problems.map(|it| format!("{}: {}", it.reason, it.message)));
     match &tls.rotation {
         Some(it) => lines.push(format!("CA rotation, {}: {}", it.phase.as_str(), it.message)),
         None if tls.pending_slots.is_empty() => {}

@@ -67,7 +67,10 @@ pub(crate) async fn issue(
         let text = format!("the operator has no CA in tls.mode {:?}", tls.mode);
         return Err(Failure::refused(text).hint(match tls.mode {
             TlsMode::Disabled => "set spec.tls.mode to OperatorCA",
-            _ => "ask the cluster's issuer for a client certificate whose common name is the user",
+            _ => {
+                "ask the cluster's issuer for a client certificate whose common name is the user, \
+                  and whose URI name is status.tls.clusterName"
+            }
         }));
     }
     let signer = read(handle, names::ca_secret).await?.identity;
@@ -79,6 +82,8 @@ pub(crate) async fn issue(
     let (now, ca_end) = (SystemTime::from(staleness::now()), ca.certificate().not_after);
     let not_after = now.checked_add(lifetime).map_or(ca_end, |end| end.min(ca_end));
     let validity = Validity { not_before: now - BACKDATE, not_after };
-    ca.issue(&Subject::Client { user: user.to_owned() }, validity)
+    let status = handle.cluster.status.as_ref().and_then(|status| status.tls.as_ref());
+    let name = status.and_then(|tls| tls.cluster_name.as_deref());
+    ca.issue_for(name, &Subject::Client { user: user.to_owned() }, validity)
         .map_err(|error| Failure::new(error.to_string()))
 }

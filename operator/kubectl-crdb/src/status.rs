@@ -198,7 +198,7 @@ fn severity(condition: &Condition) -> Severity {
         | ("StorageReady", "True", "VolumesRetained")
         | ("Progressing", "False", "DrainRefused")
         | ("Decommissioning", "False", "StaleIntent")
-        | ("EvictionAllowed", "False", _)
+        | ("EvictionAllowed" | "CertificatesBound", "False", _)
         | (
             "CertificatesValid",
             "False",

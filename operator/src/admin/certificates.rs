@@ -1,8 +1,8 @@
 //! The admin call that reports the certificates that a node has loaded.
 
-use crdb_operator_core::observed::{LoadedCertificates, Validity};
+use crdb_operator_core::observed::{Binding, LoadedCertificates, Unnamed, Validity};
 use crdb_proto::admin::admin_client::AdminClient;
-use crdb_proto::admin::{Certificate, CertificatesRequest};
+use crdb_proto::admin::{Certificate, CertificateBinding, CertificatesRequest};
 use tonic::transport::Channel;
 
 use super::{CallError, NodeAddress, NodeAdmin};
@@ -23,11 +23,24 @@ impl NodeAdmin {
                 (second(it.not_before_seconds), second(it.not_after_seconds));
             (it.fingerprint, Validity { not_before, not_after })
         };
+        let reported = found.binding.as_ref();
         Ok(LoadedCertificates {
+            binding: reported.map(binding),
+            unnamed_idle_seconds: reported.map_or(0, |it| it.unnamed_idle_seconds),
+            last_unnamed_user: reported.map(|it| it.last_unnamed_user.clone()).unwrap_or_default(),
             node: found.node.map(own),
             authorities: found.authorities.into_iter().map(|ca| ca.fingerprint).collect(),
             plaintext_sessions: found.insecure_sql_sessions,
             reload_error: Some(found.load_error).filter(|error| !error.is_empty()),
         })
     }
+}
+
+fn binding(reported: &CertificateBinding) -> Binding {
+    let unnamed = match (reported.accepts_unnamed_root, reported.accepts_unnamed_users) {
+        (true, _) => Unnamed::All,
+        (false, true) => Unnamed::Users,
+        (false, false) => Unnamed::Refused,
+    };
+    Binding { clusters: reported.clusters.iter().cloned().collect(), unnamed }
 }

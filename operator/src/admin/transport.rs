@@ -3,7 +3,7 @@
 
 use std::io;
 
-use crdb_operator_core::observed::{Certificate, Credentials};
+use crdb_operator_core::observed::{Credentials, Unnamed};
 use crdb_tls::{KeyPair, Protocol, Verification};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
@@ -24,10 +24,16 @@ pub(super) enum Transport {
 
 impl Transport {
     pub(super) fn tls(root: Option<&Credentials>, host: String) -> Transport {
-        let Some(Credentials { bundle, pair: Some(pair), .. }) = root else {
+        let Some(Credentials { bundle, binding, pair: Some(pair), .. }) = root else {
             return Transport::Unusable("the operator has no certificate of root".to_owned());
         };
-        let bundle: String = bundle.iter().map(|ca: &Certificate| ca.pem.as_str()).collect();
+        // Only the step `All` admits a node without a name.
+        let unnamed = match binding.unnamed {
+            Unnamed::All => crdb_tls::Unnamed::All,
+            Unnamed::Users | Unnamed::Refused => crdb_tls::Unnamed::Refused,
+        };
+        let names = crdb_tls::Binding { clusters: binding.clusters.clone(), unnamed }.to_string();
+        let bundle = bundle.iter().fold(names, |text, ca| text + ca.pem.as_str());
         let (certificate_pem, key_pem) = (pair.certificate.pem.clone(), pair.key.0.clone());
         let identity = KeyPair { certificate_pem, key_pem };
         match crdb_tls::Client::new(Verification::Full(&bundle), Some(&identity), Protocol::Grpc) {

@@ -117,13 +117,18 @@ pub(crate) fn client_certificate(secret: &Secret) -> Option<KeyPair> {
 /// Issues a certificate and a new key for `user`, with the CA that all nodes trust.
 pub(crate) fn issue(
     trust: Option<&Trust>,
+    cluster_name: Option<&str>,
     user: &str,
     validity: Validity,
 ) -> Result<KeyPair, crdb_tls::Error> {
     let signer = trust.and_then(|it| it.current.certificates.first().zip(it.current.key.as_ref()));
     let (ca, key) = signer.expect("a certificate is planned only if there is a signer");
     let subject = Subject::Client { user: user.to_owned() };
-    let pair = Authority::from_pem(&ca.pem, &key.0)?.issue(&subject, tls_validity(validity))?;
+    let pair = Authority::from_pem(&ca.pem, &key.0)?.issue_for(
+        cluster_name,
+        &subject,
+        tls_validity(validity),
+    )?;
     let certificate = certificate(&CertificateInfo::parse_first(&pair.certificate_pem)?);
     Ok(KeyPair { certificate, key: PrivateKey(pair.key_pem) })
 }

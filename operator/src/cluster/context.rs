@@ -22,6 +22,8 @@ pub(crate) struct Context {
     /// The leader election Lease, as NAMESPACE/NAME.
     pub(crate) lease: String,
     pub(crate) operator: OperatorIdentity,
+    /// The first part of the cluster names in certificates.
+    pub(crate) trust_domain: String,
     pub(crate) reporter: Reporter,
     pub(crate) metrics: Metrics,
     pub(crate) fault: FaultPoints,

@@ -145,7 +145,12 @@ async fn write_secret(
     let credential = match login {
         Login::Known(credential) => credential,
         Login::Issue(validity) => {
-            match access::issue(cluster.trust.as_ref(), user.username(), validity) {
+            match access::issue(
+                cluster.trust.as_ref(),
+                cluster.cluster_name(),
+                user.username(),
+                validity,
+            ) {
                 Ok(pair) => Credential::Certificate(pair),
                 Err(error) => return Ok(Err(error.to_string())),
             }

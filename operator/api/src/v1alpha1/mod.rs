@@ -62,8 +62,8 @@ pub use status::{
     VolumeStatus,
 };
 pub use tls::{
-    CertificateRole, CertificateStatus, IssuerRef, PeerSecurity, PlaintextClients, RotationPhase,
-    RotationStatus, Tls, TlsMode, TlsStatus,
+    CertificateRole, CertificateStatus, ClusterBinding, IssuerRef, PeerSecurity, PlaintextClients,
+    RotationPhase, RotationStatus, Tls, TlsMode, TlsStatus,
 };
 pub use upgrade::{
     Canary, MaintenanceWindow, PodUpdatePolicy, Release, Upgrade, UpgradeFinalization,

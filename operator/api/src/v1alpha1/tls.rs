@@ -45,6 +45,12 @@ pub struct Tls {
     /// behaviour. A change restarts the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plaintext_clients: Option<PlaintextClients>,
+    /// Required, Optional or Disabled: whether certificates must have the URI name in
+    /// status.tls.clusterName. Optional also accepts those without a name, and Disabled issues none
+    /// with it. If omitted, the name becomes required once no certificate without it is in use,
+    /// unless the operator has generated the CA.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_binding: Option<ClusterBinding>,
     /// More DNS names for the node certificate, such as that of an external load balancer.
     #[serde(default, rename = "extraDNSNames", skip_serializing_if = "Vec::is_empty")]
     #[schemars(
@@ -115,6 +121,7 @@ impl Tls {
         Tls {
             mode,
             plaintext_clients: None,
+            cluster_binding: None,
             extra_dns_names: Vec::new(),
             extra_ip_addresses: Vec::new(),
             certificate_lifetime_seconds: None,
@@ -179,6 +186,18 @@ pub enum PlaintextClients {
     Refuse,
 }
 
+/// The use of the cluster's name in certificates.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ClusterBinding {
+    /// Certificates without the name are refused, even if clients still use them.
+    #[default]
+    Required,
+    /// Certificates without a name are accepted.
+    Optional,
+    /// Certificates are issued and accepted without a name.
+    Disabled,
+}
+
 /// An issuer of cert-manager.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
@@ -210,6 +229,10 @@ pub struct TlsStatus {
     /// nodes report it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plaintext_sessions: Option<u64>,
+    /// The URI that names this cluster in a certificate's subject alternative names. Absent if
+    /// certificates are issued without it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_name: Option<String>,
     /// The certificates in the cluster's Secrets.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 32))]

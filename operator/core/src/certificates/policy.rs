@@ -4,19 +4,25 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use crdb_api::names;
-use crdb_api::v1alpha1::{CrdbCluster, Tls, TlsMode};
+use crdb_api::v1alpha1::{ClusterBinding, CrdbCluster, Tls, TlsMode};
 use serde_json::{Value, json};
 
 use crate::Limits;
-use crate::observed::{Holder, Observed, Validity};
+use crate::observed::{Certificate, Holder, Observed, Trust, Validity};
 use crate::plan::Zone;
 use crate::validate::is_dns_name;
+
+/// The trust domain of an operator that was given none.
+pub const DEFAULT_TRUST_DOMAIN: &str = "cluster.local";
 
 /// The certificates that a cluster should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
     /// The name of the cluster.
     pub cluster: String,
+    /// The URI that names the cluster in certificates: `crdb://TRUST_DOMAIN/NAMESPACE/CLUSTER`.
+    /// No part comes from the spec, so a namespace cannot ask for another's.
+    pub cluster_name: String,
     /// The settings. The mode is never Disabled.
     pub tls: Tls,
     /// The names that nodes dial, without which a node certificate is useless.
@@ -59,7 +65,42 @@ impl Policy {
         node_hosts.extend(tls.extra_dns_names.iter().filter(|it| is_dns_name(it)).cloned());
         let addresses = tls.extra_ip_addresses.iter().filter_map(|it| it.parse::<IpAddr>().ok());
         node_hosts.extend(addresses.map(|address| address.to_string()));
-        Some(Policy { cluster: name, tls, peer_hosts, node_hosts })
+        let domain = observed.trust_domain.as_deref().unwrap_or(DEFAULT_TRUST_DOMAIN);
+        let cluster_name = format!("crdb://{domain}/{namespace}/{name}");
+        Some(Policy { cluster: name, cluster_name, tls, peer_hosts, node_hosts })
+    }
+
+    /// Returns the common name of the CAs that the operator generates for a cluster.
+    pub fn ca_name(cluster: &str) -> String {
+        format!("{cluster} CA")
+    }
+
+    /// Returns the cluster name with which certificates are issued.
+    pub(super) fn issued_name(&self) -> Option<&str> {
+        let is_disabled = self.tls.cluster_binding == Some(ClusterBinding::Disabled);
+        (!is_disabled).then_some(self.cluster_name.as_str())
+    }
+
+    /// Whether `name` is that of this cluster, in any trust domain.
+    pub(super) fn is_own_name(&self, name: &str) -> bool {
+        name.split('/').skip(3).eq(self.cluster_name.split('/').skip(3))
+    }
+
+    /// Returns the name of this cluster that a certificate has, preferring the current one.
+    pub(super) fn name_in<'a>(&self, certificate: &'a Certificate) -> Option<&'a String> {
+        let names = &certificate.clusters;
+        names.get(&self.cluster_name).or_else(|| names.iter().find(|it| self.is_own_name(it)))
+    }
+
+    /// Returns the seconds that clients get to load certificates with the cluster's name. It is at
+    /// most the time that they get at a renewal.
+    pub(super) fn binding_grace(&self) -> u32 {
+        self.tls.ca_overlap().min(self.tls.certificate_lifetime() / 3)
+    }
+
+    /// Returns the end of that time, once it has started.
+    pub(super) fn binding_grace_end(&self, trust: &Trust) -> Option<i64> {
+        Some(trust.named_at? + i64::from(self.binding_grace()))
     }
 
     /// Returns the DNS names and IP addresses of a holder's certificate.
@@ -85,6 +126,9 @@ impl Policy {
             },
             "usages": ["digital signature", "client auth"],
         });
+        if let (Some(name), Some(spec)) = (self.issued_name(), spec.as_object_mut()) {
+            spec.insert("uris".to_owned(), json!([name]));
+        }
         if let (Holder::Node, Some(spec)) = (holder, spec.as_object_mut()) {
             let hosts = self.node_hosts.iter();
             let (addresses, names): (Vec<_>, Vec<_>) =

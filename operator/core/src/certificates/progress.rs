@@ -54,10 +54,10 @@ pub(crate) fn overlap_end(policy: &Policy, secrets: &TlsSecrets) -> Option<i64> 
         return Some(end);
     }
     // The certificates in use must be replaced well before they can no longer be renewed.
-    let held = Holder::ALL.into_iter().filter_map(|it| secrets.of(it)?.certificate());
+    let held = Holder::ALL.into_iter().filter_map(|it| secrets.of(it)?.not_after());
     let last_day = match trust.current.signer(start) {
         Some(ca) => ca.validity.not_after,
-        None => held.map(|it| it.validity.not_after).min().unwrap_or(start),
+        None => held.min().unwrap_or(start),
     };
     Some(end.min(start + (last_day - start) / 3))
 }
@@ -70,6 +70,7 @@ pub fn refreshes(observed: &Observed, now: i64, limits: &Limits) -> Vec<(SlotNam
     let Some(secret) = &secrets.node else { return Vec::new() };
     let mut contents = Vec::from_iter(fingerprints(&secret.bundle));
     contents.extend(secret.certificate().map(|it| it.fingerprint.clone()));
+    contents.push(format!("{:?}", secret.binding));
     let hash = hex::encode(Sha256::digest(contents.join(",")).get(..8).unwrap_or_default());
     let interval = i64::try_from(limits.certificate_refresh.as_secs()).unwrap_or(i64::MAX);
     let due = pending_slots(secrets, observed).into_iter().filter(|slot| {
@@ -96,7 +97,9 @@ pub fn requeue_after(policy: &Policy, observed: &Observed, now: i64, limits: &Li
     let times = all.flat_map(|it| {
         [it.validity.renewal_time(), it.validity.overdue_time(), it.validity.not_after]
     });
-    let times = times.chain(overlap_end(policy, secrets)).filter(|time| *time > now);
+    let grace_end = secrets.trust.as_ref().and_then(|trust| policy.binding_grace_end(trust));
+    let times = times.chain(overlap_end(policy, secrets)).chain(grace_end);
+    let times = times.filter(|time| *time > now);
     let next = times.min().map_or(Duration::MAX, |time| Duration::from_secs(time.abs_diff(now)));
     // No watch reports a reload, or a change of a Secret.
     let pending = pending_slots(secrets, observed);

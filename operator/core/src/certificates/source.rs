@@ -1,5 +1,7 @@
 //! Checks certificates that somebody else made, before any node gets them.
 
+use crdb_api::v1alpha1::ClusterBinding;
+
 use super::policy::Policy;
 use crate::observed::{Authorities, Credentials, Holder, KeyPair, Validity};
 
@@ -31,6 +33,15 @@ pub fn check_external(
         policy.peer_hosts.difference(&certificate.hosts).map(String::as_str).collect();
     if holder == Holder::Node && !missing.is_empty() {
         return Err(format!("has a certificate without the DNS names {}", missing.join(" and ")));
+    }
+    if policy.name_in(certificate).is_none() {
+        let name = &policy.cluster_name;
+        if let Some(other) = certificate.clusters.first() {
+            return Err(format!("has a certificate of the cluster {other:?}, not of {name}"));
+        }
+        if policy.tls.cluster_binding == Some(ClusterBinding::Required) {
+            return Err(format!("has a certificate without the URI name {name}"));
+        }
     }
     check_validity(certificate.validity, now)?;
     if offered.bundle.is_empty() {

@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use crdb_api::v1alpha1::RotationPhase;
 
+use super::binding::BindingState;
 use super::policy::{Policy, validity};
 use super::progress::{overlap_end, pending_slots, pending_users};
 use crate::Limits;
 use crate::observed::{
-    Authorities, Certificate, Credentials, Holder, KeyPair, Observed, Source, TlsSecrets, Trust,
-    Validity, fingerprints,
+    Authorities, Binding, Certificate, Credentials, Holder, KeyPair, Observed, Source, TlsSecrets,
+    Trust, Validity, fingerprints,
 };
 
 /// The creation or replacement of one Secret.
@@ -25,6 +26,8 @@ pub enum Write {
         holder: Holder,
         /// The CAs to trust.
         bundle: Vec<Certificate>,
+        /// The cluster names to accept.
+        binding: Binding,
         /// The certificate.
         certificate: NewCertificate,
         /// The renewal request that the certificate satisfies.
@@ -39,8 +42,8 @@ pub enum Write {
 pub enum NewCertificate {
     /// One that exists.
     Existing(KeyPair),
-    /// One to issue for these hosts with the current CA, and a new key.
-    Issue(BTreeSet<String>, Validity),
+    /// One to issue for these hosts and this cluster name with the current CA, and a new key.
+    Issue(BTreeSet<String>, Option<String>, Validity),
 }
 
 /// Returns the next write, or `None` if the Secrets are as they should be at the time `now`.
@@ -57,10 +60,14 @@ pub fn next_write(
         let certificates = held.map(|it| it.bundle.clone()).unwrap_or_default();
         Trust { current: Authorities { certificates, key: None }, ..Trust::default() }
     });
-    let state = State { policy, secrets, trust: &trust, now, limits };
+    let binding = BindingState { policy, secrets, observed, now };
+    let state = State { policy, secrets, trust: &trust, binding, now, limits };
     state
-        .follow_source()
+        .list_intermediate()
+        .map(Write::Trust)
+        .or_else(|| state.follow_source())
         .or_else(|| state.advance_at_once().map(Write::Trust))
+        .or_else(|| state.binding.advance().map(Write::Trust))
         .or_else(|| state.distribute())
         .or_else(|| {
             let is_loaded = pending_slots(secrets, observed).is_empty()
@@ -73,11 +80,29 @@ struct State<'a> {
     policy: &'a Policy,
     secrets: &'a TlsSecrets,
     trust: &'a Trust,
+    binding: BindingState<'a>,
     now: i64,
     limits: &'a Limits,
 }
 
 impl State<'_> {
+    /// Adds the issuer of a certificate in use to the CAs, where an older operator listed only its
+    /// root. That needs no rotation, and the next change of the issuer does.
+    fn list_intermediate(&self) -> Option<Trust> {
+        let (current, bundle, now) = (&self.trust.current, self.trust.bundle(), self.now);
+        let missing = Holder::ALL.into_iter().find_map(|holder| {
+            let held = self.secrets.of(holder)?.usable(now)?;
+            let is_unlisted =
+                held.is_signed_by(&current.certificates, now) && !held.is_issued_by(&bundle, now);
+            let ca = held.intermediate.as_deref()?;
+            (is_unlisted && !ca.validity.has_expired(now) && !bundle.contains(ca)).then_some(ca)
+        });
+        let ca = missing.filter(|_| current.key.is_none())?.clone();
+        let mut trust = self.trust.clone();
+        trust.current.certificates.push(ca);
+        Some(trust)
+    }
+
     /// Starts, redirects or cancels a rotation, so that it ends at the CAs of the source.
     fn follow_source(&self) -> Option<Write> {
         let (trust, now) = (self.trust, self.now);
@@ -100,10 +125,14 @@ impl State<'_> {
             }
             Source::Imported(authorities) => authorities.clone(),
             Source::External { node, root } => {
-                let mut certificates = node.bundle.clone();
-                certificates
-                    .extend(root.bundle.iter().filter(|ca| !node.bundle.contains(ca)).cloned());
-                certificates.retain(|ca| !ca.validity.has_expired(now));
+                let leaves = node.certificate().into_iter().chain(root.certificate());
+                let intermediates = leaves.filter_map(|it| it.intermediate.as_deref());
+                let mut certificates: Vec<Certificate> = Vec::new();
+                for ca in node.bundle.iter().chain(&root.bundle).chain(intermediates) {
+                    if !ca.validity.has_expired(now) && !certificates.contains(ca) {
+                        certificates.push(ca.clone());
+                    }
+                }
                 Authorities { certificates, key: None }
             }
         };
@@ -150,18 +179,20 @@ impl State<'_> {
     fn distribute(&self) -> Option<Write> {
         let bundle = self.secrets.trust.as_ref()?.bundle();
         let is_current = |held: &[Certificate]| fingerprints(held) == fingerprints(&bundle);
+        let binding = self.binding.wanted();
         for holder in Holder::ALL {
             let held = self.secrets.of(holder);
             let (certificate, request) = match (self.replacement(holder), held) {
                 (Some(new), _) => (new, self.policy.tls.renewal_request.clone()),
-                (None, Some(Credentials { bundle, pair: Some(pair), request }))
-                    if !is_current(bundle) =>
-                {
+                (
+                    None,
+                    Some(Credentials { bundle, binding: stored, pair: Some(pair), request }),
+                ) if !is_current(bundle) || *stored != binding => {
                     (NewCertificate::Existing(pair.clone()), request.clone())
                 }
                 (None, _) => continue,
             };
-            return Some(Write::Credentials { holder, bundle, certificate, request });
+            return Some(Write::Credentials { holder, bundle, binding, certificate, request });
         }
         (!self.secrets.bundle.as_deref().is_some_and(is_current)).then_some(Write::Bundle(bundle))
     }
@@ -175,16 +206,17 @@ impl State<'_> {
         let may_lead = holder == Holder::Root && held.and_then(|it| it.usable(now)).is_none();
         if let Source::External { node, root } = &self.secrets.source
             && let Some(offered) = if holder == Holder::Node { &node.pair } else { &root.pair }
-            && (offered.certificate.is_signed_by(&current.certificates, now)
+            && (offered.certificate.is_issued_by(&current.certificates, now)
                 || (may_lead
-                    && offered.certificate.is_signed_by(&self.trust.next.certificates, now)))
+                    && offered.certificate.is_issued_by(&self.trust.next.certificates, now)))
         {
             let is_new = certificate != Some(&offered.certificate);
-            return is_new.then(|| NewCertificate::Existing(offered.clone()));
+            let is_accepted = self.binding.may_hand_out(holder, &offered.certificate.clusters);
+            return (is_new && is_accepted).then(|| NewCertificate::Existing(offered.clone()));
         }
         let (ca, lifetime) = (current.signer(now)?, tls.certificate_lifetime());
         let new = validity(lifetime, Some(ca.validity), now, self.limits);
-        let hosts = self.policy.hosts(holder);
+        let (hosts, name) = (self.policy.hosts(holder), self.binding.name_to_issue(holder, ca));
         let is_requested = !tls.renewal_request.is_empty()
             && held.is_some_and(|held| held.request != tls.renewal_request);
         let is_good = certificate.is_some_and(|it| {
@@ -194,10 +226,11 @@ impl State<'_> {
             let is_too_long = old.not_after - now > i64::from(lifetime) + i64::from(lifetime) / 10;
             it.is_signed_by(&current.certificates, now)
                 && (it.common_name.as_str(), &it.hosts) == (holder.common_name(), &hosts)
+                && it.clusters.iter().eq(&name)
                 && !is_due
                 && !is_too_long
         });
-        (is_requested || !is_good).then_some(NewCertificate::Issue(hosts, new))
+        (is_requested || !is_good).then_some(NewCertificate::Issue(hosts, name, new))
     }
 
     /// Returns the next state of a rotation whose Secrets all nodes have loaded.
@@ -206,7 +239,7 @@ impl State<'_> {
         let phase = trust.phase()?;
         let is_reissued = Holder::ALL.into_iter().all(|holder| {
             let held = self.secrets.of(holder).and_then(Credentials::certificate);
-            held.is_some_and(|it| it.is_signed_by(&trust.current.certificates, now))
+            held.is_some_and(|it| it.is_issued_by(&trust.current.certificates, now))
         });
         let settled = Trust { loaded_at: None, ..trust.clone() };
         match (phase, overlap_end(self.policy, self.secrets)) {

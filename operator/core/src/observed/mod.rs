@@ -33,8 +33,9 @@ pub use self::lookup::Lookup;
 pub use self::repair::RepairProgress;
 pub use self::slot::{ClaimTemplate, NEVER_JOINED, PodView, SlotView, VolumeMark, VolumeView};
 pub use self::tls::{
-    Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, NodeSecurity,
-    PrivateKey, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust, Validity, fingerprints,
+    Authorities, Binding, Certificate, Credentials, Holder, KeyPair, LoadedCertificates,
+    NodeSecurity, PrivateKey, Source, TlsProblem, TlsProblemKind, TlsSecrets, Trust, Unnamed,
+    Validity, fingerprints,
 };
 pub use self::upgrade::{ImageCheck, StatementCounts};
 pub use self::zone_configs::{Conformance, StoredZoneConfig, ZoneConfigsView};
@@ -131,6 +132,8 @@ pub struct Observed {
     pub joint_preflight: Option<JointPreflight>,
     /// The progress of decommissioning nodes, by node id.
     pub progress: BTreeMap<u32, DecommissionProgress>,
+    /// The operator's trust domain, or `None` for the default.
+    pub trust_domain: Option<String>,
     /// The TLS Secrets after this reconcile's writes, or `None` without certificates.
     pub secrets: Option<TlsSecrets>,
     /// The certificates of each node that reported them.

@@ -17,12 +17,18 @@ pub struct Certificate {
     pub fingerprint: String,
     /// The fingerprints of those CAs in the cluster's Secrets to which the certificate chains.
     pub issuers: BTreeSet<String>,
+    /// The intermediate CA of its chain that signed it, with that CA's own issuers.
+    pub intermediate: Option<Box<Certificate>>,
     /// The common name of the subject.
     pub common_name: String,
     /// The DNS names and IP addresses.
     pub hosts: BTreeSet<String>,
+    /// The cluster names.
+    pub clusters: BTreeSet<String>,
     /// Whether it may sign other certificates.
     pub is_ca: bool,
+    /// Whether it has name constraints on URIs, so that nodes refuse a cluster name under it.
+    pub constrains_uris: bool,
     /// The period of validity.
     pub validity: Validity,
 }
@@ -38,6 +44,48 @@ impl Certificate {
     pub fn is_signed_by(&self, authorities: &[Certificate], now: i64) -> bool {
         let mut valid = authorities.iter().filter(|ca| !ca.validity.has_expired(now));
         valid.any(|ca| self.issuers.contains(&ca.fingerprint))
+    }
+
+    /// Whether one of `authorities` that has not expired signed the certificate itself. Only then
+    /// do nodes accept it whatever their own issuer is.
+    pub fn is_issued_by(&self, authorities: &[Certificate], now: i64) -> bool {
+        authorities.iter().any(|ca| !ca.validity.has_expired(now) && self.has_signer(ca))
+    }
+
+    /// Whether `ca` signed the certificate itself, and not only its intermediate CA.
+    fn has_signer(&self, ca: &Certificate) -> bool {
+        let is_issuer = |it: &Certificate| it.issuers.contains(&ca.fingerprint);
+        is_issuer(self) && !self.intermediate.as_deref().is_some_and(is_issuer)
+    }
+}
+
+/// The accepted certificates among those without a cluster name, from the fewest to the most.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unnamed {
+    /// None of them.
+    Refused,
+    /// Those of SQL users other than root.
+    Users,
+    /// All of them.
+    #[default]
+    All,
+}
+
+/// The cluster names that a bundle accepts. The default accepts every certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Binding {
+    /// The accepted names. If there is none, no name is checked.
+    pub clusters: BTreeSet<String>,
+    /// The accepted certificates without a name.
+    pub unnamed: Unnamed,
+}
+
+impl Binding {
+    /// Whether a certificate of a node or of root with these cluster names is accepted.
+    pub fn accepts(&self, names: &BTreeSet<String>) -> bool {
+        self.clusters.is_empty()
+            || !self.clusters.is_disjoint(names)
+            || (names.is_empty() && self.unnamed == Unnamed::All)
     }
 }
 
@@ -131,6 +179,9 @@ pub struct Trust {
     pub request: String,
     /// The overlap in seconds that the request of the running rotation has asked for.
     pub overlap: Option<u32>,
+    /// The time at which all nodes had a certificate with the cluster's name. It is kept only
+    /// while they have yet to refuse others.
+    pub named_at: Option<i64>,
 }
 
 impl Trust {
@@ -163,6 +214,8 @@ impl Trust {
 pub struct Credentials {
     /// The trusted CAs.
     pub bundle: Vec<Certificate>,
+    /// The accepted cluster names.
+    pub binding: Binding,
     /// The certificate, unless it or its key is missing or damaged.
     pub pair: Option<KeyPair>,
     /// The renewal request for which the certificate was issued.
@@ -175,10 +228,23 @@ impl Credentials {
         self.pair.as_ref().map(|pair| &pair.certificate)
     }
 
-    /// Returns the certificate if it and its CA have not expired.
+    /// Returns the time at which the certificate, or a CA that it depends on, expires.
+    pub fn not_after(&self) -> Option<i64> {
+        let certificate = self.certificate()?;
+        // The bundle may have a later copy of the intermediate CA.
+        let chained =
+            certificate.intermediate.as_ref().map_or(i64::MAX, |it| it.validity.not_after);
+        let issuers = self.bundle.iter().filter(|ca| certificate.issuers.contains(&ca.fingerprint));
+        let ends = issuers.map(|ca| match certificate.has_signer(ca) {
+            true => ca.validity.not_after,
+            false => ca.validity.not_after.min(chained),
+        });
+        Some(ends.max()?.min(certificate.validity.not_after))
+    }
+
+    /// Returns the certificate if it and its CAs have not expired.
     pub fn usable(&self, now: i64) -> Option<&Certificate> {
-        let certificate = self.certificate().filter(|it| !it.validity.has_expired(now));
-        certificate.filter(|it| it.is_signed_by(&self.bundle, now))
+        self.certificate().filter(|_| self.not_after().is_some_and(|end| now < end))
     }
 }
 
@@ -289,6 +355,13 @@ pub struct LoadedCertificates {
     pub node: Option<(String, Validity)>,
     /// The fingerprints of the CAs that the node trusts.
     pub authorities: BTreeSet<String>,
+    /// The cluster names that the node accepts; `None` if its version checks none.
+    pub binding: Option<Binding>,
+    /// The time since an ordinary user last had a connection without a cluster name, or since the
+    /// node started.
+    pub unnamed_idle_seconds: u64,
+    /// The user who last opened such a connection, or an empty string.
+    pub last_unnamed_user: String,
     /// The number of SQL sessions that are not authenticated.
     pub plaintext_sessions: u64,
     /// The reason why the node refuses the files that it has now.
@@ -301,6 +374,7 @@ impl LoadedCertificates {
         let loaded = self.node.as_ref().map(|(fingerprint, _)| fingerprint);
         secret.certificate().is_some_and(|it| Some(&it.fingerprint) == loaded)
             && self.authorities == fingerprints(&secret.bundle)
+            && self.binding.as_ref().is_none_or(|binding| *binding == secret.binding)
     }
 }
 

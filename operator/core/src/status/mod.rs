@@ -72,7 +72,7 @@ pub fn invalid(
     let policy = Policy::of(cluster, observed);
     if let Some(inputs) = TlsInputs::new(policy.as_ref(), observed, None, now.0.as_second()) {
         let tls = inputs.status(&status);
-        updates.push(inputs.condition(&tls));
+        updates.extend([inputs.condition(&tls), inputs.bound()]);
         status.tls = Some(tls);
     }
     if initialized && !conditions::is_true(&status.conditions, conditions::INITIALIZED) {
@@ -175,8 +175,12 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     status
         .conditions
         .retain(|it| it.type_ != conditions::DATABASES_READY || of_databases.is_some());
+    let of_binding = inputs.tls(now).map(|tls| tls.bound());
+    status
+        .conditions
+        .retain(|it| it.type_ != conditions::CERTIFICATES_BOUND || of_binding.is_some());
     let mut updates = inputs.conditions(&status, now);
-    updates.extend(of_databases.into_iter().chain(of_settings));
+    updates.extend(of_databases.into_iter().chain(of_settings).chain(of_binding));
     for (type_, state, reason, message) in &updates {
         let new = condition(type_, *state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);

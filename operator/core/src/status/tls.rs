@@ -1,4 +1,4 @@
-//! `status.tls` and the CertificatesValid condition of a cluster that has certificates.
+//! `status.tls` and the conditions of a cluster that has certificates.
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
@@ -9,7 +9,7 @@ use crdb_api::v1alpha1::{
 
 use super::inputs::ConditionUpdate;
 use super::rows::NODE_ROWS_MAX;
-use crate::certificates::{Policy, overlap_end, pending_slots, pending_users};
+use crate::certificates::{BindingState, Policy, overlap_end, pending_slots, pending_users};
 use crate::observed::{
     Certificate, Holder, NodeResponse, NodeSecurity, Observed, TlsProblemKind, TlsSecrets,
     Validity, time_of,
@@ -76,12 +76,37 @@ impl<'a> TlsInputs<'a> {
             peers,
             plaintext_clients,
             plaintext_sessions: sessions.sum(),
+            cluster_name: self.binding().client_name(),
             certificates: certificates.map(|(role, it)| certificate_status(role, it)).collect(),
             pending_slots: pending.map(SlotName::to_string).collect(),
             rotation: self.rotation(),
             renewal_request: self.secrets.node.iter().map(|it| it.request.as_str()).collect(),
             ca_rotation_request: trust.map(|it| it.request.clone()).unwrap_or_default(),
         }
+    }
+
+    fn binding(&self) -> BindingState<'a> {
+        let (policy, secrets, observed) = (self.policy, self.secrets, self.observed);
+        BindingState { policy, secrets, observed, now: self.now }
+    }
+
+    /// Computes the CertificatesBound condition.
+    pub(super) fn bound(&self) -> ConditionUpdate {
+        let (binding, name) = (self.binding(), &self.policy.cluster_name);
+        let is_running = self.observed.certificates.values().any(|it| it.node.is_some());
+        let (state, reason, text) = match binding.shortfall() {
+            _ if binding.has_own_ca() => {
+                (State::True, Reason::Bound, "the CA was generated for this cluster".to_owned())
+            }
+            Some(why) if self.secrets.node.is_some() => {
+                (State::False, Reason::NotBound, format!("not bound to {name}: {why}"))
+            }
+            None if is_running => {
+                (State::True, Reason::Bound, format!("nodes accept only certificates of {name}"))
+            }
+            _ => (State::Unknown, Reason::Unknown, "no node reports its certificates".to_owned()),
+        };
+        (conditions::CERTIFICATES_BOUND, state, reason, text)
     }
 
     fn certificates(&self) -> Vec<(CertificateRole, &'a Certificate)> {

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use crate::certificates::{NewCertificate, Policy, Write};
 use crate::observed::{
-    Authorities, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, PrivateKey,
-    TlsSecrets, Trust, Validity, fingerprints,
+    Authorities, Binding, Certificate, Credentials, Holder, KeyPair, LoadedCertificates,
+    PrivateKey, TlsSecrets, Trust, Validity, fingerprints,
 };
 
 /// The source of new certificates, which numbers them.
@@ -27,6 +27,8 @@ pub(super) fn loaded(secret: &Credentials) -> LoadedCertificates {
     LoadedCertificates {
         node: secret.certificate().map(|it| (it.fingerprint.clone(), it.validity)),
         authorities: fingerprints(&secret.bundle),
+        binding: Some(secret.binding.clone()),
+        unnamed_idle_seconds: u64::MAX,
         ..LoadedCertificates::default()
     }
 }
@@ -40,6 +42,7 @@ impl Issuer {
         &mut self,
         holder: Holder,
         hosts: BTreeSet<String>,
+        name: Option<String>,
         ca: &Certificate,
         validity: Validity,
     ) -> KeyPair {
@@ -49,6 +52,7 @@ impl Issuer {
             issuers: [ca.fingerprint.clone()].into(),
             common_name: holder.common_name().to_owned(),
             hosts,
+            clusters: name.into_iter().collect(),
             validity,
             ..Certificate::default()
         };
@@ -63,8 +67,14 @@ impl Issuer {
         ca: &Certificate,
         validity: Validity,
     ) -> Box<Credentials> {
-        let pair = Some(self.issue(holder, policy.hosts(holder), ca, validity));
-        Box::new(Credentials { bundle: vec![ca.clone()], pair, request: String::new() })
+        let name = Some(policy.cluster_name.clone());
+        let pair = Some(self.issue(holder, policy.hosts(holder), name, ca, validity));
+        Box::new(Credentials {
+            bundle: vec![ca.clone()],
+            binding: Binding::default(),
+            pair,
+            request: String::new(),
+        })
     }
 
     /// Carries out a write, and describes the Secret.
@@ -72,12 +82,13 @@ impl Issuer {
         match write {
             Write::Trust(trust) => {
                 let text = format!(
-                    "ca: current={} next={} previous={}{}{}",
+                    "ca: current={} next={} previous={}{}{}{}",
                     names(&trust.current.certificates),
                     names(&trust.next.certificates),
                     names(&trust.previous),
                     trust.phase().map(|it| format!(" {}", it.as_str())).unwrap_or_default(),
                     trust.loaded_at.map(|at| format!(" loaded@{at}")).unwrap_or_default(),
+                    trust.named_at.map(|at| format!(" named@{at}")).unwrap_or_default(),
                 );
                 // Like the Secret, keep the flag only while it is the phase.
                 let dropping = trust.next.certificates.is_empty() && trust.previous.is_empty();
@@ -86,17 +97,18 @@ impl Issuer {
             }
             Write::GenerateCa(trust, validity) => {
                 self.authorities += 1;
-                let ca = authority(&format!("ca{}", self.authorities), validity);
+                let mut ca = authority(&format!("ca{}", self.authorities), validity);
+                ca.certificate.common_name = Policy::ca_name("prod");
                 let next = Authorities { certificates: vec![ca.certificate], key: Some(ca.key) };
                 self.write(Write::Trust(Trust { next, ..trust }), secrets)
             }
-            Write::Credentials { holder, bundle, certificate, request } => {
+            Write::Credentials { holder, bundle, binding, certificate, request } => {
                 let pair = match certificate {
                     NewCertificate::Existing(pair) => pair,
-                    NewCertificate::Issue(hosts, validity) => {
+                    NewCertificate::Issue(hosts, name, validity) => {
                         let current = &secrets.trust.as_ref().expect("a CA is stored").current;
                         assert!(current.key.is_some(), "the CA has no key");
-                        self.issue(holder, hosts, &current.certificates[0], validity)
+                        self.issue(holder, hosts, name, &current.certificates[0], validity)
                     }
                 };
                 let Certificate { fingerprint, issuers, validity, .. } = &pair.certificate;
@@ -107,7 +119,7 @@ impl Issuer {
                     issuers.first().expect("an issuer"),
                     validity.not_after,
                 );
-                let stored = Some(Credentials { bundle, pair: Some(pair), request });
+                let stored = Some(Credentials { bundle, binding, pair: Some(pair), request });
                 match holder {
                     Holder::Node => secrets.node = stored,
                     Holder::Root => secrets.root = stored,

@@ -148,7 +148,12 @@ fn certificate(
         let is_due = now >= old.renewal_time() && new.not_after > old.not_after;
         // A shortened lifetime must not wait for the old one.
         let is_too_long = life(old) > 2 * i64::from(tls.certificate_lifetime());
-        pair.certificate.issuers.contains(&signer.fingerprint) && !is_due && !is_too_long
+        let is_named =
+            cluster.cluster_name().is_none_or(|it| pair.certificate.clusters.contains(it));
+        pair.certificate.issuers.contains(&signer.fingerprint)
+            && is_named
+            && !is_due
+            && !is_too_long
     };
     Ok(match stored {
         Some(Credential::Certificate(pair)) if is_current(&pair) => {

@@ -33,6 +33,13 @@ pub struct ClusterAccess {
     pub trust: Option<Trust>,
 }
 
+impl ClusterAccess {
+    /// Returns the cluster name that a new client certificate gets.
+    pub fn cluster_name(&self) -> Option<&str> {
+        self.object.status.as_ref()?.tls.as_ref()?.cluster_name.as_deref()
+    }
+}
+
 /// The Secret that holds a user's password.
 #[derive(Clone, Default)]
 pub enum SourceSecret {

@@ -286,11 +286,13 @@ impl Scenario {
     fn issue(&self, validity: Validity, text: &mut String) -> Result<KeyPair> {
         let signer = &self.trust.as_ref().unwrap().current.certificates[0].fingerprint;
         writeln!(text, "issue a certificate of CA {signer} until {}", validity.not_after)?;
+        let name = self.cluster.pointer("/status/tls/clusterName").and_then(Value::as_str);
         let certificate = Certificate {
             pem: format!("<certificate {}>", self.reconciles),
             fingerprint: self.reconciles.to_string(),
             issuers: [signer.clone()].into(),
             common_name: self.user()?.username().to_owned(),
+            clusters: name.map(str::to_owned).into_iter().collect(),
             validity,
             ..Certificate::default()
         };

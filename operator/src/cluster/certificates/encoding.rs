@@ -8,9 +8,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use crdb_api::keys::{self, SECRET_CA, SECRET_CERTIFICATE, SECRET_KEY};
 use crdb_api::names;
 use crdb_api::v1alpha1::RotationPhase;
-use crdb_operator_core::certificates::{NewCertificate, Write};
+use crdb_operator_core::certificates::{NewCertificate, Policy, Write};
 use crdb_operator_core::observed::{
-    Authorities, Certificate, Credentials, Holder, KeyPair, PrivateKey, Trust, Validity,
+    Authorities, Binding, Certificate, Credentials, Holder, KeyPair, PrivateKey, Trust, Unnamed,
+    Validity,
 };
 use crdb_tls::{Authority, CertificateInfo, Subject};
 use k8s_openapi::ByteString;
@@ -88,9 +89,12 @@ pub(crate) fn certificate(info: &CertificateInfo) -> Certificate {
         pem: info.to_pem(),
         fingerprint: info.fingerprint.clone(),
         issuers: BTreeSet::new(),
+        intermediate: None,
         common_name: info.common_name.clone(),
         hosts: info.hosts.iter().cloned().collect(),
+        clusters: info.clusters.iter().cloned().collect(),
         is_ca: info.is_ca,
+        constrains_uris: info.constrains_uris,
         validity: validity_of(info),
     }
 }
@@ -106,7 +110,9 @@ pub(crate) fn decode_trust(secret: &Secret) -> Trust {
     };
     let phase = annotation(secret, keys::ANNOTATION_ROTATION_PHASE);
     let loaded_at = annotation(secret, keys::ANNOTATION_ROTATION_LOADED).parse::<u32>();
+    let named_at = annotation(secret, keys::ANNOTATION_NAMED).parse::<u32>();
     Trust {
+        named_at: named_at.ok().map(i64::from),
         current: authorities(SECRET_CERTIFICATE, SECRET_KEY),
         next: authorities(NEXT_CERTIFICATE, NEXT_KEY),
         previous: parse(secret, PREVIOUS_CERTIFICATE).iter().map(certificate).collect(),
@@ -139,8 +145,14 @@ impl Decoder {
         let pair = key_pair(secret);
         let chain = pair.check().map(|()| parse(secret, SECRET_CERTIFICATE)).unwrap_or_default();
         let key = PrivateKey(pair.key_pem);
+        // Nodes refuse a bundle with a malformed line, so it must be written again as a whole.
+        let (bundle, binding) = match crdb_tls::Binding::parse(&entry(secret, SECRET_CA)) {
+            Ok(binding) => (parse(secret, SECRET_CA), decode_binding(binding)),
+            Err(_) => (Vec::new(), Binding::default()),
+        };
         Credentials {
-            bundle: parse(secret, SECRET_CA).iter().map(certificate).collect(),
+            bundle: bundle.iter().map(certificate).collect(),
+            binding,
             pair: self.leaf(&chain).map(|certificate| KeyPair { certificate, key }),
             request: annotation(secret, keys::ANNOTATION_REQUEST),
         }
@@ -148,18 +160,51 @@ impl Decoder {
 
     /// Converts the first certificate of a chain, and finds the CAs to which the chain leads.
     fn leaf(&self, chain: &[CertificateInfo]) -> Option<Certificate> {
-        let mut leaf = certificate(chain.first()?);
-        leaf.pem = chain.iter().map(CertificateInfo::to_pem).collect();
-        let mut links = chain.iter().peekable();
+        let (first, rest) = chain.split_first()?;
+        let is_intermediate =
+            |ca: &&CertificateInfo| ca.is_ca && first.is_signed_by(ca) && !ca.is_signed_by(ca);
+        let intermediate = rest.first().filter(is_intermediate);
+        Some(Certificate {
+            pem: chain.iter().map(CertificateInfo::to_pem).collect(),
+            issuers: self.issuers(chain),
+            intermediate: intermediate
+                .map(|ca| Box::new(Certificate { issuers: self.issuers(rest), ..certificate(ca) })),
+            ..certificate(first)
+        })
+    }
+
+    /// Returns the fingerprints of the CAs to which a chain leads.
+    fn issuers(&self, chain: &[CertificateInfo]) -> BTreeSet<String> {
+        let (mut found, mut links) = (BTreeSet::new(), chain.iter().peekable());
         while let Some(link) = links.next() {
             let issuers = self.authorities.values().filter(|ca| link.is_signed_by(ca));
-            leaf.issuers.extend(issuers.map(|ca| ca.fingerprint.clone()));
+            found.extend(issuers.map(|ca| ca.fingerprint.clone()));
             if !links.peek().is_some_and(|next| link.is_signed_by(next)) {
                 break;
             }
         }
-        Some(leaf)
+        found
     }
+}
+
+fn decode_binding(binding: crdb_tls::Binding) -> Binding {
+    let unnamed = match binding.unnamed {
+        crdb_tls::Unnamed::All => Unnamed::All,
+        crdb_tls::Unnamed::Users => Unnamed::Users,
+        crdb_tls::Unnamed::Refused => Unnamed::Refused,
+    };
+    Binding { clusters: binding.clusters, unnamed }
+}
+
+/// Returns the `ca.crt` of the nodes or of root: the accepted cluster names, and the CAs.
+fn bound_bundle(binding: &Binding, certificates: &[Certificate]) -> String {
+    let unnamed = match binding.unnamed {
+        Unnamed::All => crdb_tls::Unnamed::All,
+        Unnamed::Users => crdb_tls::Unnamed::Users,
+        Unnamed::Refused => crdb_tls::Unnamed::Refused,
+    };
+    let binding = crdb_tls::Binding { clusters: binding.clusters.clone(), unnamed };
+    format!("{binding}{}", bundle_pem(certificates))
 }
 
 /// Returns certificates as one PEM text.
@@ -191,15 +236,15 @@ pub(super) fn encode(
     let (entries, annotations): Contents = match write {
         Write::Trust(trust) => trust_contents(trust),
         Write::GenerateCa(trust, validity) => {
-            let ca = Authority::generate(&format!("{cluster} CA"), tls_validity(validity))?;
+            let ca = Authority::generate(&Policy::ca_name(cluster), tls_validity(validity))?;
             let key = Some(PrivateKey(ca.key_pem().to_owned()));
             let next = Authorities { certificates: vec![certificate(ca.certificate())], key };
             trust_contents(Trust { next, ..trust })
         }
-        Write::Credentials { holder, bundle, certificate, request } => {
+        Write::Credentials { holder, bundle, binding, certificate, request } => {
             let pair = resolve(certificate, holder, trust)?;
             let entries = vec![
-                (SECRET_CA, bundle_pem(&bundle)),
+                (SECRET_CA, bound_bundle(&binding, &bundle)),
                 (SECRET_CERTIFICATE, pair.certificate_pem),
                 (SECRET_KEY, pair.key_pem),
             ];
@@ -244,6 +289,7 @@ fn trust_contents(trust: Trust) -> Contents {
         (keys::ANNOTATION_ROTATION_PHASE, phase),
         (keys::ANNOTATION_ROTATION_LOADED, loaded_at),
         (keys::ANNOTATION_ROTATION_OVERLAP, overlap),
+        (keys::ANNOTATION_NAMED, trust.named_at.map(|it| it.to_string()).unwrap_or_default()),
         (keys::ANNOTATION_REQUEST, trust.request),
     ];
     (entries, annotations)
@@ -259,7 +305,7 @@ fn resolve(
         NewCertificate::Existing(KeyPair { certificate, key }) => {
             Ok(crdb_tls::KeyPair { certificate_pem: certificate.pem, key_pem: key.0 })
         }
-        NewCertificate::Issue(hosts, validity) => {
+        NewCertificate::Issue(hosts, name, validity) => {
             let current = trust.map(|trust| trust.current.clone()).unwrap_or_default();
             let key = current.key.unwrap_or_default();
             let ca = Authority::from_pem(&bundle_pem(&current.certificates), &key.0)?;
@@ -267,7 +313,7 @@ fn resolve(
                 Holder::Node => Subject::Node { hosts: hosts.into_iter().collect() },
                 Holder::Root => Subject::Client { user: holder.common_name().to_owned() },
             };
-            ca.issue(&subject, tls_validity(validity))
+            ca.issue_for(name.as_deref(), &subject, tls_validity(validity))
         }
     }
 }

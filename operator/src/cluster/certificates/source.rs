@@ -2,9 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use crdb_api::keys::{self, SECRET_CA};
-use crdb_api::names;
 use crdb_api::v1alpha1::{CrdbCluster, TlsMode};
+use crdb_api::{keys, names};
 use crdb_operator_core::certificates::{Policy, check_external, check_imported};
 use crdb_operator_core::observed::{
     Credentials, Holder, KeyPair, PrivateKey, Source, TlsProblem, TlsProblemKind,
@@ -14,7 +13,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
 
 use super::cert_manager;
-use super::encoding::{Decoder, certificate, entry, key_pair};
+use super::encoding::{Decoder, bundle_pem, certificate, key_pair};
 
 /// The Secrets of the source that the mode names.
 pub(super) enum SourceSecrets {
@@ -106,7 +105,7 @@ fn external(
     check_external(policy, holder, &offered, now)?;
     // The verifier of the nodes also covers key usages and intermediate CAs.
     let refused = |error| format!("would be refused by the nodes: {error}");
-    let server = Server::new(&entry(secret, SECRET_CA), &pair).map_err(refused)?;
+    let server = Server::new(&bundle_pem(&offered.bundle), &pair).map_err(refused)?;
     let now = UNIX_EPOCH + Duration::from_secs(now.unsigned_abs());
     if holder == Holder::Node {
         for host in &policy.peer_hosts {

@@ -39,6 +39,7 @@ pub(super) async fn observe_objects(
     let (key, uid) = (object.key, object.cluster().uid().unwrap_or_default());
     let cluster = ClusterRef { name: &key.name, namespace: &key.namespace, uid: &uid };
     let mut observed = read_objects(&ctx.client, &cluster, &ctx.limits).await?;
+    observed.trust_domain = Some(ctx.trust_domain.clone());
     Box::pin(jobs::read(&ctx.client, object.cluster(), &mut observed)).await;
     // Events only explain a failure, so the repairs go on without them.
     if let Err(error) = events::diagnose(&ctx.client, &key.namespace, &mut observed).await {

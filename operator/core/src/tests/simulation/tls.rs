@@ -1,6 +1,6 @@
-//! A cluster turns TLS on, and then changes its CA in every way, while the operator crashes after
-//! any write, kubelets are slow and pods restart. At every moment all parties must accept each
-//! other.
+//! A cluster turns TLS on, and then changes its CA and its name in every way, while the operator
+//! crashes after any write, kubelets are slow and pods restart. At every moment all parties must
+//! accept each other.
 
 use std::collections::BTreeMap;
 
@@ -48,6 +48,9 @@ struct Run {
     client: Vec<Certificate>,
     /// The CA of cert-manager, while that is the source.
     external: Option<Certificate>,
+    /// Whether cert-manager's issuer leaves the cluster's name out.
+    drops_names: bool,
+    trust_domain: Option<String>,
     /// The planted bug: the operator takes the Secret for the nodes' reports.
     skips_reports: bool,
     rotations: usize,
@@ -64,6 +67,8 @@ impl Run {
             nodes: BTreeMap::new(),
             client: Vec::new(),
             external: None,
+            drops_names: false,
+            trust_domain: None,
             skips_reports,
             rotations: 0,
         };
@@ -86,7 +91,8 @@ impl Run {
 
     fn policy(&self) -> Policy {
         let cluster = self.world.cluster.as_ref().expect("a cluster");
-        Policy::of(cluster, &Observed::default()).expect("TLS is on")
+        let observed = Observed { trust_domain: self.trust_domain.clone(), ..Observed::default() };
+        Policy::of(cluster, &observed).expect("TLS is on")
     }
 
     fn run_kubelets(&mut self) {
@@ -156,6 +162,8 @@ impl Run {
         let (now, limits) = (self.world.now, Limits::default());
         let ca = authority(&format!("own{now}"), validity(1_000_000, None, now, &limits));
         self.external = None;
+        self.drops_names = self.random.is_multiple_of(3);
+        self.trust_domain = self.random.is_multiple_of(5).then(|| format!("domain{now}"));
         self.secrets.source = match self.draw(3) {
             0 => {
                 self.world.edit(|cluster| cluster.spec.tls.ca_rotation_request = now.to_string());
@@ -176,7 +184,11 @@ impl Run {
             if node.certificate().is_some_and(|it| now < it.validity.renewal_time()));
         if !is_fresh {
             let validity = validity(LIFETIME, None, now, &Limits::default());
-            let [root, node] = Holder::ALL.map(|it| self.issuer.offer(&policy, it, &ca, validity));
+            let mut offers = Holder::ALL.map(|it| self.issuer.offer(&policy, it, &ca, validity));
+            for pair in offers.iter_mut().filter_map(|it| it.pair.as_mut()) {
+                pair.certificate.clusters.retain(|_| !self.drops_names);
+            }
+            let [root, node] = offers;
             self.secrets.source = Source::External { node, root };
         }
     }
@@ -201,6 +213,10 @@ impl Run {
             let mut bundles = parties.iter().map(|it| &it.bundle).chain([&self.client]);
             if let Some(bundle) = bundles.find(|bundle| !certificate.is_signed_by(bundle, now)) {
                 return Err(format!("{certificate:?} is not trusted by {bundle:?} at {now}"));
+            }
+            let mut bindings = parties.iter().map(|it| &it.binding);
+            if let Some(binding) = bindings.find(|it| !it.accepts(&certificate.clusters)) {
+                return Err(format!("{certificate:?} is not trusted by {binding:?} at {now}"));
             }
         }
         Ok(())
