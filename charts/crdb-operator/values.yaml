@@ -40,8 +40,8 @@ resources:
   requests: {cpu: 50m, memory: 64Mi}
   limits: {memory: 256Mi}
 
-# An admission policy that refuses to delete clusters with spec.deletionProtection, and volume
-# claims of clusters, unless they carry the label crdb.dev/release=true.
+# An admission policy that refuses to delete clusters with spec.deletionProtection, and the volume
+# claims and CAs of clusters, unless they carry the label crdb.dev/release=true.
 deletionProtection:
   enabled: true
 

@@ -86,6 +86,48 @@ spec:
   {{- include "crdb-operator.watchedNamespaces" . | nindent 2 }}
   validationActions: [Deny]
 ---
+# A new CA cuts off every client that has a copy of the old one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-protect-cas
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: secrets-of-cas
+      expression: >-
+        oldObject.metadata.name == oldObject.metadata.?labels[?'crdb.dev/cluster'].orValue('') + '-tls-ca'
+  matchConstraints:
+    objectSelector:
+      matchLabels: {app.kubernetes.io/managed-by: crdb-operator}
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [secrets]
+        operations: [DELETE]
+  validations:
+    - expression: >-
+        request.userInfo.username == 'system:serviceaccount:{{ .Release.Namespace }}:{{ include "crdb-operator.fullname" . }}' ||
+        namespaceObject.?status.?phase.orValue('') == 'Terminating' ||
+        oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      messageExpression: >-
+        'Secret ' + oldObject.metadata.name + ' holds the CA of a cluster: ' +
+        'label it crdb.dev/release=true before deleting it'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-protect-cas
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-protect-cas
+  {{- include "crdb-operator.watchedNamespaces" . | nindent 2 }}
+  validationActions: [Deny]
+---
 # Deleting a namespace would stop the pods of a protected cluster and then hang. The API server
 # evaluates this policy once for each cluster in the namespace.
 apiVersion: admissionregistration.k8s.io/v1

@@ -11,7 +11,7 @@ use crdb_api::v1alpha1::{
 };
 use crdb_tls::{Authority, CertificateInfo, CertsDir, KeyPair, Subject, Validity};
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::{
@@ -139,6 +139,35 @@ async fn the_secrets_of_a_secure_cluster_live_as_long_as_its_volumes() -> Result
     valid(&fixture, None).await?;
     fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
     fixture.wait_for_exactly::<Secret>(&[]).await
+}
+
+#[tokio::test]
+async fn nothing_without_an_owner_can_be_pruned_by_its_instance_label() -> Result<()> {
+    let fixture = declare("tls-prune", json!({"mode": "OperatorCA"})).await?;
+    let before = fingerprint(&valid(&fixture, None).await?, CertificateRole::CA);
+    let (secrets, claims) = (fixture.api::<Secret>(), fixture.api::<PersistentVolumeClaim>());
+    let tracked = ListParams::default().labels("app.kubernetes.io/instance=prod");
+    assert!(secrets.list(&tracked).await?.items.is_empty());
+    // As an older operator left it.
+    let label = json!({"metadata": {"labels": {"app.kubernetes.io/instance": "prod"}}});
+    secrets.patch("prod-tls-ca", &PatchParams::default(), &Patch::Merge(label)).await?;
+    let is_untracked = async || {
+        ensure!(secrets.list(&tracked).await?.items.is_empty(), "a Secret has the label");
+        ensure!(claims.list(&tracked).await?.items.is_empty(), "a claim has the label");
+        Ok(())
+    };
+    fixture.until("nothing has the label", is_untracked).await?;
+    assert_eq!(fixture.names::<PersistentVolumeClaim>().await?.len(), 2);
+
+    let dry_run = DeleteParams::default().dry_run();
+    let refused = secrets.delete("prod-tls-ca", &dry_run).await.expect_err("it is protected");
+    assert!(refused.to_string().contains("holds the CA of a cluster"), "{refused}");
+    secrets.delete("prod-tls-node", &dry_run).await?;
+    valid(&fixture, Some(&before)).await?;
+    let release = json!({"metadata": {"labels": {"crdb.dev/release": "true"}}});
+    secrets.patch("prod-tls-ca", &PatchParams::default(), &Patch::Merge(release)).await?;
+    secrets.delete("prod-tls-ca", &dry_run).await?;
+    Ok(())
 }
 
 #[tokio::test]

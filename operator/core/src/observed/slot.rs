@@ -116,6 +116,8 @@ pub struct VolumeView {
     pub file_system_pending_since: Option<i64>,
     /// Whether the claim is being deleted.
     pub terminating: bool,
+    /// Whether the claim still has the instance label of its StatefulSet's template.
+    pub has_instance_label: bool,
     /// The operator's annotations on the claim.
     pub mark: VolumeMark,
 }

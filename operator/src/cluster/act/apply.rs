@@ -352,6 +352,7 @@ pub(crate) async fn mark_volume(
     let annotations: BTreeMap<String, String> =
         annotations.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?))).collect();
     let mut labels = keys::slot_labels(&slot.cluster, &slot.pool, slot.number);
+    labels.remove(keys::LABEL_INSTANCE);
     if mark.released {
         labels.insert(keys::LABEL_RELEASE.to_owned(), "true".to_owned());
     }
@@ -367,6 +368,27 @@ pub(crate) async fn mark_volume(
         ..PersistentVolumeClaim::default()
     };
     write(client, namespace, &claim).await
+}
+
+/// Removes the instance label from a volume claim, which has no owner, so that Argo CD does not
+/// prune it. The claim template keeps the label, because it is immutable.
+pub(crate) async fn remove_instance_label(
+    client: &Client,
+    namespace: &str,
+    slot: &SlotName,
+) -> Result<(), kube::Error> {
+    let patch = json!({"metadata": {"labels": {keys::LABEL_INSTANCE: null}}});
+    let params =
+        PatchParams { field_manager: Some(keys::MANAGER.to_owned()), ..Default::default() };
+    let api: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
+    match api.patch(&slot.volume_claim(), &params, &Patch::Merge(patch)).await {
+        // The claim is gone, or a policy insists on the label, which must not stop repairs.
+        Err(kube::Error::Api(status)) if is_refusal(&status) => {
+            tracing::warn!(%slot, why = status.message, "cannot remove the instance label");
+            Ok(())
+        }
+        outcome => outcome.map(drop),
+    }
 }
 
 /// Sets a pod's Ready condition to False, which removes it from the Services. A working kubelet

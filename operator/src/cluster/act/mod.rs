@@ -99,6 +99,11 @@ async fn mark_volumes(
             apply::mark_volume(&ctx.client, namespace, slot, &volume.uid, mark).await?;
         }
     }
+    for (slot, volume) in &observed.volumes {
+        if volume.has_instance_label && !volume.terminating {
+            apply::remove_instance_label(&ctx.client, namespace, slot).await?;
+        }
+    }
     Ok(())
 }
 

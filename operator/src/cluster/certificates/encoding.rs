@@ -257,7 +257,8 @@ pub(super) fn encode(
         Secret { type_: is_pair.then(|| "kubernetes.io/tls".to_owned()), ..Secret::default() }
     });
     secret.metadata.name = Some(kind.name(cluster));
-    secret.labels_mut().extend(keys::cluster_labels(cluster));
+    let labels = keys::cluster_labels(cluster).into_iter();
+    secret.labels_mut().extend(labels.filter(|(key, _)| key != keys::LABEL_INSTANCE));
     for (key, value) in entries {
         let data = secret.data.get_or_insert_default();
         match value.is_empty() {

@@ -7,7 +7,8 @@
 //!    access to the other Secrets of the namespace.
 //! 2. A write is a creation, or is conditional on the version that was read. No key is ever lost
 //!    to a concurrent write.
-//! 3. The Secrets have no owner. They are deleted only together with the cluster's volumes.
+//! 3. The Secrets have no owner. They are deleted only together with the cluster's volumes, and
+//!    lack the instance label, by which Argo CD would prune them.
 
 mod cert_manager;
 mod encoding;
@@ -71,6 +72,9 @@ impl<'a> Certificates<'a> {
                      issued until you remove it"
                 );
                 unwritable = Some(TlsProblem { kind: TlsProblemKind::NameConflict, message });
+            }
+            if let Some(secret) = secret {
+                Box::pin(remove_instance_label(&api, secret, &policy.cluster)).await?;
             }
         }
         let source = SourceSecrets::read(&ctx.client, cluster, &policy).await?;
@@ -155,6 +159,26 @@ impl<'a> Certificates<'a> {
             unwritable: self.unwritable.clone(),
         }
     }
+}
+
+/// Removes the instance label that older operators put on a Secret.
+async fn remove_instance_label(
+    api: &Api<Secret>,
+    secret: &mut Secret,
+    cluster: &str,
+) -> Result<(), Error> {
+    if secret.labels().get(keys::LABEL_INSTANCE).is_none_or(|value| value != cluster) {
+        return Ok(());
+    }
+    let (name, mut changed) = (secret.name_any(), secret.clone());
+    changed.labels_mut().remove(keys::LABEL_INSTANCE);
+    let params = PostParams { field_manager: Some(keys::MANAGER.to_owned()), dry_run: false };
+    match refusal(api.replace(&name, &params, &changed).await)? {
+        Ok(written) => *secret = written,
+        // A policy that insists on the label must not stop renewals.
+        Err(why) => tracing::warn!(secret = name, why, "cannot remove the instance label"),
+    }
+    Ok(())
 }
 
 /// Separates the API server's lasting refusal of a write, which the status reports, from the

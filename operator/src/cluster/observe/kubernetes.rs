@@ -338,6 +338,10 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
         lost: phase == Some("Lost"),
         class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
         terminating: claim.metadata.deletion_timestamp.is_some(),
+        has_instance_label: claim
+            .labels()
+            .get(keys::LABEL_INSTANCE)
+            .is_some_and(|value| claim.labels().get(keys::LABEL_CLUSTER) == Some(value)),
         mark: VolumeMark {
             cluster_id: text(keys::ANNOTATION_CLUSTER_ID),
             node_id: text(keys::ANNOTATION_NODE_ID).and_then(|id| id.parse().ok()),
