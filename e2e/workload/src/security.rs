@@ -176,3 +176,40 @@ impl Credentials {
         Ok(endpoint.connect_with_connector(connector).await?)
     }
 }
+
+/// A company's root CA, which issues intermediate CAs.
+pub struct RootCa {
+    /// Its certificate.
+    pub pem: String,
+    issuer: rcgen::Issuer<'static, rcgen::KeyPair>,
+}
+
+fn ca_params(name: &str) -> rcgen::CertificateParams {
+    let mut params = rcgen::CertificateParams::default();
+    params.distinguished_name.push(rcgen::DnType::CommonName, name);
+    params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    params
+}
+
+impl RootCa {
+    /// Creates a root CA with a new key.
+    pub fn generate() -> Result<Self> {
+        let (params, key) = (ca_params("company"), rcgen::KeyPair::generate()?);
+        let pem = params.self_signed(&key)?.pem();
+        Ok(Self { pem, issuer: rcgen::Issuer::new(params, key) })
+    }
+
+    /// Issues an intermediate CA.
+    pub fn intermediate(&self, name: &str) -> Result<Authority> {
+        let key = rcgen::KeyPair::generate()?;
+        let certificate = ca_params(name).signed_by(&key, &self.issuer)?;
+        Ok(Authority::from_pem(&certificate.pem(), &key.serialize_pem())?)
+    }
+}
+
+/// Issues a certificate that is followed by its intermediate CA, as cert-manager does.
+pub fn issue_chain(ca: &Authority, cluster: Option<&str>, subject: &Subject) -> Result<KeyPair> {
+    let mut pair = ca.issue_for(cluster, subject, current())?;
+    pair.certificate_pem.push_str(ca.certificate_pem());
+    Ok(pair)
+}
