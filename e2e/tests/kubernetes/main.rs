@@ -36,6 +36,7 @@ mod recovery;
 mod refusals;
 mod scaling;
 mod schedule;
+mod shared_ca;
 mod sql;
 mod tls;
 mod users;

@@ -5,11 +5,12 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_api::conditions::{self, CERTIFICATES_VALID, DEGRADED};
+use crdb_api::conditions::{self, CERTIFICATES_BOUND, CERTIFICATES_VALID, DEGRADED};
 use crdb_api::v1alpha1::{
     CertificateRole, CrdbCluster, CrdbClusterStatus, PeerSecurity, PlaintextClients, RotationPhase,
 };
 use crdb_tls::{Authority, CertificateInfo, CertsDir, KeyPair, Subject, Validity};
+use crdb_workload::security::{RootCa, issue_chain};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use k8s_openapi::jiff::Timestamp;
@@ -101,12 +102,22 @@ async fn put(
     ca: &Authority,
     pair: &KeyPair,
 ) -> Result<()> {
+    put_with_bundle(fixture, name, cluster, ca.certificate_pem(), pair).await
+}
+
+async fn put_with_bundle(
+    fixture: &Fixture,
+    name: &str,
+    cluster: &str,
+    bundle: &str,
+    pair: &KeyPair,
+) -> Result<()> {
     let secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
         "metadata": {"name": name, "labels": {"crdb.dev/cluster": cluster}},
         "stringData": {
-            "ca.crt": ca.certificate_pem(), "tls.crt": pair.certificate_pem, "tls.key": pair.key_pem,
+            "ca.crt": bundle, "tls.crt": pair.certificate_pem, "tls.key": pair.key_pem,
         },
     });
     let params = PatchParams::apply("e2e").force();
@@ -345,6 +356,54 @@ async fn the_users_certificates_are_checked_and_can_give_way_to_an_imported_ca()
     Ok(())
 }
 
+#[tokio::test]
+async fn a_running_cluster_becomes_bound_and_changes_its_intermediate_ca() -> Result<()> {
+    const NAME: &str = "crdb://cluster.local/tls-binding/prod";
+    let tls = json!({
+        "mode": "UserProvided", "nodeSecretName": "node", "rootSecretName": "root",
+        "caOverlapSeconds": 0,
+    });
+    let (fixture, company) = (declare("tls-binding", tls).await?, RootCa::generate()?);
+    let (first, second) = (company.intermediate("first")?, company.intermediate("second")?);
+    let hosts = ["*.prod-peers.tls-binding.svc", "prod-peers.tls-binding.svc"].map(str::to_owned);
+    let node = Subject::Node { hosts: hosts.into() };
+    let root = Subject::Client { user: "root".to_owned() };
+    let provide = async |ca: &Authority, cluster: Option<&str>| -> Result<()> {
+        for (name, subject) in [("node", &node), ("root", &root)] {
+            let pair = issue_chain(ca, cluster, subject)?;
+            put_with_bundle(&fixture, name, "prod", &company.pem, &pair).await?;
+        }
+        Ok(())
+    };
+    provide(&first, None).await?;
+    let status = valid(&fixture, None).await?;
+    let bound = conditions::find(&status.conditions, CERTIFICATES_BOUND).context("no condition")?;
+    assert!(bound.status == "False" && bound.message.contains(NAME), "{bound:?}");
+    let pods = pod_uids(&fixture).await?;
+
+    provide(&first, Some("crdb://cluster.local/other/prod")).await?;
+    wait_for_message(&fixture, "has a certificate of the cluster").await?;
+    provide(&first, Some(NAME)).await?;
+    fixture.wait_for_reason("prod", CERTIFICATES_BOUND, "Bound").await?;
+    let binding = fixture.database.mounts.report("prod-a-1-0").binding.context("no binding")?;
+    assert!(binding.clusters == [NAME] && !binding.accepts_unnamed_users, "{binding:?}");
+
+    provide(&second, Some(NAME)).await?;
+    let has_rotated = async || {
+        let trusted = fixture.database.mounts.report("prod-a-1-0").authorities;
+        let has = |ca: &Authority| {
+            trusted.iter().any(|it| it.fingerprint == ca.certificate().fingerprint)
+        };
+        ensure!(has(&second) && !has(&first), "{trusted:?}");
+        Ok(())
+    };
+    fixture.until("the node trusts only the second issuer", has_rotated).await?;
+    valid(&fixture, None).await?;
+    assert_eq!(pod_uids(&fixture).await?, pods);
+    assert_eq!(fixture.database.mounts.state().distrust, BTreeSet::new());
+    Ok(())
+}
+
 /// The test plays the part of cert-manager, and is the only one that installs its CRD.
 #[tokio::test]
 async fn cert_manager_is_missed_and_then_asked() -> Result<()> {
@@ -375,6 +434,7 @@ async fn cert_manager_is_missed_and_then_asked() -> Result<()> {
     for (name, pair) in ["node", "root"].into_iter().zip(issue(&fixture, &ca, hours(-1, 48))?) {
         let spec = certificates.get(&format!("prod-tls-{name}-issued")).await?.data["spec"].take();
         assert_eq!((&spec["commonName"], &spec["issuerRef"]["name"]), (&json!(name), &json!("ca")));
+        assert_eq!(spec["uris"], json!(["crdb://cluster.local/tls-cert-manager/prod"]));
         let cluster = spec["secretTemplate"]["labels"]["crdb.dev/cluster"].as_str();
         let secret = spec["secretName"].as_str().context("no Secret")?;
         put(&fixture, secret, cluster.context("no label")?, &ca, &pair).await?;
