@@ -36,19 +36,20 @@ pub(crate) fn overview(namespace: &str) -> Result<Value> {
         let (host, path) = url.trim_start_matches("http://").split_once('/').context("no path")?;
         let (head, _) = send(host, "GET /", "").await?;
         ensure!(head.starts_with("HTTP/1.1 403"), "without the token: {head}");
-        let (head, _) = send(host, &format!("GET /{path}"), "").await?;
-        let cookie = head.lines().find_map(|it| it.strip_prefix("set-cookie: ")?.split(';').next());
-        let mut headers = format!("Cookie: {}\r\n", cookie.context("no cookie")?);
-        let (_, page) = send(host, "GET /", &headers).await?;
+        let (head, page) = send(host, &format!("GET /{path}"), "").await?;
         ensure!(page.contains("<title>crdb console"), "{page}");
+        // Either would give the token to other servers.
+        ensure!(!head.contains("set-cookie") && head.contains("no-referrer"), "{head}");
         // An insecure node needs no login, and gives no token.
-        let (_, login) = send(host, "POST /console/api/session", &headers).await?;
+        let (_, login) = send(host, &format!("POST /{path}console/api/session"), "").await?;
+        let mut headers = String::new();
         if let Some(token) =
             serde_json::from_str::<Value>(&login)?.get("token").and_then(Value::as_str)
         {
             headers += &format!("Authorization: Bearer {token}\r\n");
         }
-        let (head, overview) = send(host, "GET /console/api/overview", &headers).await?;
+        let request = format!("GET /{path}console/api/overview");
+        let (head, overview) = send(host, &request, &headers).await?;
         ensure!(head.starts_with("HTTP/1.1 200"), "{head}\n{overview}\nafter {login}");
         Ok(serde_json::from_str(&overview)?)
     };

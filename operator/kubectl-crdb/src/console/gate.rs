@@ -1,13 +1,13 @@
 //! The guard of the local port, which other users and any web page can reach too.
 //!
-//! The printed address has a random token. Opening it sets a cookie, without which nothing is
-//! forwarded. Only the console's own routes are forwarded. The address that starts the browser is
-//! visible in the list of processes, so its token works only once.
+//! The console is served below a path that is a random token, and its page uses only relative
+//! addresses. There is no cookie, because browsers send those to every port of a host. Only the
+//! console's own routes are forwarded. The address that starts the browser is visible in the list
+//! of processes, so its token works only once.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use http::request::Parts;
-use http::{HeaderValue, Response, StatusCode, header};
+use http::{HeaderValue, Response, StatusCode, Uri, header};
 use hyper::body::Bytes;
 use subtle::ConstantTimeEq as _;
 use uuid::Uuid;
@@ -22,7 +22,8 @@ pub(super) struct Gate {
 
 /// The decision on a request.
 pub(super) enum Verdict {
-    Forward,
+    /// Forwards the request to this target, which lacks the token.
+    Forward(Uri),
     Respond(Response<Bytes>),
 }
 
@@ -34,37 +35,46 @@ impl Gate {
 
     /// The address to print.
     pub(super) fn url(&self) -> String {
-        format!("http://127.0.0.1:{}/?token={}", self.port, self.token)
+        format!("http://127.0.0.1:{}/{}/", self.port, self.token)
     }
 
     /// The address to start a browser with.
     pub(super) fn launch_url(&self) -> String {
-        format!("http://127.0.0.1:{}/?token={}", self.port, self.launch_token)
+        format!("http://127.0.0.1:{}/{}/", self.port, self.launch_token)
     }
 
-    pub(super) fn check(&self, request: &Parts) -> Verdict {
-        // Cookies ignore ports, so the name keeps the consoles of two clusters apart.
-        let cookie = format!("crdb-console-{}={}", self.port, self.token);
-        let equals =
-            |given: &str, wanted: &str| bool::from(given.as_bytes().ct_eq(wanted.as_bytes()));
-        let token = request.uri.query().and_then(|query| query.strip_prefix("token="));
-        let is_launch = |token| {
-            equals(token, &self.launch_token) && !self.is_launched.swap(true, Ordering::Relaxed)
-        };
-        if token.is_some_and(|token| equals(token, &self.token) || is_launch(token)) {
-            return Verdict::Respond(redirect(&cookie));
-        }
-        let cookies = request.headers.get_all(header::COOKIE).into_iter();
-        let mut cookies = cookies.filter_map(|it| it.to_str().ok()).flat_map(|it| it.split(';'));
+    pub(super) fn check(&self, uri: &Uri) -> Verdict {
+        let target = uri.path_and_query().map_or("", |it| it.as_str());
+        let target = target.strip_prefix('/').unwrap_or_default();
+        let (token, rest) = target.split_at(target.find(['/', '?']).unwrap_or(target.len()));
+        let equals = |wanted: &str| bool::from(token.as_bytes().ct_eq(wanted.as_bytes()));
         let refuse = |status, text| Verdict::Respond(reply(status, text));
-        match request.uri.path() {
-            _ if !cookies.any(|given| equals(given.trim(), &cookie)) => refuse(
-                StatusCode::FORBIDDEN,
-                "open the address that 'kubectl crdb console' printed",
-            ),
-            path if path == "/" || path.starts_with("/console/") => Verdict::Forward,
+        if equals(&self.launch_token) && !self.is_launched.swap(true, Ordering::Relaxed) {
+            return Verdict::Respond(self.redirect());
+        }
+        if !equals(&self.token) {
+            let text = "open the address that 'kubectl crdb console' printed";
+            return refuse(StatusCode::FORBIDDEN, text);
+        }
+        // Without the slash, the page's relative addresses would lose the token.
+        if !rest.starts_with('/') {
+            return Verdict::Respond(self.redirect());
+        }
+        match rest.parse::<Uri>() {
+            Ok(uri) if uri.path() == "/" || uri.path().starts_with("/console/") => {
+                Verdict::Forward(uri)
+            }
             _ => refuse(StatusCode::NOT_FOUND, "only the console is forwarded"),
         }
+    }
+
+    /// Returns a redirect to the printed address.
+    fn redirect(&self) -> Response<Bytes> {
+        let mut response = Response::new(Bytes::new());
+        *response.status_mut() = StatusCode::SEE_OTHER;
+        let location = HeaderValue::try_from(format!("/{}/", self.token)).ok();
+        response.headers_mut().extend(location.map(|location| (header::LOCATION, location)));
+        response
     }
 }
 
@@ -77,45 +87,46 @@ pub(super) fn reply(status: StatusCode, message: &str) -> Response<Bytes> {
     response
 }
 
-/// Sets the cookie, and takes the token out of the address bar.
-fn redirect(cookie: &str) -> Response<Bytes> {
-    let mut response = Response::new(Bytes::new());
-    *response.status_mut() = StatusCode::SEE_OTHER;
-    let headers = response.headers_mut();
-    headers.insert(header::LOCATION, HeaderValue::from_static("/"));
-    let cookie = HeaderValue::try_from(format!("{cookie}; HttpOnly; SameSite=Lax; Path=/"));
-    headers.extend(cookie.ok().map(|cookie| (header::SET_COOKIE, cookie)));
-    response
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn only_a_browser_that_opened_the_printed_address_is_forwarded() {
+    fn only_requests_below_the_printed_address_are_forwarded() {
         let gate = Gate::new(8080);
-        let check = |uri: &str, cookie: &str| {
-            let request = http::Request::get(uri).header(header::COOKIE, cookie).body(());
-            match gate.check(&request.unwrap().into_parts().0) {
-                Verdict::Forward => None,
-                Verdict::Respond(response) => Some(response),
+        let check = |uri: &str| match gate.check(&uri.parse().unwrap()) {
+            Verdict::Forward(target) => target.to_string(),
+            Verdict::Respond(response) => {
+                assert!(!response.headers().contains_key(header::SET_COOKIE), "{uri}");
+                let location = response.headers().get(header::LOCATION);
+                let location = location.map_or("", |it| it.to_str().unwrap());
+                format!("{}{location}", response.status().as_u16())
             }
         };
-        let opened = check(&gate.url(), "").unwrap();
-        let cookie = opened.headers()[header::SET_COOKIE].to_str().unwrap();
-        let cookie = format!("other=1; {}", cookie.split(';').next().unwrap());
-        for (uri, cookie, status) in [
-            ("/", cookie.as_str(), None),
-            ("/console/api/overview", &cookie, None),
-            ("/metrics", &cookie, Some(404)),
-            ("/", "", Some(403)),
-            (&gate.launch_url(), "", Some(303)),
-            (&gate.launch_url(), "", Some(403)),
-            ("/?token=", "crdb-console-8080=", Some(403)),
-            (&Gate::new(8080).url(), "", Some(403)),
+        let (url, redirect) = (gate.url(), format!("303/{}/", gate.token));
+        for (uri, expected) in [
+            (url.clone(), "/"),
+            (format!("{url}console/api/ranges?id=7"), "/console/api/ranges?id=7"),
+            (format!("{url}metrics"), "404"),
+            (format!("{url}/console/app.js"), "404"),
+            (format!("/{}", gate.token), redirect.as_str()),
+            (format!("/{}x/", gate.token), "403"),
+            ("/".to_owned(), "403"),
+            ("/console/api/session".to_owned(), "403"),
+            (gate.launch_url(), redirect.as_str()),
+            (gate.launch_url(), "403"),
+            (Gate::new(8080).url(), "403"),
         ] {
-            assert_eq!(check(uri, cookie).map(|it| it.status().as_u16()), status, "{uri}");
+            assert_eq!(check(&uri), expected, "{uri}");
         }
+    }
+
+    /// An absolute address would lose the token, and be refused.
+    #[test]
+    fn the_page_uses_relative_addresses() {
+        let page = include_str!("../../../../node/console/assets/index.html");
+        let requests = include_str!("../../../../node/console/assets/api.js");
+        assert!(page.contains("src=\"console/") && !page.contains("=\"/"));
+        assert!(requests.contains("fetch(`console/api/"));
     }
 }

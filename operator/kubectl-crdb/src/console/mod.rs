@@ -81,11 +81,12 @@ async fn open_browser(url: String) {
 async fn serve(stream: TcpStream, gate: Arc<Gate>, upstream: Arc<Upstream>) {
     let link = Mutex::<Option<Link>>::default();
     let respond = |request: Request<Incoming>| async {
-        let (request, body) = request.into_parts();
-        let response = match gate.check(&request) {
+        let (mut request, body) = request.into_parts();
+        let response = match gate.check(&request.uri) {
             Verdict::Respond(response) => response,
-            Verdict::Forward => match Limited::new(body, REQUEST_BYTES_MAX).collect().await {
+            Verdict::Forward(uri) => match Limited::new(body, REQUEST_BYTES_MAX).collect().await {
                 Ok(body) => {
+                    request.uri = uri;
                     let request = Request::from_parts(request, Full::new(body.to_bytes()));
                     let sent = upstream.send(&mut *link.lock().await, request).await;
                     sent.unwrap_or_else(|it| reply(StatusCode::BAD_GATEWAY, &it.to_string()))

@@ -51,6 +51,7 @@ impl Upstream {
         link: &mut Option<Link>,
         mut request: Request<Full<Bytes>>,
     ) -> Result<Response<Bytes>, Failure> {
+        // The browser adds the cookies of all other servers on loopback.
         request.headers_mut().remove(header::COOKIE);
         let current = self.0.lock().await.1.clone();
         if let Some(open) = link.as_mut().filter(|open| current.as_ref() == Some(&open.pod))
