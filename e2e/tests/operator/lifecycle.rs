@@ -170,6 +170,39 @@ async fn a_cluster_that_is_declared_again_adopts_its_volumes() -> Result<()> {
     Ok(())
 }
 
+/// A manifest from before TLS starts no node until the claims allow it. The second round has the
+/// claims of an earlier operator, which record no security.
+#[tokio::test]
+async fn an_older_manifest_does_not_turn_authentication_off() -> Result<()> {
+    let mut fixture = Fixture::new("adopted-insecure").await?;
+    fixture.run(&[])?;
+    let mut insecure = spec(&[("a", 1)]);
+    insecure["deletionProtection"] = json!(false);
+    let mut secure = insecure.clone();
+    secure["tls"] = json!({"mode": "OperatorCA"});
+    fixture.create("prod", secure).await?;
+    let id = fixture.settled("prod").await?.cluster_id.context("an id")?;
+    wait_for_volume_mark(&fixture, "data-prod-a-1-0", &id).await?;
+    let annotate = async |value: Option<&str>| {
+        let patch = json!({"metadata": {"annotations": {(keys::ANNOTATION_SECURITY): value}}});
+        let claims = fixture.api::<PersistentVolumeClaim>();
+        claims.patch("data-prod-a-1-0", &PatchParams::default(), &Patch::Merge(patch)).await
+    };
+    for is_recorded in [true, false] {
+        fixture.api::<CrdbCluster>().delete("prod", &DeleteParams::default()).await?;
+        fixture.wait_for_exactly::<StatefulSet>(&[]).await?;
+        fixture.wait_for_exactly::<Pod>(&[]).await?;
+        if !is_recorded {
+            annotate(None).await?;
+        }
+        fixture.create("prod", insecure.clone()).await?;
+        fixture.wait_for_reason("prod", conditions::STALLED, "AdoptionRefused").await?;
+        assert!(fixture.names::<StatefulSet>().await?.is_empty());
+    }
+    annotate(Some("Disabled")).await?;
+    fixture.wait_for_exactly::<StatefulSet>(&["prod-a-1"]).await
+}
+
 /// Correcting a misspelled image is enough; the user need not delete the pod.
 #[tokio::test]
 async fn correcting_the_image_replaces_the_pod() -> Result<()> {

@@ -60,7 +60,8 @@ pub const PLUGIN_MANAGER: &str = "crdb-plugin";
 
 /// Hash of the user-visible inputs of a slot's pod.
 pub const ANNOTATION_REVISION: &str = "crdb.dev/revision";
-/// The version and image of a slot's pod, as REPOSITORY:VERSION with an optional @DIGEST.
+/// The version and image of a slot's pod, as REPOSITORY:VERSION with an optional @DIGEST. On a
+/// volume claim, the release with which a cluster that adopts it starts.
 pub const ANNOTATION_RELEASE: &str = "crdb.dev/image";
 /// The value of spec.upgrade.restartRequest at the time a pod was created.
 pub const ANNOTATION_RESTART: &str = "crdb.dev/restart-request";
@@ -95,6 +96,9 @@ pub const ANNOTATION_MEMBERSHIP: &str = "crdb.dev/membership";
 pub const ANNOTATION_SIZE: &str = "crdb.dev/size";
 /// The names of the cluster settings that the operator has set, separated by commas.
 pub const ANNOTATION_SETTINGS: &str = "crdb.dev/cluster-settings";
+/// The use of TLS by the node of a volume: Disabled, Optional or Required. A cluster that adopts
+/// the volume must not have less.
+pub const ANNOTATION_SECURITY: &str = "crdb.dev/security";
 /// Marks the volumes of a cluster that starts from a backup, until that is restored.
 pub const ANNOTATION_AWAITS_RESTORE: &str = "crdb.dev/awaits-restore";
 

@@ -46,6 +46,7 @@ macro_rules! reasons {
 }
 
 reasons! {
+    AdoptionRefused: Failed,
     AllNodesReady: Current,
     AllReplicated: Current,
     Applied: Current,

@@ -9,6 +9,7 @@ mod faults;
 mod foreign;
 mod lookup;
 mod repair;
+mod security_level;
 mod slot;
 mod tls;
 mod upgrade;
@@ -31,6 +32,7 @@ pub use self::faults::{FaultyLink, NodeFaults};
 pub use self::foreign::ForeignSlot;
 pub use self::lookup::Lookup;
 pub use self::repair::RepairProgress;
+pub use self::security_level::SecurityLevel;
 pub use self::slot::{ClaimTemplate, NEVER_JOINED, PodView, SlotView, VolumeMark, VolumeView};
 pub use self::tls::{
     Authorities, Binding, Certificate, Credentials, Holder, KeyPair, LoadedCertificates,
@@ -90,6 +92,9 @@ pub struct Observed {
     pub slots: BTreeMap<SlotName, SlotView>,
     /// Volume claims that carry this cluster's labels.
     pub volumes: BTreeMap<SlotName, VolumeView>,
+    /// Whether the nodes' TLS Secret outlived the former cluster of claims that record no security.
+    /// Read only if the spec has no TLS and no slot exists.
+    pub has_leftover_certificates: bool,
     /// Slots that hold another cluster's data, with their claims. No other field has them.
     pub foreign: BTreeMap<SlotName, (ForeignSlot, Option<VolumeView>)>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.

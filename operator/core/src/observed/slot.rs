@@ -3,6 +3,7 @@
 use crdb_api::v1alpha1::Membership;
 
 use super::failure::PodFailure;
+use super::security_level::SecurityLevel;
 use super::tls::NodeSecurity;
 
 /// The volume claim template of a StatefulSet.
@@ -152,6 +153,10 @@ pub struct VolumeMark {
     pub awaits_restore: bool,
     /// The names of the cluster settings to reset once they leave the spec.
     pub settings: Vec<String>,
+    /// The use of TLS by the store's node. Old operators may ignore it, and do not write it.
+    pub security: Option<SecurityLevel>,
+    /// The release with which an adoption starts. Old operators may ignore it, and do not write it.
+    pub release: Option<String>,
 }
 
 /// The membership in the volume mark of a node that never joined the cluster.

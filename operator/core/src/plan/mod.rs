@@ -252,6 +252,8 @@ pub enum HaltReason {
     BootstrapVolumeLost,
     /// A Secret of somebody else has the name of one of the cluster's.
     NameConflict,
+    /// The spec has less security than the volumes that it would adopt, or another repository.
+    AdoptionRefused,
 }
 
 impl From<HaltReason> for Reason {
@@ -261,6 +263,7 @@ impl From<HaltReason> for Reason {
             HaltReason::StaleVolume => Reason::StaleVolume,
             HaltReason::BootstrapVolumeLost => Reason::BootstrapVolumeLost,
             HaltReason::NameConflict => Reason::NameConflict,
+            HaltReason::AdoptionRefused => Reason::AdoptionRefused,
         }
     }
 }

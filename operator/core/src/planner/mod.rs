@@ -8,6 +8,7 @@
 //! ```text
 //! identity      volumes, nodes and status must agree on one cluster id, or the plan halts
 //! security      the TLS flags of the pod templates
+//! adoption      a new object must fit the way in which its volumes were run, or the plan halts
 //! loss          which nodes are lost, and which of those to decommission
 //! roster        which slots exist, and which nodes are to be decommissioned
 //! release       the version and image of each slot
@@ -38,6 +39,7 @@
 //!    never joined and is unwanted, if it belongs to another cluster, or if the spec
 //!    asks for a restart, an upgrade or a stop.
 
+mod adoption;
 mod balancer;
 mod canary;
 mod claims;
@@ -137,7 +139,7 @@ pub fn plan(
     }
 }
 
-/// Runs the stages that can halt the plan: identity, security, loss, roster and bootstrap.
+/// Runs the stages that can halt the plan: identity, security, adoption, roster and bootstrap.
 fn plan_membership(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -153,6 +155,7 @@ fn plan_membership(
     security::check_secret_names(observed).map_err(halt(HaltReason::NameConflict))?;
     security::plan_security(desired, status, observed, plan)
         .map_err(halt(HaltReason::SpecInvalid))?;
+    adoption::check(desired, status, observed, plan).map_err(halt(HaltReason::AdoptionRefused))?;
     plan.losses = loss::losses(desired, status, observed);
     let cluster_id = plan.cluster_id.as_deref();
     let roster = roster::roster(desired, status, observed, cluster_id, &plan.losses)
@@ -370,6 +373,7 @@ fn pending_marks(
         {
             mark.membership = Some(NEVER_JOINED.to_owned());
         }
+        adoption::record(plan, &mut mark);
         if !mark.is_abandoned() {
             mark.disposal = false;
         } else if !volume.mark.is_abandoned() {

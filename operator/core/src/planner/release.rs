@@ -6,6 +6,7 @@
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Release, UpgradePhase};
 
+use super::adoption;
 use super::claims::is_correctable;
 use crate::build;
 use crate::observed::{NodeSecurity, Observed, SlotView};
@@ -24,7 +25,8 @@ pub(super) fn plan_slots(
     let current = match (plan.initialized, &status.release) {
         (false, _) => Release::of(&desired.spec),
         (true, Some(release)) => release.clone(),
-        (true, None) => infer_release(desired, status, observed),
+        (true, None) => adoption::release(desired, observed)
+            .unwrap_or_else(|| infer_release(desired, status, observed)),
     };
     let planned = |slot: SlotName| {
         let view = observed.slots.get(&slot);

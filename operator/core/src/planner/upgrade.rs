@@ -148,7 +148,11 @@ fn start(
     let is_unfinalized = observed.unresponsive_slots(&desired.name).is_empty()
         && active.is_some_and(|active| supported_version(observed) > Some(active));
     let phase = if from == to { Phase::AwaitingFinalize } else { Phase::Preflight };
-    (plan.initialized && (from != to || is_unfinalized)).then(|| UpgradeStatus {
+    // Adopted nodes first report their cluster version, unless they cannot run their release.
+    let is_starting = active.is_none()
+        && observed.view().is_none()
+        && !observed.slots.keys().any(|slot| is_broken(observed, slot));
+    (plan.initialized && !is_starting && (from != to || is_unfinalized)).then(|| UpgradeStatus {
         id: format!("{}-{}", to.version, observed.now),
         phase,
         phase_time: time_of(observed.now),
@@ -161,6 +165,15 @@ fn start(
         message: first_message(phase).to_owned(),
         failure: None,
     })
+}
+
+/// Whether the node of a slot cannot start, which another release may cure.
+fn is_broken(observed: &Observed, slot: &SlotName) -> bool {
+    use PodFailureKind::{ContainerConfig, CrashLoop, ImagePull, OutOfMemory};
+    let failure = observed.pod(slot).and_then(|pod| pod.failure.as_ref());
+    failure
+        .is_some_and(|it| matches!(it.kind, ContainerConfig | CrashLoop | ImagePull | OutOfMemory))
+        && observed.responses.get(slot).and_then(NodeResponse::view).is_none()
 }
 
 fn first_message(phase: Phase) -> &'static str {
@@ -413,15 +426,8 @@ impl UpgradePlanner<'_> {
         old.sort_by_cached_key(|it| {
             (blocker(&it.slot).is_some(), !self.observed.is_only_slow(&it.slot))
         });
-        let is_broken = |slot: &&SlotName| {
-            use PodFailureKind::{ContainerConfig, CrashLoop, ImagePull, OutOfMemory};
-            let failure = self.observed.pod(slot).and_then(|pod| pod.failure.as_ref());
-            failure.is_some_and(|it| {
-                matches!(it.kind, ContainerConfig | CrashLoop | ImagePull | OutOfMemory)
-            }) && self.observed.responses.get(slot).and_then(NodeResponse::view).is_none()
-        };
-        let broken: Vec<SlotName> =
-            old.iter().map(|it| &it.slot).filter(is_broken).cloned().collect();
+        let broken = old.iter().map(|it| &it.slot).filter(|slot| is_broken(self.observed, slot));
+        let broken: Vec<SlotName> = broken.cloned().collect();
         let Some(next) = old.first().map(|it| &it.slot) else {
             return Decision::Wait("waiting until the decommissions have ended".to_owned());
         };

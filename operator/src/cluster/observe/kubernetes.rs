@@ -6,8 +6,8 @@ use crdb_api::keys;
 use crdb_api::names::{self, SlotName};
 use crdb_operator_core::node_pod::CONTAINER;
 use crdb_operator_core::observed::{
-    ClaimTemplate, Kind, NodeSecurity, Observed, PodView, SlotView, VolumeMark, VolumeView,
-    has_elapsed,
+    ClaimTemplate, Kind, NodeSecurity, Observed, PodView, SecurityLevel, SlotView, VolumeMark,
+    VolumeView, has_elapsed,
 };
 use crdb_operator_core::{Limits, quantity};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
@@ -352,6 +352,8 @@ pub(crate) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
             settings: text(keys::ANNOTATION_SETTINGS)
                 .map(|names| names.split(',').map(str::to_owned).collect())
                 .unwrap_or_default(),
+            security: text(keys::ANNOTATION_SECURITY).map(|it| SecurityLevel::parse(&it)),
+            release: text(keys::ANNOTATION_RELEASE),
             awaits_restore: text(keys::ANNOTATION_AWAITS_RESTORE).is_some(),
             labelled: claim.labels().contains_key(keys::LABEL_CLUSTER)
                 && claim.labels().contains_key(keys::LABEL_SLOT),

@@ -18,6 +18,7 @@ mod failure;
 mod image_check;
 mod jobs;
 mod kubernetes;
+mod leftovers;
 mod machines;
 mod storage_classes;
 
@@ -41,6 +42,8 @@ pub(super) async fn observe_objects(
     let mut observed = read_objects(&ctx.client, &cluster, &ctx.limits).await?;
     observed.trust_domain = Some(ctx.trust_domain.clone());
     Box::pin(jobs::read(&ctx.client, object.cluster(), &mut observed)).await;
+    observed.has_leftover_certificates =
+        Box::pin(leftovers::has_certificates(&ctx.client, object.cluster(), &observed)).await?;
     // Events only explain a failure, so the repairs go on without them.
     if let Err(error) = events::diagnose(&ctx.client, &key.namespace, &mut observed).await {
         tracing::warn!(%error, "cannot read the events of pods that do not start");

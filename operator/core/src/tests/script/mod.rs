@@ -11,6 +11,7 @@
 //!   rejected zone configuration).
 //! - Surroundings: `machine` (its zone), `restrict-egress`, `registry`, `assigned-user-ids`,
 //!   `set-aside` (the slots of another cluster), `joint-refusal` (of a preflight check).
+//! - Adoption of volumes: see [`adoption`].
 //! - Certificates: see [`tls`].
 //! - Restores and backups: see [`restore`].
 //! - Cluster settings: see [`settings`].
@@ -22,6 +23,7 @@
 //! `running`; `objects`, `object`, or a `part` of it at a JSON pointer; `record` (the status
 //! written before a step); `kstatus`.
 
+mod adoption;
 mod balancer;
 mod databases;
 mod faults;
@@ -378,11 +380,9 @@ impl Scenario {
             store_uuid: keys.get("store").cloned(),
             membership: keys.get("membership").cloned(),
             labelled: keys.get("labelled").is_none_or(|value| value == "true"),
-            released: false,
-            size: None,
-            settings: Vec::new(),
             awaits_restore: keys.contains_key("awaits-restore"),
             disposal: keys.get("disposal").is_some_and(|value| value == "true"),
+            ..VolumeMark::default()
         };
         let uid = format!("volume-{slot}");
         let bound = keys.get("bound").is_none_or(|bound| bound == "true");
@@ -494,7 +494,7 @@ impl Scenario {
 
     fn plan(&mut self) -> String {
         match self.compute_plan() {
-            Ok((_, plan)) => show(&plan),
+            Ok((_, plan)) => show(&plan, &self.observed),
             Err(error) => error,
         }
     }

@@ -1,8 +1,9 @@
 //! Prints a plan for the golden scripts.
 
+use crate::observed::{Observed, VolumeMark};
 use crate::plan::{Plan, Step};
 
-pub(super) fn show(plan: &Plan) -> String {
+pub(super) fn show(plan: &Plan, observed: &Observed) -> String {
     let mut lines = Vec::new();
     let id = plan.cluster_id.as_deref().unwrap_or("none");
     let state = if plan.initialized { "initialized" } else { "not initialized" };
@@ -25,7 +26,12 @@ pub(super) fn show(plan: &Plan) -> String {
         lines.push(format!("decommission {name} {state}: {text}"));
     }
     lines.extend(plan.ignored.iter().map(|text| format!("ignored: {text}")));
+    // `adoption marks` prints the security and the release.
+    let rest = |mark: &VolumeMark| VolumeMark { security: None, release: None, ..mark.clone() };
     for (slot, mark) in &plan.marks {
+        if observed.volume(slot).is_some_and(|it| rest(&it.mark) == rest(mark)) {
+            continue;
+        }
         lines.push(format!(
             "mark {} cluster={} node={} store={} membership={} released={}{}",
             slot.volume_claim(),

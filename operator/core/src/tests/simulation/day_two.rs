@@ -168,6 +168,22 @@ fn a_missing_image_and_a_downgrade_after_finalization_are_refused() {
 }
 
 #[test]
+fn adopted_volumes_reach_another_release_only_by_an_upgrade() {
+    let mut run = Simulation::settled();
+    for (binary, running, reason) in [
+        (Binary::Crashing, Binary::Old, "UpgradeFailed"),
+        (Binary::New, Binary::New, "AsExpected"),
+        (Binary::Old, Binary::New, "UpgradeRefused"),
+    ] {
+        Intent::Upgrade(binary).inject(&mut run.world);
+        Intent::Delete.inject(&mut run.world);
+        run.run_until_converged().unwrap_or_else(|why| panic!("{binary:?}: {why}"));
+        assert_eq!(run.world.pods_of(running), NODES as usize, "{binary:?}");
+        assert_eq!(run.world.reason(conditions::DEGRADED), reason, "{binary:?}");
+    }
+}
+
+#[test]
 fn an_eviction_during_the_canary_upgrades_no_second_node() {
     let mut run = Situation::Of(Intent::Upgrade(Binary::New)).begin();
     run.run_until(|world| world.pods_of(Binary::New) == 1);

@@ -142,10 +142,6 @@ impl Intent {
             Intent::Delete => {
                 world.later = world.cluster.take().map(|mut cluster| {
                     cluster.status = None;
-                    // A new object has no release to return to.
-                    if cluster.spec.version == Binary::Crashing.version() {
-                        cluster.spec.version = Binary::Old.version();
-                    }
                     cluster.metadata.uid = Some("uid-2".to_owned());
                     (world.now + 20, cluster)
                 });
