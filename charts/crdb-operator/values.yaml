@@ -45,6 +45,22 @@ resources:
 deletionProtection:
   enabled: true
 
+# The shared resources that clusters may use. An entry is NAME, or NAMESPACE:NAME for one namespace.
+# "*" is any name that Kubernetes does not reserve for itself, and "**" any name. A running cluster
+# keeps what it already uses. See docs/operate/operator.md#what-a-cluster-may-use.
+allowed:
+  # Priority classes in podTemplate. Reserved: system-*.
+  priorityClasses: ["*"]
+  # Keys of tolerations in podTemplate. Reserved: no key, CriticalAddonsOnly, and *.kubernetes.io/*.
+  tolerations: ["*"]
+  # Schedulers in podTemplate, besides the default one.
+  schedulers: ["*"]
+  # Keys of annotations in podTemplate. Reserved: those that turn AppArmor off.
+  annotations: ["*"]
+  # Issuers besides the Issuers of a cluster's own namespace, such as db:ClusterIssuer/company, or
+  # KIND.GROUP/NAME for an external one. Whoever may use one gets its certificates for any name.
+  issuers: []
+
 # A NetworkPolicy for the operator's pods, needed if their namespace denies traffic by default. It
 # allows metrics in, and connections to the API server and the database nodes out.
 networkPolicy:

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use clap::{Args as ClapArgs, Parser, Subcommand};
 use crdb_operator_core::Limits;
+use crdb_operator_core::allowlist::{AllowedNames, Allowlist};
 use crdb_operator_core::certificates::DEFAULT_TRUST_DOMAIN;
+use crdb_operator_core::privilege::PrivilegeKind;
 use crdb_operator_core::validate::is_dns_name;
 
 use crate::fault::FaultPoint;
@@ -30,7 +32,7 @@ pub(crate) struct Args {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Runs the operator.
-    Run(RunOptions),
+    Run(Box<RunOptions>),
     /// Creates a one-node cluster, runs SQL on it, deletes it and checks that nothing is left.
     SmokeTest(SmokeTestOptions),
     /// Runs Envoy or HAProxy in front of the nodes listed in a file.
@@ -83,6 +85,8 @@ pub(crate) struct RunOptions {
     #[arg(long, env = "CRDB_OPERATOR_TRUST_DOMAIN", value_name = "DOMAIN")]
     #[arg(default_value = DEFAULT_TRUST_DOMAIN, value_parser = trust_domain)]
     pub(crate) trust_domain: String,
+    #[command(flatten)]
+    pub(crate) allowed: AllowedOptions,
     /// Exits at this point of a reconcile, for tests.
     #[arg(long, env = "CRDB_OPERATOR_EXIT_AT", value_enum, hide = true)]
     pub(crate) exit_at: Option<FaultPoint>,
@@ -92,6 +96,46 @@ fn trust_domain(text: &str) -> Result<String, String> {
     match is_dns_name(text) && !text.contains('*') {
         true => Ok(text.to_owned()),
         false => Err("write a DNS name in lower case, such as eu.example.com".to_owned()),
+    }
+}
+
+#[derive(Clone, Debug, ClapArgs)]
+pub(crate) struct AllowedOptions {
+    /// Priority classes that clusters may use. Each such list has entries `NAME` or
+    /// `NAMESPACE:NAME`, separated by commas. `*` is any name that Kubernetes does not reserve, and
+    /// `**` any name.
+    #[arg(long, env = "CRDB_OPERATOR_ALLOWED_PRIORITY_CLASSES", value_name = "LIST")]
+    #[arg(default_value = "*")]
+    allowed_priority_classes: AllowedNames,
+    /// Keys of the taints that clusters may tolerate.
+    #[arg(long, env = "CRDB_OPERATOR_ALLOWED_TOLERATIONS", value_name = "LIST")]
+    #[arg(default_value = "*")]
+    allowed_tolerations: AllowedNames,
+    /// Schedulers that clusters may use, besides the default one.
+    #[arg(long, env = "CRDB_OPERATOR_ALLOWED_SCHEDULERS", value_name = "LIST")]
+    #[arg(default_value = "*")]
+    allowed_schedulers: AllowedNames,
+    /// Keys of the annotations that clusters may give their pods.
+    #[arg(long, env = "CRDB_OPERATOR_ALLOWED_ANNOTATIONS", value_name = "LIST")]
+    #[arg(default_value = "*")]
+    allowed_annotations: AllowedNames,
+    /// Issuers that clusters may use besides the Issuers of their namespace, as `KIND/NAME` or
+    /// `KIND.GROUP/NAME`.
+    #[arg(long, env = "CRDB_OPERATOR_ALLOWED_ISSUERS", value_name = "LIST")]
+    #[arg(default_value = "")]
+    allowed_issuers: AllowedNames,
+}
+
+impl AllowedOptions {
+    pub(crate) fn allowlist(&self) -> Allowlist {
+        let lists = [
+            (PrivilegeKind::PriorityClass, self.allowed_priority_classes.clone()),
+            (PrivilegeKind::Toleration, self.allowed_tolerations.clone()),
+            (PrivilegeKind::Scheduler, self.allowed_schedulers.clone()),
+            (PrivilegeKind::Annotation, self.allowed_annotations.clone()),
+            (PrivilegeKind::Issuer, self.allowed_issuers.clone()),
+        ];
+        Allowlist(lists.into())
     }
 }
 

@@ -33,7 +33,7 @@ fn main() -> ExitCode {
     let result = telemetry::start_logs(&args.log, args.log_json).and_then(|()| {
         runtime.block_on(async {
             match args.command {
-                Command::Run(options) => run::run(options, &args.limits).await,
+                Command::Run(options) => run::run(*options, &args.limits).await,
                 Command::Proxy(options) => proxy::run(options, &args.limits).await,
                 Command::SmokeTest(options) => smoke_test::run(options, &args.limits).await,
             }

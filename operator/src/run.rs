@@ -101,6 +101,7 @@ async fn lead(
         lease: format!("{}/{lease}", options.namespace),
         operator,
         trust_domain: options.trust_domain.clone(),
+        allowlist: options.allowed.allowlist(),
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),
         limits: *limits,

@@ -158,6 +158,27 @@ fn one_value_names_the_registry_of_all_images() {
     template("crdb-operator", &["--set", "registry=https://example.com"]).expect_err("a URL");
 }
 
+#[test]
+fn the_allowed_names_reach_the_operator() {
+    let set = "allowed.priorityClasses={low,db:high},allowed.issuers={db:ClusterIssuer/company}";
+    let rendered = template("crdb-operator", &["--set", set]).expect("renders");
+    let rendered = rendered.split_whitespace().collect::<Vec<_>>().join(" ");
+    for (list, value) in [
+        ("PRIORITY_CLASSES", "low,db:high"),
+        ("TOLERATIONS", "*"),
+        ("SCHEDULERS", "*"),
+        ("ANNOTATIONS", "*"),
+        ("ISSUERS", "db:ClusterIssuer/company"),
+    ] {
+        let variable = format!("name: CRDB_OPERATOR_ALLOWED_{list} value: \"{value}\"");
+        assert!(rendered.contains(&variable), "{variable} is not in {rendered}");
+    }
+    for wrong in ["allowed.tolerations={node-*}", "allowed.issuers={company}"] {
+        let refused = template("crdb-operator", &["--set", wrong]).expect_err("matches nothing");
+        assert!(refused.contains("allowed"), "{refused}");
+    }
+}
+
 /// Renders the objects of one kind with monitoring turned on, and more values as for `--set`.
 fn monitoring(kind: &str, values: &[&str]) -> Vec<Value> {
     let set = [["monitoring.enabled=true"].as_slice(), values].concat().join(",");

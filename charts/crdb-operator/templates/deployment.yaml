@@ -64,6 +64,11 @@ spec:
           env:
             - name: CRDB_OPERATOR_IMAGE_REGISTRY
               value: {{ .Values.registry | default "" | quote }}
+            {{- /* Not flags, which the image of an earlier release would refuse. */}}
+            {{- range $list, $entries := .Values.allowed }}
+            - name: CRDB_OPERATOR_ALLOWED_{{ $list | snakecase | upper }}
+              value: {{ join "," $entries | quote }}
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}

@@ -10,6 +10,7 @@
 
 mod accounts;
 mod admission;
+mod allowlist;
 mod backup;
 mod control_plane;
 mod crash;

@@ -36,6 +36,9 @@ pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
 pub const DATABASES_READY: &str = "DatabasesReady";
 /// The entries of spec.clusterSettings are in effect. Absent if there are none.
 pub const SETTINGS_APPLIED: &str = "SettingsApplied";
+/// The operator's chart allows all that the spec uses. Present only while it is False, for a
+/// cluster that keeps what it had before.
+pub const SPEC_ALLOWED: &str = "SpecAllowed";
 
 /// The SQL user of a CrdbUser exists, and its Secret is up to date.
 pub const LOGIN_READY: &str = "LoginReady";

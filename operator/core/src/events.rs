@@ -303,6 +303,7 @@ fn condition_event(condition: &Condition, first: bool) -> Option<ClusterEvent> {
             )
         }
         conditions::SETTINGS_APPLIED => (true, condition.reason == "SettingRejected"),
+        conditions::SPEC_ALLOWED => (true, !holds),
         _ => (false, false),
     };
     // A pause is not worth an event.

@@ -25,6 +25,7 @@
 //! | [`validate::validate`] | [`validate::Desired`], the checked spec |
 //! | observe `*` | [`observed::Observed`] |
 //! | [`certificates::next_write`], each written at once `*` | the TLS Secrets |
+//! | [`allowlist::Allowlist::admit`] | the spec, if the installation allows what it uses |
 //! | [`planner::plan`] | [`plan::Plan`], with at most one disruptive step |
 //! | [`build::build`] | [`build::Objects`], the Kubernetes objects of the plan |
 //! | act `*`, guarded by [`preconditions`] | [`outcome::Outcome`] |
@@ -34,6 +35,7 @@
 //! `testscripts/`. [`user`] has the same stages for a CrdbUser, and [`backup`] for backups,
 //! restores and their schedules.
 
+pub mod allowlist;
 pub mod backup;
 pub mod build;
 pub mod certificates;
@@ -49,6 +51,7 @@ pub mod plan;
 pub mod planner;
 mod pod_template;
 pub mod preconditions;
+pub mod privilege;
 mod production;
 pub mod quantity;
 mod reason;

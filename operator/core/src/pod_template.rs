@@ -3,7 +3,7 @@
 //! The operator creates pods with its own permissions, for users who may have no right to create
 //! pods. So it accepts only fields that grant a pod no more than every node has. All others are
 //! rejected with their path: host namespaces and paths, privileges, service accounts, Secrets and
-//! other volume claims.
+//! other volume claims. [`crate::allowlist`] limits the values of some accepted fields.
 
 use serde_json::Value;
 

@@ -73,6 +73,7 @@ reasons! {
     DrainingLeases: Waiting,
     Ephemeral: Current,
     EvictionBlocked: Current,
+    Grandfathered: Current,
     Idle: Current,
     ImagePullFailed: Waiting,
     InitContainerFailed: Waiting,

@@ -34,6 +34,8 @@ pub struct Desired {
     pub pod_overlay: PodTemplateSpec,
     /// The owner reference for objects that are garbage collected with the cluster.
     pub owner: OwnerReference,
+    /// The descriptions of the privileges that the cluster keeps although they are not allowed.
+    pub grandfathered: Vec<String>,
 }
 
 impl Desired {
@@ -103,6 +105,7 @@ pub fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
         is_protected: cluster.is_protected(),
         pod_overlay,
         owner,
+        grandfathered: Vec::new(),
     })
 }
 

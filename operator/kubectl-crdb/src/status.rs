@@ -198,7 +198,7 @@ fn severity(condition: &Condition) -> Severity {
         | ("StorageReady", "True", "VolumesRetained")
         | ("Progressing", "False", "DrainRefused")
         | ("Decommissioning", "False", "StaleIntent")
-        | ("EvictionAllowed" | "CertificatesBound", "False", _)
+        | ("EvictionAllowed" | "CertificatesBound" | "SpecAllowed", "False", _)
         | (
             "CertificatesValid",
             "False",

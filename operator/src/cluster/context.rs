@@ -1,6 +1,7 @@
 //! The clients, configuration and state that all reconciles share.
 
 use crdb_operator_core::Limits;
+use crdb_operator_core::allowlist::Allowlist;
 use crdb_operator_core::build::OperatorIdentity;
 use k8s_openapi::api::core::v1::ObjectReference;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -24,6 +25,7 @@ pub(crate) struct Context {
     pub(crate) operator: OperatorIdentity,
     /// The first part of the cluster names in certificates.
     pub(crate) trust_domain: String,
+    pub(crate) allowlist: Allowlist,
     pub(crate) reporter: Reporter,
     pub(crate) metrics: Metrics,
     pub(crate) fault: FaultPoints,

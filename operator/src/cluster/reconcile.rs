@@ -1,7 +1,7 @@
 //! One reconcile of one cluster.
 //!
 //! ```text
-//! validate -> observe (I/O) -> plan -> act (I/O) -> status -> write it if it changed (I/O)
+//! validate -> observe (I/O) -> admit -> plan -> act (I/O) -> status -> write changes (I/O)
 //! ```
 //!
 //! Certificates are tended during the observation, whatever the later stages decide: first what
@@ -97,7 +97,7 @@ async fn reconcile_live(ctx: &Context, object: &mut ClusterObject<'_>) -> Result
     let (observed, policy, certificates_due) =
         Box::pin(observe(ctx, object, desired.as_ref().ok())).await?;
     ctx.fault.hit(FaultPoint::Observed);
-    let desired = match desired {
+    let desired = match desired.and_then(|it| ctx.allowlist.admit(it, &observed)) {
         Ok(desired) => desired,
         Err(violations) => {
             follow_protection(ctx, object, &observed).await?;
@@ -140,7 +140,8 @@ async fn observe(
     desired: Option<&Desired>,
 ) -> Result<(Observed, Option<Policy>, Duration), Error> {
     let mut observed = observe_objects(ctx, object).await?;
-    let Some(mut secrets) = Certificates::read(ctx, object.cluster(), &observed).await? else {
+    let cluster = Box::new(ctx.allowlist.confine(object.cluster(), &observed));
+    let Some(mut secrets) = Certificates::read(ctx, &cluster, &observed).await? else {
         return Ok((observe_database(ctx, object, desired, observed).await, None, Duration::MAX));
     };
     secrets.converge(&mut observed).await?;

@@ -78,7 +78,8 @@ pub struct NodeDefaults {
     pub extra_args: Option<ExtraArgs>,
     /// Labels, annotations and a pod spec that are merged into the generated pod template. Fields
     /// that would grant more privileges (host paths, service accounts, Secrets, privileged mode)
-    /// are rejected.
+    /// are rejected. The operator's chart limits priority classes, tolerations, schedulers and
+    /// annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PodTemplate>,
     /// The schema shows the doc comment of [`HostAntiAffinity`] instead of this one.

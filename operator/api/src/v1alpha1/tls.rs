@@ -205,7 +205,8 @@ pub struct IssuerRef {
     /// Name of the issuer.
     #[schemars(length(min = 1, max = 253))]
     pub name: String,
-    /// Kind of the issuer, such as ClusterIssuer. If omitted, Issuer.
+    /// Kind of the issuer, such as ClusterIssuer. If omitted, Issuer. The operator's chart must
+    /// allow each issuer of another kind or group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub kind: Option<String>,

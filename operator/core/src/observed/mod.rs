@@ -4,6 +4,7 @@
 //! afterwards; tests construct it without a cluster.
 
 mod balancer;
+mod certificate_request;
 mod failure;
 mod faults;
 mod foreign;
@@ -27,6 +28,7 @@ use crdb_settings::Version;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 pub use self::balancer::{BalancerView, ProxyPod};
+pub use self::certificate_request::CertificateRequest;
 pub use self::failure::{PodFailure, PodFailureKind};
 pub use self::faults::{FaultyLink, NodeFaults};
 pub use self::foreign::ForeignSlot;
@@ -97,6 +99,8 @@ pub struct Observed {
     pub has_leftover_certificates: bool,
     /// Slots that hold another cluster's data, with their claims. No other field has them.
     pub foreign: BTreeMap<SlotName, (ForeignSlot, Option<VolumeView>)>,
+    /// The nodes' Certificate of cert-manager. Read only if the spec's issuer is not allowed.
+    pub certificate_request: Option<CertificateRequest>,
     /// Slots whose StatefulSet is gone but whose pod is still terminating.
     pub terminating_pods: BTreeSet<SlotName>,
     /// Slots whose pod is unready although it has run for `Limits::min_ready`, because its node

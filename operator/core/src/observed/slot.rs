@@ -5,6 +5,7 @@ use crdb_api::v1alpha1::Membership;
 use super::failure::PodFailure;
 use super::security_level::SecurityLevel;
 use super::tls::NodeSecurity;
+use crate::privilege::Privilege;
 
 /// The volume claim template of a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +31,8 @@ pub struct SlotView {
     pub restart: String,
     /// The security flags in the pod template.
     pub security: NodeSecurity,
+    /// The privileges that the pod template uses.
+    pub privileges: Vec<Privilege>,
     /// The node's locality in the pod template, or empty.
     pub locality: String,
     /// The volume claim template, or `None` for ephemeral storage.

@@ -47,7 +47,7 @@ use crate::outcome::Outcome;
 use crate::plan::{HaltReason, Plan};
 use crate::planner::{is_initialized, is_restore_pending};
 use crate::reason::Reason;
-use crate::{Limits, databases, declared_settings};
+use crate::{Limits, allowlist, databases, declared_settings};
 
 /// Returns the status for an invalid spec. Availability and certificates are still reported; other
 /// fields keep their values.
@@ -175,12 +175,15 @@ pub fn status(inputs: &StatusInputs<'_>, now: &Time) -> CrdbClusterStatus {
     status
         .conditions
         .retain(|it| it.type_ != conditions::DATABASES_READY || of_databases.is_some());
+    let of_allowlist = allowlist::condition(desired);
+    status.conditions.retain(|it| it.type_ != conditions::SPEC_ALLOWED || of_allowlist.is_some());
     let of_binding = inputs.tls(now).map(|tls| tls.bound());
     status
         .conditions
         .retain(|it| it.type_ != conditions::CERTIFICATES_BOUND || of_binding.is_some());
     let mut updates = inputs.conditions(&status, now);
     updates.extend(of_databases.into_iter().chain(of_settings).chain(of_binding));
+    updates.extend(of_allowlist);
     for (type_, state, reason, message) in &updates {
         let new = condition(type_, *state, reason.as_str(), message, desired.generation, now);
         set_condition(&mut status.conditions, new);

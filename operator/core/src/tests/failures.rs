@@ -27,9 +27,10 @@ const HARMLESS_FOR_BACKUPS: &str = "Cancelling NoBackup NoDrill Running Starting
 const HARMLESS_FOR_USERS: &str = "Applied Insecure";
 
 /// The problems of a cluster that stall no change, with their conditions.
-const RISKS: [(Reason, &str, State); 8] = [
+const RISKS: [(Reason, &str, State); 9] = [
     (Reason::CertificateExpiring, conditions::CERTIFICATES_VALID, State::False),
     (Reason::EvictionBlocked, conditions::EVICTION_ALLOWED, State::False),
+    (Reason::Grandfathered, conditions::SPEC_ALLOWED, State::False),
     (Reason::NotBound, conditions::CERTIFICATES_BOUND, State::False),
     (Reason::ReducedCapacity, conditions::LOAD_BALANCER_READY, State::True),
     (Reason::StaleIntent, conditions::DECOMMISSIONING, State::False),

@@ -9,6 +9,7 @@ use crdb_operator_core::observed::{
     ClaimTemplate, Kind, NodeSecurity, Observed, PodView, SecurityLevel, SlotView, VolumeMark,
     VolumeView, has_elapsed,
 };
+use crdb_operator_core::privilege::Privilege;
 use crdb_operator_core::{Limits, quantity};
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{
@@ -203,6 +204,7 @@ fn slot_view(set: &StatefulSet, pod: Option<PodView>) -> SlotView {
             .unwrap_or_default(),
         restart: template.map(|it| annotation(it, keys::ANNOTATION_RESTART)).unwrap_or_default(),
         security: NodeSecurity::from_arguments(arguments(set.spec.template.spec.as_ref())),
+        privileges: Privilege::of_template(&set.spec.template),
         locality: locality(set).unwrap_or_default(),
         claim: claim_template(set),
         created: created(&set.metadata),

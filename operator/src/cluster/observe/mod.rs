@@ -11,6 +11,7 @@
 //! the observation, and the planner postpones whatever depends on it.
 
 mod balancer;
+mod certificate_request;
 mod database;
 mod egress;
 mod events;
@@ -44,6 +45,10 @@ pub(super) async fn observe_objects(
     Box::pin(jobs::read(&ctx.client, object.cluster(), &mut observed)).await;
     observed.has_leftover_certificates =
         Box::pin(leftovers::has_certificates(&ctx.client, object.cluster(), &observed)).await?;
+    if ctx.allowlist.lacks_issuer(object.cluster()) {
+        observed.certificate_request =
+            Box::pin(certificate_request::read(&ctx.client, object.cluster())).await?;
+    }
     // Events only explain a failure, so the repairs go on without them.
     if let Err(error) = events::diagnose(&ctx.client, &key.namespace, &mut observed).await {
         tracing::warn!(%error, "cannot read the events of pods that do not start");

@@ -12,6 +12,7 @@
 //! - Surroundings: `machine` (its zone), `restrict-egress`, `registry`, `assigned-user-ids`,
 //!   `set-aside` (the slots of another cluster), `joint-refusal` (of a preflight check).
 //! - Adoption of volumes: see [`adoption`].
+//! - Allowed privileges: see [`allowlist`].
 //! - Certificates: see [`tls`].
 //! - Restores and backups: see [`restore`].
 //! - Cluster settings: see [`settings`].
@@ -24,6 +25,7 @@
 //! written before a step); `kstatus`.
 
 mod adoption;
+mod allowlist;
 mod balancer;
 mod databases;
 mod faults;
@@ -52,6 +54,7 @@ use serde_json::{Value, json};
 use self::show::show;
 use super::issuer::Issuer;
 use crate::Limits;
+use crate::allowlist::Allowlist;
 use crate::build::{self, Object};
 use crate::events::events;
 use crate::observed::{
@@ -63,7 +66,7 @@ use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::planner::plan;
 use crate::status::{self, StatusInputs};
-use crate::validate::{Desired, validate};
+use crate::validate::Desired;
 
 pub(super) fn run_script(path: &Path) {
     goldenscript::run(&mut Scenario::default(), path).expect("the script runs");
@@ -85,6 +88,7 @@ struct Scenario {
     image_registry: String,
     assigned_user_ids: bool,
     issuer: Issuer,
+    allowlist: Option<Allowlist>,
 }
 
 impl goldenscript::Runner for Scenario {
@@ -223,7 +227,7 @@ impl Scenario {
     }
 
     fn desired(&self) -> Result<Desired, Box<dyn Error>> {
-        validate(&self.cluster()?).map_err(|violations| violations.join("\n").into())
+        self.admitted()?.map_err(|violations| violations.join("\n").into())
     }
 
     fn slot(&self, text: &str) -> Result<SlotName, Box<dyn Error>> {
@@ -523,7 +527,7 @@ impl Scenario {
         let now = self.now();
         let Ok((desired, plan)) = self.compute_plan() else {
             let cluster = self.cluster()?;
-            let violations = validate(&cluster).err().unwrap_or_default();
+            let violations = self.admitted()?.err().unwrap_or_default();
             let new = status::invalid(&cluster, &self.observed, &violations, &self.limits, &now);
             return Ok(self.publish(new));
         };

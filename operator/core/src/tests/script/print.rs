@@ -31,6 +31,7 @@ impl Scenario {
                 Ok(serde_yaml::to_string(&object.pointer(pointer))?)
             }
             ("objects", []) => self.objects(),
+            ("allowlist", words) => self.allow(words),
             ("adoption", words) => self.adoption(words),
             (name, words) => Err(format!("unknown: {name} {words:?}").into()),
         }
