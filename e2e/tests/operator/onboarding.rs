@@ -61,6 +61,15 @@ async fn create_fits_the_machines_and_doctor_names_what_does_not_fit() -> Result
     let zones: Vec<_> = status.node_rows.iter().filter_map(|row| row.zone.as_deref()).collect();
     assert_eq!(zones, ["north-1", "north-2", "north-3"]);
 
+    // The API server has the rules of the profile.
+    let (code, text) = fixture.plugin(&["create", "second", "--profile", "production"]).await?;
+    assert_eq!(code, Some(0), "{text}");
+    let secure: DynamicObject = serde_yaml::from_str(&text)?;
+    let params = PatchParams::apply("e2e").validation_strict().dry_run();
+    let clusters = fixture.api::<crdb_api::CrdbCluster>();
+    let accepted = clusters.patch("second", &params, &Patch::Apply(&secure)).await?;
+    assert!(accepted.spec.tls.is_enabled());
+
     let mut wrong = spec(&[]);
     wrong["topology"] = json!({"regions": [{"name": "r1", "zones": ["r1-a"]}]});
     wrong["pools"] = json!([{"name": "a", "region": "r1", "zone": "r1-a", "nodes": 1}]);

@@ -37,7 +37,7 @@ pub(crate) struct Cli {
 pub(crate) enum Command {
     /// Print or apply a manifest that fits the zones and storage classes of this Kubernetes cluster
     #[command(after_help = "Examples:\n  \
-        kubectl crdb create > cluster.yaml\n  \
+        kubectl crdb create --tls > cluster.yaml\n  \
         kubectl crdb create prod --profile production --nodes 6 --size 100Gi --apply")]
     Create(CreateArgs),
     /// Check whether a namespace can run a cluster; the exit status is 1 if a check finds an error

@@ -98,6 +98,9 @@ pub(crate) async fn run(global: &GlobalFlags, args: &CreateArgs) -> Result<ExitC
     if zones.len() < ZONES {
         warn("with fewer than three zones, the cluster does not survive the loss of one");
     }
+    if let Some(text) = missing_machines(args, &zones) {
+        warn(&text);
+    }
     let class =
         match (Api::<StorageClass>::all(client.clone()).list(&all).await, &args.storage_class) {
             (Ok(classes), wanted) => {
@@ -161,6 +164,27 @@ fn choose_zones(machines: &[Node], args: &CreateArgs) -> Result<Vec<Zone>, Failu
     Ok(zones)
 }
 
+/// Returns each zone with its share of the nodes.
+fn spread(nodes: u32, zones: &[Zone]) -> Vec<(&Zone, u32)> {
+    let count = u32::try_from(zones.len()).unwrap_or(u32::MAX);
+    let shares = (0..count).map(|index| nodes / count + u32::from(index < nodes % count));
+    zones.iter().zip(shares).collect()
+}
+
+/// Describes a zone in which some nodes of a Production cluster would get no machine of their own.
+fn missing_machines(args: &CreateArgs, zones: &[Zone]) -> Option<String> {
+    let (zone, nodes) = spread(args.nodes, zones).into_iter().find(|(zone, nodes)| {
+        u32::try_from(zone.machines).is_ok_and(|machines| machines < *nodes)
+    })?;
+    (args.profile == ProfileArg::Production).then(|| {
+        format!(
+            "zone {} needs a machine for each of its {nodes} nodes, and has {}: add machines, or \
+             use --profile dev --tls",
+            zone.name, zone.machines
+        )
+    })
+}
+
 fn choose_class<'a>(
     classes: &'a [StorageClass],
     wanted: Option<&str>,
@@ -182,9 +206,7 @@ fn choose_class<'a>(
 
 fn manifest(args: &CreateArgs, namespace: &str, zones: &[Zone], class: &str) -> Value {
     let region = |zone: &Zone| zone.region.clone().unwrap_or_else(|| "default".to_owned());
-    let count = u32::try_from(zones.len()).unwrap_or(u32::MAX);
-    let pools = zones.iter().zip('a'..='z').zip(0..).map(|((zone, name), index)| {
-        let nodes = args.nodes / count + u32::from(index < args.nodes % count);
+    let pools = spread(args.nodes, zones).into_iter().zip('a'..='z').map(|((zone, nodes), name)| {
         json!({"name": name, "region": region(zone), "zone": zone.name, "nodes": nodes})
     });
     let mut limits = Map::from_iter([("memory".to_owned(), json!(args.memory))]);
@@ -265,6 +287,19 @@ mod tests {
         assert_eq!(spec("--tls").unwrap(), "Dev OperatorCA");
         assert_eq!(spec("--profile Production").unwrap(), "Production OperatorCA");
         assert_eq!(spec("--size 10"), None);
+    }
+
+    #[test]
+    fn production_warns_of_nodes_without_a_machine() {
+        let warning = |flags: &str| {
+            let line = ["kubectl-crdb", "create"].into_iter().chain(flags.split_whitespace());
+            let Command::Create(args) = Cli::parse_from(line).command else { panic!("{flags}") };
+            let zones = choose_zones(&machines(&["us/u1", "us/u2", "us/u3"]), &args).unwrap();
+            missing_machines(&args, &zones)
+        };
+        assert_eq!((warning("--profile production"), warning("--tls --nodes 4")), (None, None));
+        let text = warning("--profile production --nodes 4").unwrap();
+        assert!(text.starts_with("zone u1 needs a machine for each of its 2 nodes, and has 1"));
     }
 
     #[test]
