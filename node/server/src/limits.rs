@@ -343,6 +343,9 @@ crdb_settings::limits! {
         /// Time after which it may fail once more.
         pub login_address_interval: Duration =
             Duration::from_millis(200), min Duration::from_millis(200);
+        /// Minimum duration of a throttled HTTP login. It hides whether the password was hashed.
+        pub login_throttled_delay: Duration =
+            Duration::from_millis(100), min Duration::from_millis(100);
         /// Addresses and users whose failed logins are counted separately.
         pub login_throttle_slots: usize = 1 << 16, min 1 << 14;
         /// Interval at which audit events are written to the event log.

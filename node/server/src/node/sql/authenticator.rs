@@ -61,6 +61,7 @@ enum Failure {
 pub(crate) struct Authenticator {
     policy: Policy,
     timeout: Duration,
+    throttled_delay: Duration,
     /// The secret behind the salts of unknown users. Only users who have logged in can read it.
     cluster_id: String,
     sql: Arc<SqlNode>,
@@ -98,6 +99,7 @@ impl Authenticator {
         Self {
             policy,
             timeout: limits.login_timeout,
+            throttled_delay: limits.login_throttled_delay,
             cluster_id,
             sql,
             settings,
@@ -191,10 +193,21 @@ impl Authenticator {
     }
 
     async fn check_basic(&self, from: SocketAddr, basic: BasicCredentials) -> Result<(), Failure> {
+        let began = elapsed();
+        let outcome = self.hash_basic(from, basic).await;
+        if matches!(outcome, Err(Failure::Throttled(_))) {
+            // Only the password of a user who has logged in was hashed, which must not show.
+            let spent = elapsed().saturating_sub(began);
+            tokio::time::sleep(self.throttled_delay.saturating_sub(spent)).await;
+        }
+        outcome
+    }
+
+    async fn hash_basic(&self, from: SocketAddr, basic: BasicCredentials) -> Result<(), Failure> {
         let BasicCredentials { user, password } = basic;
         let turn = Arc::clone(&self.hashing).lock_owned().await;
         // Checked before the hash too, so that a throttled client costs no CPU.
-        let wait = self.throttle.lock().wait(from.ip(), &user, elapsed());
+        let wait = self.throttle.lock().refusal(from.ip(), &user, elapsed());
         wait.map_or(Ok(()), |wait| Err(Failure::Throttled(wait)))?;
         let (verifier, mismatch) = self.verifier(&user);
         // The hash keeps the turn, because it continues if the client disconnects.
@@ -239,12 +252,7 @@ impl Authenticator {
         check: impl FnOnce() -> Result<(), Failure>,
     ) -> Result<(), Failure> {
         let (mut throttle, now) = (self.throttle.lock(), elapsed());
-        if let Some(wait) = throttle.wait(address.ip(), user, now) {
-            return Err(Failure::Throttled(wait));
-        }
-        let outcome = check();
-        throttle.record(address.ip(), user, outcome.is_ok(), now);
-        outcome
+        throttle.check(address.ip(), user, now, check).map_err(Failure::Throttled)?
     }
 
     fn record(
