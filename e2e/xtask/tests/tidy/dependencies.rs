@@ -28,7 +28,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 /// The crates outside the layers, each with the workspace crates that it may depend on.
 const BESIDE: &[(&str, &[&str])] = &[
-    ("crdb-shell", &["crdb-text", "crdb-tls"]),
+    ("crdb-shell", &["crdb-auth", "crdb-text", "crdb-tls"]),
     ("crdb-loadgen", &["crdb-shell"]),
     ("crdb-balancer", &[]),
     ("crdb-testkit", &[]),
