@@ -7,12 +7,14 @@
 
 mod policy;
 mod rules;
+mod saslprep;
 mod scram;
 mod throttle;
 mod verifier;
 
 pub use policy::{Account, Decision, Policy, Refusal};
 pub use rules::{Attempt, Method, Rules, RulesError};
+pub use saslprep::Saslprep;
 pub use scram::{ScramError, ScramExchange};
 pub use throttle::{FailureRate, Throttle};
 pub use verifier::{Verifier, VerifierError};

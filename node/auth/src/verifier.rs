@@ -1,12 +1,12 @@
 //! The stored form of a password: a SCRAM-SHA-256 verifier (RFC 5803), as in PostgreSQL.
 
-use std::borrow::Cow;
-
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use rsasl::mechanisms::scram::tools::{derive_keys, hash_password};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
+
+use crate::saslprep::Saslprep;
 
 /// The iteration count of PostgreSQL and libpq. A different one would tell the verifiers that
 /// clients computed from those of unknown users.
@@ -46,7 +46,7 @@ impl Verifier {
     /// unique.
     #[must_use]
     pub fn new(password: &str, salt: [u8; 16]) -> Self {
-        Self::derive(password, salt.to_vec(), ITERATIONS)
+        Self::derive(&Saslprep::Libpq.apply(password.as_bytes()), salt.to_vec(), ITERATIONS)
     }
 
     /// Creates a verifier that no password matches, for a user that has none. Its salt depends only
@@ -84,18 +84,29 @@ impl Verifier {
         format!("{}{}:{salt}${stored_key}:{server_key}", Self::PREFIX, self.iterations)
     }
 
-    /// Whether this is a verifier of `password`. It takes as long as [`Verifier::new`].
+    /// Whether this is a verifier of `password` under either variant of SASLprep. The time that it
+    /// takes does not depend on the outcome. The empty password matches nothing.
     #[must_use]
     pub fn matches(&self, password: &str) -> bool {
-        let derived = Self::derive(password, self.salt.clone(), self.iterations);
+        let password = password.as_bytes();
+        // HMAC pads its key with zeros, so a password of zeros hashes like the empty one.
+        if password.iter().all(|byte| *byte == 0) {
+            return false;
+        }
+        let as_libpq = self.is_of(&Saslprep::Libpq.apply(password));
+        let as_rfc =
+            Saslprep::is_ambiguous(password) && self.is_of(&Saslprep::Rfc4013.apply(password));
+        as_libpq || as_rfc
+    }
+
+    fn is_of(&self, prepared: &[u8]) -> bool {
+        let derived = Self::derive(prepared, self.salt.clone(), self.iterations);
         derived.stored_key.ct_eq(&self.stored_key).into()
     }
 
-    fn derive(password: &str, salt: Vec<u8>, iterations: u32) -> Self {
-        // Like PostgreSQL's clients, use a password as it is if SASLprep refuses it.
-        let password = stringprep::saslprep(password).unwrap_or(Cow::Borrowed(password));
+    fn derive(prepared: &[u8], salt: Vec<u8>, iterations: u32) -> Self {
         let mut salted = Default::default();
-        hash_password::<Sha256>(password.as_bytes(), iterations, &salt, &mut salted);
+        hash_password::<Sha256>(prepared, iterations, &salt, &mut salted);
         let (client_key, server_key) = derive_keys::<Sha256>(&salted);
         let stored_key = Sha256::digest(client_key).into();
         Self { iterations, salt, stored_key, server_key: server_key.into() }
@@ -114,6 +125,30 @@ mod tests {
             assert_eq!(theirs.to_text(), text);
             assert_eq!(Verifier::new(password, theirs.salt.clone().try_into().unwrap()), theirs);
             assert!(theirs.matches(password) && !theirs.matches("other"));
+        }
+    }
+
+    /// Returns the verifier that earlier releases stored. They shared this library's SASLprep.
+    fn of_earlier_release(password: &str) -> Verifier {
+        Verifier::parse(&postgres_protocol::password::scram_sha_256(password.as_bytes())).unwrap()
+    }
+
+    #[test]
+    fn verifiers_of_both_variants_of_saslprep_match() {
+        for password in ["x\u{2150}y", "\u{2135}a"] {
+            let earlier = of_earlier_release(password);
+            let current = Verifier::new(password, earlier.salt.clone().try_into().unwrap());
+            assert_ne!(current, earlier);
+            assert!(current.matches(password) && earlier.matches(password), "{password:?}");
+        }
+    }
+
+    #[test]
+    fn the_empty_password_matches_nothing() {
+        let (earlier, current) = (of_earlier_release("\u{ad}"), Verifier::new("\u{ad}", [1; 16]));
+        assert!(current.matches("\u{ad}") && !earlier.matches("\u{ad}"));
+        for password in ["", "\0", "\0\0", "\u{200c}"] {
+            assert!(!earlier.matches(password) && !current.matches(password), "{password:?}");
         }
     }
 
