@@ -16,7 +16,7 @@ const ITERATIONS_MAX: u32 = 1_000_000;
 const SALT_BYTES_MAX: usize = 64;
 
 /// A SCRAM-SHA-256 verifier. It can check a password, but cannot be used to log in.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Verifier {
     pub(crate) iterations: u32,
     pub(crate) salt: Vec<u8>,
@@ -99,6 +99,14 @@ impl Verifier {
         as_libpq || as_rfc
     }
 
+    /// Whether a SCRAM client can log in with the empty password. A client may have computed such a
+    /// verifier, and earlier releases did for a password that SASLprep maps to nothing. It takes
+    /// as long as [`Verifier::matches`].
+    #[must_use]
+    pub fn is_of_empty_password(&self) -> bool {
+        self.is_of(b"")
+    }
+
     fn is_of(&self, prepared: &[u8]) -> bool {
         let derived = Self::derive(prepared, self.salt.clone(), self.iterations);
         derived.stored_key.ct_eq(&self.stored_key).into()
@@ -147,6 +155,7 @@ mod tests {
     fn the_empty_password_matches_nothing() {
         let (earlier, current) = (of_earlier_release("\u{ad}"), Verifier::new("\u{ad}", [1; 16]));
         assert!(current.matches("\u{ad}") && !earlier.matches("\u{ad}"));
+        assert!(earlier.is_of_empty_password() && !current.is_of_empty_password());
         for password in ["", "\0", "\0\0", "\u{200c}"] {
             assert!(!earlier.matches(password) && !current.matches(password), "{password:?}");
         }

@@ -348,6 +348,9 @@ crdb_settings::limits! {
             Duration::from_millis(100), min Duration::from_millis(100);
         /// Addresses and users whose failed logins are counted separately.
         pub login_throttle_slots: usize = 1 << 16, min 1 << 14;
+        /// Verifiers whose check for the empty password is cached. A full cache is cleared, and
+        /// each user's next login then takes one more hash.
+        pub login_verifiers_max: usize = 16_384, min 16;
         /// Interval at which audit events are written to the event log.
         pub audit_flush_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Period within which repetitions of a login or refusal become one event with a count.

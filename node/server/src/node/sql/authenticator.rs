@@ -9,6 +9,7 @@
 //!    next check. Parallel connections therefore get no more guesses.
 //! 3. A node that is not live may have missed a change of a password or rule. It accepts only
 //!    root's certificate, which no change can revoke.
+//! 4. The empty password is never accepted, whatever verifier is stored.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -21,6 +22,7 @@ use crdb_sql::{SqlError, SqlNode, SqlState, SystemPrivilege};
 use parking_lot::Mutex;
 use prometheus_client::metrics::counter::Counter;
 
+use super::empty_passwords::EmptyPasswords;
 use crate::clock::{elapsed, system_time};
 use crate::http::{BasicCredentials, HttpRefusal};
 use crate::net::caller::{Caller, Principal};
@@ -70,6 +72,7 @@ pub(crate) struct Authenticator {
     failures: Counter,
     is_live: IsLive,
     throttle: Mutex<Throttle>,
+    empty_passwords: EmptyPasswords,
     /// Held while an HTTP password is hashed, which takes milliseconds of this node's CPU.
     hashing: Arc<tokio::sync::Mutex<()>>,
 }
@@ -107,6 +110,7 @@ impl Authenticator {
             failures,
             is_live,
             throttle: Mutex::new(throttle),
+            empty_passwords: EmptyPasswords::new(limits.login_verifiers_max),
             hashing: Arc::default(),
         }
     }
@@ -126,8 +130,9 @@ impl Authenticator {
             Decision::Refuse(refusal) => Err(Failure::Refused(refusal)),
             Decision::Password => {
                 let (verifier, mismatch) = self.verifier(&user);
-                let request = pending.request_password(stream, verifier, tls.end_point.as_deref());
-                match tokio::time::timeout(self.timeout, request).await {
+                let end_point = tls.end_point.as_deref();
+                let request = pending.request_password(stream, verifier.clone(), end_point);
+                let proven = match tokio::time::timeout(self.timeout, request).await {
                     Ok(Ok(proof)) => self.throttled(address, &user, || {
                         pending.check_password(proof).map_err(|error| match error {
                             ScramError::WrongPassword => Failure::Password(mismatch),
@@ -137,6 +142,12 @@ impl Authenticator {
                     Ok(Err(ExchangeError::Io(_))) => return Err(LoginError::Disconnected),
                     Ok(Err(ExchangeError::Scram(error))) => Err(Failure::Exchange(error)),
                     Err(_) => Err(Failure::TimedOut),
+                };
+                // Only after the proof, so that a stranger can neither cause nor time the hash.
+                if proven.is_ok() && self.empty_passwords.contains(verifier).await {
+                    Err(Failure::Password("the password is empty"))
+                } else {
+                    proven
                 }
             }
             Decision::Certificate | Decision::Trusted | Decision::Insecure => Ok(()),

@@ -2,5 +2,6 @@
 
 pub(super) mod authenticator;
 pub(super) mod connections;
+mod empty_passwords;
 pub(super) mod job_tasks;
 pub(super) mod peers;
