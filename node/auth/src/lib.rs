@@ -9,6 +9,7 @@ mod policy;
 mod rules;
 mod saslprep;
 mod scram;
+mod scram_client;
 mod throttle;
 mod verifier;
 
@@ -16,5 +17,6 @@ pub use policy::{Account, Decision, Policy, Refusal};
 pub use rules::{Attempt, Method, Rules, RulesError};
 pub use saslprep::Saslprep;
 pub use scram::{ScramError, ScramExchange};
+pub use scram_client::{ClientBinding, ScramClient, ScramClientError, ScramVerdict};
 pub use throttle::{FailureRate, Throttle};
 pub use verifier::{Verifier, VerifierError};

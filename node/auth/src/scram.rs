@@ -11,10 +11,10 @@ use rsasl::validate::{Validate, ValidationError};
 
 use crate::verifier::Verifier;
 
-const PLAIN: &str = "SCRAM-SHA-256";
-const BOUND: &str = "SCRAM-SHA-256-PLUS";
+pub(crate) const PLAIN: &str = "SCRAM-SHA-256";
+pub(crate) const BOUND: &str = "SCRAM-SHA-256-PLUS";
 static WITH_BINDING: [Mechanism; 2] = [SCRAM_SHA256_PLUS, SCRAM_SHA256];
-static WITHOUT_BINDING: [Mechanism; 1] = [SCRAM_SHA256];
+pub(crate) static WITHOUT_BINDING: [Mechanism; 1] = [SCRAM_SHA256];
 
 /// The error for a failed exchange.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,7 +91,9 @@ impl ScramExchange {
 }
 
 /// Checks that each field has the form `x=...`. rsasl's parser panics on a shorter one.
-fn check_attributes<'a>(mut fields: impl Iterator<Item = &'a [u8]>) -> Result<(), ScramError> {
+pub(crate) fn check_attributes<'a>(
+    mut fields: impl Iterator<Item = &'a [u8]>,
+) -> Result<(), ScramError> {
     let valid = fields.all(|field| matches!(field, [_, b'=', ..]));
     if valid { Ok(()) } else { Err(ScramError::Malformed) }
 }
@@ -103,7 +105,8 @@ impl Validation for Proven {
     type Value = ();
 }
 
-struct EndPoint(Option<Vec<u8>>);
+/// The channel binding data of a connection.
+pub(crate) struct EndPoint(pub(crate) Option<Vec<u8>>);
 
 impl ChannelBindingCallback for EndPoint {
     fn get_cb_data(&self, name: &str) -> Option<&[u8]> {

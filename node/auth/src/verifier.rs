@@ -12,7 +12,7 @@ use crate::saslprep::Saslprep;
 /// clients computed from those of unknown users.
 const ITERATIONS: u32 = 4096;
 /// The maximum iteration count, which bounds the work of [`Verifier::matches`].
-const ITERATIONS_MAX: u32 = 1_000_000;
+pub(crate) const ITERATIONS_MAX: u32 = 1_000_000;
 const SALT_BYTES_MAX: usize = 64;
 
 /// A SCRAM-SHA-256 verifier. It can check a password, but cannot be used to log in.
