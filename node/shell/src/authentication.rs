@@ -8,8 +8,9 @@
 use std::io;
 
 use bytes::BytesMut;
+use crdb_auth::{ClientBinding, Saslprep, ScramClient, ScramVerdict};
 use fallible_iterator::FallibleIterator as _;
-use postgres_protocol::authentication::sasl::{self, SCRAM_SHA_256, SCRAM_SHA_256_PLUS};
+use postgres_protocol::authentication::sasl::SCRAM_SHA_256_PLUS;
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
 
@@ -34,7 +35,12 @@ pub(crate) enum AuthenticationError {
 enum State {
     Started,
     Scram {
-        exchange: Box<sasl::ScramSha256>,
+        client: Box<ScramClient>,
+        is_bound: bool,
+    },
+    /// The client has sent its proof, and the server's is due.
+    Proven {
+        verdict: Box<ScramVerdict>,
         is_bound: bool,
     },
     /// The client has done its part, and the server's verdict is due.
@@ -47,6 +53,7 @@ enum State {
 /// The authentication of one connection.
 pub(crate) struct Authentication<'a> {
     security: &'a Security,
+    saslprep: Saslprep,
     has_tls: bool,
     /// The channel binding data, which a connection without TLS lacks.
     end_point: Option<Vec<u8>>,
@@ -54,8 +61,13 @@ pub(crate) struct Authentication<'a> {
 }
 
 impl<'a> Authentication<'a> {
-    pub(crate) fn new(security: &'a Security, has_tls: bool, end_point: Option<Vec<u8>>) -> Self {
-        Self { security, has_tls, end_point, state: State::Started }
+    pub(crate) fn new(
+        security: &'a Security,
+        saslprep: Saslprep,
+        has_tls: bool,
+        end_point: Option<Vec<u8>>,
+    ) -> Self {
+        Self { security, saslprep, has_tls, end_point, state: State::Started }
     }
 
     /// Whether the server has accepted the login.
@@ -90,19 +102,16 @@ impl<'a> Authentication<'a> {
                 let offered: Vec<&str> = body.mechanisms().collect()?;
                 self.begin_scram(&offered, out)?
             }
-            (
-                State::Scram { mut exchange, is_bound },
-                Message::AuthenticationSaslContinue(body),
-            ) => {
-                exchange.update(body.data())?;
-                frontend::sasl_response(exchange.message(), out)?;
-                State::Scram { exchange, is_bound }
+            (State::Scram { client, is_bound }, Message::AuthenticationSaslContinue(body)) => {
+                let (verdict, proof) = client.prove(body.data()).map_err(io::Error::other)?;
+                frontend::sasl_response(&proof, out)?;
+                State::Proven { verdict: Box::new(verdict), is_bound }
             }
-            (State::Scram { mut exchange, is_bound }, Message::AuthenticationSaslFinal(body)) => {
-                exchange.finish(body.data())?;
+            (State::Proven { verdict, is_bound }, Message::AuthenticationSaslFinal(body)) => {
+                verdict.verify(body.data()).map_err(io::Error::other)?;
                 State::Responded { is_bound }
             }
-            (State::Scram { .. }, _) => {
+            (State::Scram { .. } | State::Proven { .. }, _) => {
                 return Err(io::Error::other("it broke off the SCRAM exchange").into());
             }
             _ => return Err(AuthenticationError::Unsupported),
@@ -116,22 +125,21 @@ impl<'a> Authentication<'a> {
         out: &mut BytesMut,
     ) -> Result<State, AuthenticationError> {
         let is_wanted = self.security.channel_binding != ChannelBinding::Disable;
-        let (mechanism, binding) = match self.end_point.take().filter(|_| is_wanted) {
-            Some(data) if offered.contains(&SCRAM_SHA_256_PLUS) => {
-                (SCRAM_SHA_256_PLUS, sasl::ChannelBinding::tls_server_end_point(data))
-            }
-            // This tells the server that the client can bind, so it notices a tampered offer.
-            Some(_) => (SCRAM_SHA_256, sasl::ChannelBinding::unrequested()),
-            None => (SCRAM_SHA_256, sasl::ChannelBinding::unsupported()),
+        let binding = match self.end_point.take().filter(|_| is_wanted) {
+            Some(data) if offered.contains(&SCRAM_SHA_256_PLUS) => ClientBinding::EndPoint(data),
+            Some(_) => ClientBinding::NotOffered,
+            None => ClientBinding::Unsupported,
         };
+        let mechanism = binding.mechanism();
         if !offered.contains(&mechanism) {
             return Err(AuthenticationError::Unsupported);
         }
         let is_bound = mechanism == SCRAM_SHA_256_PLUS;
         self.check_binding(is_bound)?;
-        let exchange = Box::new(sasl::ScramSha256::new(self.password()?, binding));
-        frontend::sasl_initial_response(mechanism, exchange.message(), out)?;
-        Ok(State::Scram { exchange, is_bound })
+        let (client, first) = ScramClient::start(self.password()?, self.saslprep, binding)
+            .map_err(io::Error::other)?;
+        frontend::sasl_initial_response(mechanism, &first, out)?;
+        Ok(State::Scram { client: Box::new(client), is_bound })
     }
 
     fn password(&self) -> Result<&'a [u8], AuthenticationError> {
@@ -162,7 +170,9 @@ mod tests {
     fn run(binding: ChannelBinding, has_tls: bool, messages: &[(u32, &str)]) -> (String, String) {
         let password = Some(Password(b"secret".to_vec()));
         let security = Security { password, channel_binding: binding, ..Security::default() };
-        let mut authentication = Authentication::new(&security, has_tls, has_tls.then(|| vec![1]));
+        let end_point = has_tls.then(|| vec![1]);
+        let mut authentication =
+            Authentication::new(&security, Saslprep::Libpq, has_tls, end_point);
         let mut out = BytesMut::new();
         let outcome = messages.iter().try_for_each(|(code, body)| {
             let length = u32::try_from(8 + body.len()).unwrap().to_be_bytes();

@@ -4,6 +4,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use crdb_auth::Saslprep;
 use crdb_tls::{HandshakeError, Protocol};
 use postgres_protocol::message::backend::Message;
 use postgres_protocol::message::frontend;
@@ -22,6 +23,9 @@ const CANNOT_CONNECT_NOW: &str = "57P03";
 
 /// The SQLSTATE of a login that is refused for another reason than its password.
 const INVALID_AUTHORIZATION: &str = "28000";
+
+/// The SQLSTATE of a wrong password.
+const INVALID_PASSWORD: &str = "28P01";
 
 /// A session, and the notices received during its login.
 type Opened = (Connection, Vec<ServerMessage>);
@@ -161,21 +165,36 @@ pub(crate) async fn connect(target: &mut Target) -> Result<Opened, ConnectError>
 
 async fn with_timeout(target: &Target) -> Result<Opened, ConnectError> {
     let timeout = target.connect_timeout;
-    let opened = tokio::time::timeout(timeout, Box::pin(with_fallback(target))).await;
+    let opened = tokio::time::timeout(timeout, with_each_saslprep(target)).await;
     opened.unwrap_or_else(|_| Err(ConnectError::Timeout { address: target.address(), timeout }))
+}
+
+/// Logs in as libpq does. The verifier of an earlier release may need the other variant of
+/// SASLprep, so a refused password is tried again if that gives other bytes.
+async fn with_each_saslprep(target: &Target) -> Result<Opened, ConnectError> {
+    let password = target.security.password.as_ref();
+    let is_ambiguous = password.is_some_and(|password| Saslprep::is_ambiguous(&password.0));
+    match Box::pin(with_fallback(target, Saslprep::Libpq)).await {
+        Err(error) if is_ambiguous && error.sqlstate() == Some(INVALID_PASSWORD) => {
+            Box::pin(with_fallback(target, Saslprep::Rfc4013)).await
+        }
+        outcome => outcome,
+    }
 }
 
 /// Makes one attempt, or two under `allow` and `prefer`. A failed handshake never leads to an
 /// attempt without TLS.
-async fn with_fallback(target: &Target) -> Result<Opened, ConnectError> {
+async fn with_fallback(target: &Target, saslprep: Saslprep) -> Result<Opened, ConnectError> {
     let mode = target.security.ssl_mode;
     let tls_first = !matches!(mode, SslMode::Disable | SslMode::Allow);
-    match attempt(target, tls_first).await {
-        Err(ConnectError::NoTls { .. }) if mode == SslMode::Prefer => attempt(target, false).await,
+    match attempt(target, saslprep, tls_first).await {
+        Err(ConnectError::NoTls { .. }) if mode == SslMode::Prefer => {
+            attempt(target, saslprep, false).await
+        }
         Err(first)
             if matches!(mode, SslMode::Allow | SslMode::Prefer) && first.depends_on_tls() =>
         {
-            match attempt(target, !tls_first).await {
+            match attempt(target, saslprep, !tls_first).await {
                 Err(ConnectError::NoTls { .. }) => Err(first),
                 // If both are refused, the attempt with TLS has the more specific reason.
                 Err(second) if tls_first && second.depends_on_tls() => Err(first),
@@ -202,7 +221,11 @@ async fn offers_tls(target: &Target) -> bool {
     transport::request_tls(&mut socket).await.unwrap_or(false)
 }
 
-async fn attempt(target: &Target, with_tls: bool) -> Result<Opened, ConnectError> {
+async fn attempt(
+    target: &Target,
+    saslprep: Saslprep,
+    with_tls: bool,
+) -> Result<Opened, ConnectError> {
     let failed = |error| ConnectError::of_io(error, target);
     let load = || {
         let client = target.security.tls_client(&target.user, Protocol::Postgres)?;
@@ -225,7 +248,7 @@ async fn attempt(target: &Target, with_tls: bool) -> Result<Opened, ConnectError
         Either::Left(socket)
     };
     let end_point = transport::server_end_point(&stream);
-    let authentication = Authentication::new(&target.security, with_tls, end_point);
+    let authentication = Authentication::new(&target.security, saslprep, with_tls, end_point);
     let cancel_key = CancelKey { address, tls, process_id: 0, secret_key: 0 };
     log_in(Connection::new(stream), target, authentication, cancel_key).await
 }

@@ -1,7 +1,7 @@
 //! The SQL shell of `crdb sql`, `crdb demo` and `kubectl crdb sql`.
 //!
-//! It is a plain PostgreSQL client with no dependency on the database's crates, so the kubectl
-//! plugin can link it without them.
+//! It is a plain PostgreSQL client with no dependency on the database's storage or SQL, so the
+//! kubectl plugin can link it without them.
 //!
 //! ```text
 //! flags, environment, URL -> Target            (target, security)

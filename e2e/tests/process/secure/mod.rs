@@ -4,6 +4,7 @@ mod commands;
 mod files;
 mod login;
 mod migration;
+mod passwords;
 mod refusals;
 mod shell;
 
