@@ -19,6 +19,7 @@ mod consistency;
 mod debug_zip;
 mod disk_full;
 mod durability;
+mod file_modes;
 mod files;
 mod garbage;
 mod gray_failures;

@@ -16,6 +16,7 @@ mod demo;
 mod disk_full;
 mod drain;
 mod failure;
+mod file_modes;
 mod finalize_upgrade;
 mod generate;
 mod init;
@@ -105,6 +106,10 @@ pub(crate) fn main() -> ExitCode {
     #[cfg(feature = "test-clock")]
     if let Err(failure) = version::act_as_older_release() {
         return failure.report("crdb");
+    }
+    // These write to stores, or save the keys in them. `start` does the same once it has forked.
+    if matches!(cli.command, Command::Debug(_) | Command::Demo(_)) {
+        file_modes::deny_others();
     }
     let (name, outcome) = match cli.command {
         Command::Start(args) => ("start", start::run_start(*args)),

@@ -18,7 +18,7 @@ use super::output::{format_time, notice, wall_clock};
 use super::signals::{Signals, exit_code};
 use super::start_security::{ClientOptions, SecurityArgs, print_warnings};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
-use super::{background, limits, running};
+use super::{background, file_modes, limits, running};
 use crate::logging;
 
 /// The time without serving after which troubleshooting hints are printed.
@@ -198,6 +198,8 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         }
         return background::start(&config.store.join("logs"));
     }
+    // Not earlier, because the child of `--background` must inherit the user's umask.
+    file_modes::deny_others();
     let explain = |failure| super::disk_full::explain(failure, &args.store);
     match running::lock_store(&config).map_err(explain)? {
         Some(store) => serve(&args, config, store).map_err(explain),
@@ -312,6 +314,7 @@ async fn run_node(
     let _log = logging::start(&store.logs(), args.logtostderr)
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");
+    file_modes::warn_if_exposed(&store);
     let mut signals = Signals::term_or_int()?;
     let inferred = locality.first().filter(|_| config.locality_inferred);
     let node = Node::start(config, store).map_err(failure)?;
@@ -506,7 +509,7 @@ fn is_regular_file(path: &Path) -> bool {
 }
 
 fn write_file(path: &Path, text: &str) -> Result<(), Failure> {
-    std::fs::write(path, text)
+    file_modes::write_public(path, text)
         .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))
 }
 
