@@ -5,4 +5,6 @@
 mod backups;
 mod formats;
 mod nodes;
+mod routes;
 mod secure;
+mod sources;

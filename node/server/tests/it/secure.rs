@@ -1,5 +1,6 @@
 //! The privileges of admin calls and the HTTP logins of a secure node.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::time::{Duration, UNIX_EPOCH};
@@ -19,10 +20,16 @@ use tonic::Code;
 use tonic::transport::Channel;
 
 use crate::nodes::{config, with_timeout};
+use crate::sources::grpc_calls;
 
-const HOST: &str = "127.0.0.1";
-const ADMIN_PROTO: &str = include_str!("../../../proto/proto/crdb/admin/v1/admin.proto");
-const PEER_PROTO: &str = include_str!("../../../proto/proto/crdb/peer/v1/peer.proto");
+pub(crate) const HOST: &str = "127.0.0.1";
+const ADMIN: &str = "/crdb.admin.v1.Admin/";
+const PEER: &str = "/crdb.peer.v1.Peer/";
+
+/// The calls that need a node's certificate.
+const PEER_CALLS: &str = "Snapshot Join Promise Gossip ListSqlSessions CancelSql AdoptCatalog \
+                          ListCatalogUsers ListReplicas RunJobTask CheckRange CollectChecksum \
+                          Inspect";
 
 /// Each system privilege with the admin calls that it allows. `admin` lists those that none allows.
 const ALLOWED: &[(&str, &str)] = &[
@@ -51,10 +58,10 @@ const ALLOWED: &[(&str, &str)] = &[
     ),
 ];
 
-struct SecureNode {
-    node: Node,
+pub(crate) struct SecureNode {
+    pub(crate) node: Node,
     ca: Authority,
-    sql: tokio_postgres::Client,
+    pub(crate) sql: tokio_postgres::Client,
     dir: TempDir,
 }
 
@@ -64,7 +71,7 @@ fn validity() -> Validity {
 
 impl SecureNode {
     /// Starts a node whose metrics need a login. Its SQL port needs none, to set up the users.
-    async fn start() -> Self {
+    pub(crate) async fn start() -> Self {
         let (dir, ca) =
             (tempfile::tempdir().unwrap(), Authority::generate("CA", validity()).unwrap());
         let own = ca.issue(&Subject::Node { hosts: vec![HOST.to_owned()] }, validity()).unwrap();
@@ -91,7 +98,7 @@ impl SecureNode {
         Self { node, ca, sql, dir }
     }
 
-    fn client(&self, user: Option<&str>, protocol: Protocol) -> Client {
+    pub(crate) fn client(&self, user: Option<&str>, protocol: Protocol) -> Client {
         let subject = |user: &str| match user {
             "node" => Subject::Node { hosts: vec![HOST.to_owned()] },
             _ => Subject::Client { user: user.to_owned() },
@@ -151,19 +158,23 @@ async fn status_of(
     String::from_utf8_lossy(&start[9..]).into_owned()
 }
 
-fn calls_of(proto: &str) -> Vec<&str> {
-    let calls =
-        proto.lines().filter_map(|line| line.trim().strip_prefix("rpc ")?.split('(').next());
-    calls.collect()
+/// Returns the paths of the calls in `names`, which spaces separate.
+fn paths(service: &str, names: &str) -> BTreeSet<String> {
+    names.split(' ').map(|name| format!("{service}{name}")).collect()
 }
 
-/// Whether a call passes authorization. It has no message, so it then fails without any effect.
-async fn is_allowed(channel: &Channel, path: &str) -> bool {
+/// Makes a call, and returns the code in the headers of its response. The call has no message, so
+/// if it passes authorization it fails without any effect.
+async fn call(channel: &Channel, path: &str) -> Result<Option<Code>, tonic::transport::Error> {
     use tower::ServiceExt as _;
     let request = http::Request::post(path).header("content-type", "application/grpc");
     let response = channel.clone().oneshot(request.body(tonic::body::Body::empty()).unwrap());
-    let status = tonic::Status::from_header_map(response.await.unwrap().headers());
-    match status.map(|status| status.code()) {
+    Ok(tonic::Status::from_header_map(response.await?.headers()).map(|status| status.code()))
+}
+
+/// Whether a call passes authorization.
+async fn is_allowed(channel: &Channel, path: &str) -> bool {
+    match call(channel, path).await.unwrap() {
         Some(Code::PermissionDenied) => false,
         Some(code @ (Code::Unimplemented | Code::Unavailable)) => panic!("{path}: {code}"),
         _ => true,
@@ -171,37 +182,50 @@ async fn is_allowed(channel: &Channel, path: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_admin_call_needs_its_privilege_and_each_peer_call_a_node() {
+async fn no_call_is_served_without_a_certificate() {
     let secure = SecureNode::start().await;
-    let calls = calls_of(ADMIN_PROTO);
-    let lists = |row: &(&str, &str), call: &str| row.1.split(' ').any(|listed| listed == call);
-    for call in &calls {
-        assert!(ALLOWED.iter().any(|row| lists(row, call)), "{call} has no row in ALLOWED");
+    let (address, root) = (secure.node.rpc_address().to_string(), secure.channel("root").await);
+    let plain = Dialer::for_client(Timeout::Short.duration(), Timeout::Short.duration());
+    let anonymous = plain.clone().with_tls(secure.client(None, Protocol::Grpc));
+    for path in grpc_calls() {
+        for (name, dialer) in [("plain text", &plain), ("TLS", &anonymous)] {
+            // The node ends the connection, which the client notices before or during its call.
+            if let Ok(channel) = dialer.channel(&address).await {
+                let outcome = call(&channel, &path).await;
+                assert!(outcome.is_err(), "{path} in {name}: {outcome:?}");
+            }
+        }
+        // The refusals above are not those of a node that is down.
+        assert_eq!(is_allowed(&root, &path).await, path.starts_with(ADMIN), "{path}");
     }
-    let mut users = vec![("root".to_owned(), calls.clone()), ("node".to_owned(), calls.clone())];
-    for row @ (privilege, _) in ALLOWED {
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_admin_call_needs_its_privilege_and_each_peer_call_a_node() {
+    let admin: BTreeSet<String> = ALLOWED.iter().flat_map(|row| paths(ADMIN, row.1)).collect();
+    let calls = &admin | &paths(PEER, PEER_CALLS);
+    assert_eq!(grpc_calls(), calls, "each call is in ALLOWED or PEER_CALLS");
+    let secure = SecureNode::start().await;
+    let mut users = vec![("root".to_owned(), admin.clone()), ("node".to_owned(), calls.clone())];
+    for (privilege, names) in ALLOWED {
         let (user, is_admin) = (format!("has_{privilege}"), *privilege == "admin");
         let kind = if is_admin { "" } else { "SYSTEM" };
         secure.sql.batch_execute(&format!("CREATE USER {user}")).await.unwrap();
         secure.sql.batch_execute(&format!("GRANT {kind} {privilege} TO {user}")).await.unwrap();
-        users.push((user, calls.iter().copied().filter(|it| is_admin || lists(row, it)).collect()));
+        users.push((user, if is_admin { admin.clone() } else { paths(ADMIN, names) }));
     }
     for statement in ["CREATE USER nothing", "CREATE ROLE locked", "GRANT admin TO locked"] {
         secure.sql.batch_execute(statement).await.unwrap();
     }
-    users.extend(["nothing", "locked", "unknown"].map(|user| (user.to_owned(), Vec::new())));
-    let mut cells = 0;
+    users.extend(["nothing", "locked", "unknown"].map(|user| (user.to_owned(), BTreeSet::new())));
     for (user, allowed) in &users {
         let channel = secure.channel(user).await;
-        let admin = calls.iter().map(|call| ("admin.v1.Admin", *call, allowed.contains(call)));
-        let peer = calls_of(PEER_PROTO).into_iter().map(|it| ("peer.v1.Peer", it, user == "node"));
-        for (service, call, expected) in admin.chain(peer) {
-            let path = format!("/crdb.{service}/{call}");
-            assert_eq!(is_allowed(&channel, &path).await, expected, "{user} calls {call}");
-            cells += 1;
+        for path in &calls {
+            let expected = allowed.contains(path);
+            assert_eq!(is_allowed(&channel, path).await, expected, "{user} calls {path}");
         }
     }
-    println!("{cells} cells");
+    println!("{} cells", users.len() * calls.len());
 
     let mut client = AdminClient::new(secure.channel("has_modifyclustersetting").await);
     let set = |name: &str, value: &str| SetSettingRequest {
