@@ -20,10 +20,11 @@ use crate::overview::{self, Facts, LeaseMoveFilter};
 /// The queries, without their LIMIT. None contains text from the client.
 const STATEMENTS: &str = "SELECT * FROM crdb_internal.cluster_statement_stats ORDER BY total_seconds IS NOT NULL, \
      total_seconds DESC";
+/// Only internal sessions have no client address.
 const SESSIONS: &str = "SELECT node_id, user_name, client_address, application_name, active_queries, \
      last_active_query, kv_txn, alloc_bytes, now() - session_start AS age, \
      now() - active_query_start AS running FROM crdb_internal.cluster_sessions \
-     WHERE coalesce(application_name, '') NOT LIKE '$ internal%' \
+     WHERE client_address IS DISTINCT FROM '' \
      ORDER BY user_name IS NOT NULL, active_query_start NULLS LAST, kv_txn IS NULL, session_start";
 const LOCK_WAITS: &str = "SELECT * FROM crdb_internal.cluster_lock_waits ORDER BY duration DESC";
 const JOBS: &str = "SELECT job_id::text, job_type, description, user_name, status, running_status, created, \

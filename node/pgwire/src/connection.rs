@@ -154,6 +154,7 @@ where
         session_id: server.next_session(),
         settings: startup.settings,
         authenticated,
+        internal: false,
     };
     let opened = async {
         let mut session = Session::new(Arc::clone(&server.node), args)?;

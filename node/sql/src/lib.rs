@@ -88,7 +88,7 @@ mod upgrade;
 mod verification_queue;
 mod yield_budget;
 
-pub use activity::{CancelFlag, CancelTarget, INTERNAL_APPLICATION, SqlPeers, WriteFlag};
+pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
 pub use audit::Actor;
 pub use backup::{
     BackupHealth, BackupMode, BackupScope, BackupSpec, KeepProtected, Protections, ScheduleTask,

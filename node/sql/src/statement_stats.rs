@@ -69,6 +69,7 @@ struct Entry {
 #[derive(Hash)]
 struct Owner {
     user: String,
+    user_id: u64,
     database: String,
 }
 
@@ -86,8 +87,14 @@ impl StatementStats {
         Arc::new(Self { clock, settings, limits, hasher, state })
     }
 
-    pub(crate) fn scope(self: &Arc<Self>, user: &str, database: &str) -> Arc<StatsScope> {
-        let owner = Arc::new(Owner { user: user.to_owned(), database: database.to_owned() });
+    pub(crate) fn scope(
+        self: &Arc<Self>,
+        user: &str,
+        user_id: u64,
+        database: &str,
+    ) -> Arc<StatsScope> {
+        let owner =
+            Arc::new(Owner { user: user.to_owned(), user_id, database: database.to_owned() });
         let (hash, retries) = (self.hasher.hash_one(&owner), AtomicU64::new(0));
         Arc::new(StatsScope { stats: Arc::clone(self), owner, hash, retries })
     }
@@ -201,6 +208,7 @@ impl Entry {
             fingerprint: self.fingerprint.text.clone(),
             database: self.owner.database.clone(),
             user: self.owner.user.clone(),
+            user_id: self.owner.user_id,
             count: self.latencies.histogram.buckets().iter().sum(),
             failures: self.failures,
             retries: self.retries,

@@ -40,9 +40,6 @@ use parking_lot::Mutex;
 
 use crate::memory::{NodeMemory, SessionMemory};
 
-/// The prefix of the application names of internal sessions.
-pub const INTERNAL_APPLICATION: &str = "$ internal";
-
 /// The interface to the SQL layers of the other nodes.
 pub trait SqlPeers: Send + Sync + 'static {
     /// Returns the other nodes of the cluster.
@@ -121,8 +118,12 @@ pub(crate) struct Registry {
 }
 
 /// The user and client of a session.
+#[derive(Default)]
 pub(crate) struct ClientInfo {
     pub(crate) user: String,
+    /// The id of the user's role, or 0 if it has none.
+    pub(crate) user_id: u64,
+    pub(crate) is_internal: bool,
     pub(crate) client_address: String,
     pub(crate) backend_pid: u32,
 }
@@ -360,6 +361,10 @@ impl SessionGuard {
         self.entry.id
     }
 
+    pub(crate) fn client(&self) -> &ClientInfo {
+        &self.entry.client
+    }
+
     /// Whether `target` is this session or its running statement.
     pub(crate) fn is_target(&self, target: CancelTarget) -> bool {
         match target {
@@ -540,6 +545,8 @@ impl Entry {
         SqlSession {
             id: id_bytes(self.id),
             user: self.client.user.clone(),
+            user_id: self.client.user_id,
+            internal: self.client.is_internal,
             client_address: self.client.client_address.clone(),
             application_name: state.application.clone(),
             database: state.database.clone(),
@@ -569,8 +576,7 @@ mod tests {
 
     #[test]
     fn a_finished_long_statement_is_kept_only_truncated() {
-        let client =
-            ClientInfo { user: "root".into(), client_address: String::new(), backend_pid: 1 };
+        let client = ClientInfo::default();
         let registration =
             Registry::new(NodeId(1), TEXT_BYTES, &NodeMemory::new(0)).register(client, 1);
         let last = || registration.registry.list().remove(0).last_statement;

@@ -138,7 +138,8 @@ impl SqlNode {
         let restarts = if spec.as_of.is_some() { 0 } else { self.limits.backup_restarts };
         let (writes, notices) = Box::pin(self.plan_backup(id, spec, restarts)).await?;
         let now = self.clock.wall_nanos();
-        let mut record = JobRecord::new(id, JobKind::Backup, spec.description.clone(), user, now);
+        let record = JobRecord::new(id, JobKind::Backup, spec.description.clone(), user, now);
+        let mut record = record.of_role(&self.catalog().pin().await?.data());
         (record.is_revertible, record.notices) = (true, notices);
         self.create_job(&record, writes).await.map(drop)
     }

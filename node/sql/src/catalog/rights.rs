@@ -301,10 +301,12 @@ impl Rights {
         self.is_admin || self.role.as_ref().is_some_and(|it| it.inherited.contains(&role))
     }
 
-    /// Whether it has the privileges of the role with this name.
-    pub(crate) fn acts_as(&self, user: &str) -> bool {
-        let found = self.role.as_ref().and_then(|it| it.catalog.roles.find(user));
-        self.is_admin || found.is_some_and(|it| self.is_member(it.id))
+    /// Whether it has the privileges of the user who began a session or job. The name decides only
+    /// if the `id` is 0, as in the records of release 0.1.
+    pub(crate) fn acts_as(&self, user: &str, id: RoleId) -> bool {
+        let named = || self.role.as_ref()?.catalog.roles.find(user).map(|it| it.id);
+        let role = Some(id).filter(|it| *it != 0).or_else(named);
+        self.is_admin || role.is_some_and(|it| self.is_member(it))
     }
 
     /// Whether it holds `role` with the admin option.

@@ -3,10 +3,11 @@
 use bytes::Bytes;
 use crdb_keys::{Span, layout};
 use crdb_proto::admin::BackupInfo;
+use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Result, SqlError, SqlState};
 use prost::{Enumeration, Message};
 
-use crate::catalog::{decode_stored, encode_stored};
+use crate::catalog::{CatalogData, Need, Rights, decode_stored, encode_stored};
 
 /// The type of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
@@ -92,6 +93,9 @@ pub(crate) struct JobRecord {
     /// The backup that the job has written or restored. Written from `Version::BACKUPS` on.
     #[prost(message, optional, tag = "20")]
     pub(crate) backup: Option<BackupInfo>,
+    /// The id of the role `user`, or 0. Old nodes may ignore it, which leaves the name to decide.
+    #[prost(uint64, tag = "21")]
+    pub(crate) user_id: u64,
 }
 
 /// The right of one node to run a job.
@@ -139,6 +143,12 @@ struct JobError {
     constraint: Option<String>,
 }
 
+impl JobError {
+    fn is_cancellation(&self) -> bool {
+        self.code == SqlState::QUERY_CANCELED.as_str()
+    }
+}
+
 /// A job as users see it. Times are in nanoseconds since the Unix epoch.
 #[derive(Clone, Debug, PartialEq)]
 pub struct JobInfo {
@@ -170,6 +180,21 @@ pub struct JobInfo {
     pub node_id: Option<u32>,
     /// The result of a backup or restore that has succeeded.
     pub backup: Option<BackupInfo>,
+    pub(crate) user_id: u64,
+    /// The need for reading `error`, if that may quote a row.
+    error_need: Option<Need>,
+}
+
+impl JobInfo {
+    /// Returns the job as a user with `rights` may see it.
+    pub(crate) fn redacted(mut self, rights: &Rights) -> Self {
+        if self.error_need.is_some_and(|it| !rights.allows(it))
+            && !rights.acts_as(&self.user, self.user_id)
+        {
+            "the error is hidden, because it may quote a row".clone_into(&mut self.error);
+        }
+        self
+    }
 }
 
 impl JobRecord {
@@ -183,6 +208,11 @@ impl JobRecord {
             modified_nanos: now,
             ..Self::default()
         }
+    }
+
+    /// Binds the job to the role that has its user's name, so that no later one inherits it.
+    pub(crate) fn of_role(self, catalog: &CatalogData) -> Self {
+        Self { user_id: catalog.roles.find(&self.user).map_or(0, |it| it.id), ..self }
     }
 
     pub(crate) fn to_bytes(&self) -> Bytes {
@@ -225,7 +255,7 @@ impl JobRecord {
         self.is_revertible = false;
         self.set_status(match &self.error {
             None => JobStatus::Succeeded,
-            Some(error) if error.code == SqlState::QUERY_CANCELED.as_str() => JobStatus::Canceled,
+            Some(error) if error.is_cancellation() => JobStatus::Canceled,
             Some(_) => JobStatus::Failed,
         });
     }
@@ -262,6 +292,13 @@ impl JobRecord {
             fraction_completed: match self.status() {
                 JobStatus::Succeeded => 1.0,
                 _ => f64::from(u16::try_from(thousandths).unwrap_or(u16::MAX).min(999)) / 1000.0,
+            },
+            user_id: self.user_id,
+            error_need: match self.kind() {
+                _ if self.error.as_ref().is_none_or(JobError::is_cancellation) => None,
+                JobKind::SchemaChange => Some(Need::AllRows(self.table)),
+                JobKind::Restore => Some(Need::system(SystemPrivilege::Restore)),
+                JobKind::Deletion | JobKind::Migration | JobKind::Backup => None,
             },
             node_id: self.claim.map(|claim| claim.node),
             error: self.error.map(|error| error.message).unwrap_or_default(),

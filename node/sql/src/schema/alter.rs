@@ -96,7 +96,8 @@ impl SqlNode {
                         text,
                         statement.info.env.current_user(),
                         now,
-                    );
+                    )
+                    .of_role(snapshot);
                     job.claim = Some(Claim { node: self.node_id.get(), token: statement.token });
                     (job.table, job.is_revertible) = (table.id, is_revertible);
                     edits.change.jobs.push(JobWrite::create(&job));

@@ -16,6 +16,9 @@ pub struct SessionArgs {
     /// Whether the client has proven that it is `user`. If not, a name that is no role's acts as
     /// root. If so, such a name has no rights.
     pub authenticated: bool,
+    /// Whether the node opens the session itself. It then has no statistics, and only SHOW ALL
+    /// lists it.
+    pub internal: bool,
     /// Database; empty for `defaultdb`.
     pub database: String,
     /// Address of the client, host:port.

@@ -95,8 +95,8 @@ impl Session {
             CancelTarget::Session(_) => is_id(&session.id),
         });
         // An id that is not listed yet could belong to anybody by the time it is cancelled.
-        let Some(SqlSession { user, .. }) = found else { return Err(not_found(target)) };
-        if env.rights.acts_as(user) {
+        let Some(SqlSession { user, user_id, .. }) = found else { return Err(not_found(target)) };
+        if env.rights.acts_as(user, *user_id) {
             return Ok(());
         }
         env.rights.check(&[Need::system(SystemPrivilege::CancelQuery)])?;

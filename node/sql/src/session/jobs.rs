@@ -15,7 +15,13 @@ impl Session {
         if rights.allows(need) {
             return Ok(());
         }
-        let is_own = self.info.node.jobs(Some(id)).await?.iter().all(|it| rights.acts_as(&it.user));
+        let is_own = self
+            .info
+            .node
+            .jobs(Some(id))
+            .await?
+            .iter()
+            .all(|it| rights.acts_as(&it.user, it.user_id));
         if is_own { Ok(()) } else { rights.check(&[need]) }
     }
 

@@ -70,8 +70,7 @@ pub use txn::TransactionStatus;
 use txn::{Modes, OpenTxn};
 
 use crate::activity::{
-    CancelFlag, ClientInfo, INTERNAL_APPLICATION, SessionGuard, StatementGuard, StatementText,
-    WriteFlag, format_id,
+    CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
 };
 use crate::catalog::{
     CatalogData, DEFAULT_DATABASE, Identity, Need, PathSource, Rights, SearchPath, Snapshot,
@@ -133,8 +132,12 @@ impl Session {
         vars.set_fixed("session_authorization", args.user.clone());
         vars.set_fixed("session_user", args.user.clone());
         vars.set_fixed("crdb_version", version_text(&node.env.build_tag));
+        let catalog = node.catalog().latest();
+        let identity = Identity::new(catalog.as_deref(), &args.user, args.authenticated);
         let who = ClientInfo {
             user: args.user.clone(),
+            user_id: if let Identity::Role(id) = identity { id } else { 0 },
+            is_internal: args.internal,
             client_address: args.client_address.clone(),
             backend_pid: backend_pid(args.session_id),
         };
@@ -144,8 +147,6 @@ impl Session {
             if args.database.is_empty() { DEFAULT_DATABASE.to_owned() } else { args.database };
         vars.set("database", &database)?;
         vars.set("dialect", node.settings.get(DEFAULT_DIALECT).name())?;
-        let catalog = node.catalog().latest();
-        let identity = Identity::new(catalog.as_deref(), &args.user, args.authenticated);
         let mut env = Env::new(Arc::clone(&node.env), args.user, args.session_id, vars);
         (env.identity, env.rights) = (identity, Rights::default());
         let mut session = Self {
@@ -315,10 +316,11 @@ impl Session {
         self.defaults = Modes::defaults(vars)?;
         let (application, env) = (vars.get("application_name")?, &self.info.env);
         self.registration.set_names(application, &env.database);
-        if application.starts_with(INTERNAL_APPLICATION) {
-            self.stats = None;
-        } else if self.stats.as_ref().is_none_or(|scope| scope.database() != env.database) {
-            self.stats = Some(self.info.node.statement_stats.scope(&env.user, &env.database));
+        let client = self.registration.client();
+        if !client.is_internal && self.stats.as_ref().is_none_or(|it| it.database() != env.database)
+        {
+            let stats = &self.info.node.statement_stats;
+            self.stats = Some(stats.scope(&client.user, client.user_id, &env.database));
         }
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
         let is_postgres = vars.get("dialect")? == Dialect::PostgreSql.name();

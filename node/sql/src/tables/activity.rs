@@ -10,7 +10,7 @@ use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::virtual_table::text;
-use crate::activity::{INTERNAL_APPLICATION, format_id};
+use crate::activity::format_id;
 use crate::context::SessionInfo;
 use crate::plan::Column;
 
@@ -132,8 +132,7 @@ pub(crate) fn columns(what: Activity) -> Vec<Column> {
 /// Returns the rows of SHOW. Internal sessions are included only with `all`.
 pub(crate) async fn rows(info: &SessionInfo, what: Activity, local: bool, all: bool) -> Vec<Row> {
     let listed = sessions(info, local).await;
-    let theirs =
-        |session: &SqlSession| all || !session.application_name.starts_with(INTERNAL_APPLICATION);
+    let theirs = |session: &SqlSession| all || !session.internal;
     let rows = session_rows(what, &listed, theirs);
     let places: Vec<usize> = show_column_positions(what).collect();
     let pick = |row: Row| places.iter().filter_map(|at| row.get(*at).cloned()).collect();
@@ -162,7 +161,7 @@ async fn sessions(info: &SessionInfo, local: bool) -> Vec<NodeSessions> {
     listed.sort_by_key(|(id, _)| *id);
     if !rights.has_system(SystemPrivilege::ViewActivity) {
         let sessions = listed.iter_mut().filter_map(|(_, response)| response.as_mut().ok());
-        sessions.for_each(|sessions| sessions.retain(|session| rights.acts_as(&session.user)));
+        sessions.for_each(|sessions| sessions.retain(|it| rights.acts_as(&it.user, it.user_id)));
     }
     listed
 }

@@ -4,8 +4,10 @@ use crdb_sqlfront::ast::SystemPrivilege;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use super::virtual_table::{int, text};
+use crate::catalog::{Identity, NO_ROLE, Rights};
 use crate::context::SessionInfo;
 use crate::jobs::JobInfo;
+use crate::node::SqlNode;
 
 pub(super) const COLUMNS: [(&str, S); 13] = [
     ("job_id", S::Int8),
@@ -26,8 +28,9 @@ pub(super) const COLUMNS: [(&str, S); 13] = [
 /// Returns the row of one job, or those of all that the user may see, oldest first.
 pub(super) async fn rows(info: &SessionInfo, id: Option<i64>) -> Result<Vec<Row>> {
     let (rights, mut jobs) = (&info.env.rights, info.node.jobs(id).await?);
-    jobs.retain(|job| rights.has_system(SystemPrivilege::ViewJob) || rights.acts_as(&job.user));
-    Ok(jobs.into_iter().map(row).collect())
+    let sees_all = rights.has_system(SystemPrivilege::ViewJob);
+    jobs.retain(|job| sees_all || rights.acts_as(&job.user, job.user_id));
+    Ok(jobs.into_iter().map(|job| row(job.redacted(rights))).collect())
 }
 
 fn row(job: JobInfo) -> Row {
@@ -53,4 +56,15 @@ fn row(job: JobInfo) -> Row {
 pub(super) fn notes(messages: impl IntoIterator<Item = String>) -> Datum {
     let messages = Vec::from_iter(messages);
     if messages.is_empty() { Datum::Null } else { text(messages.join("; ")) }
+}
+
+impl SqlNode {
+    /// Lists one job or all, without the errors that `user` may not see.
+    pub async fn jobs_for(&self, user: &str, id: Option<i64>) -> Result<Vec<JobInfo>> {
+        let rights = match self.catalog().latest() {
+            Some(catalog) => Identity::new(Some(&catalog), user, true).rights(&catalog, NO_ROLE),
+            None => Rights::default(),
+        };
+        Ok(self.jobs(id).await?.into_iter().map(|job| job.redacted(&rights)).collect())
+    }
 }

@@ -102,7 +102,9 @@ pub(super) async fn rows(info: &SessionInfo) -> Vec<Row> {
             rows.push(row);
             Vec::new()
         });
-        for mut it in listed.into_iter().filter(|it| sees_all || rights.acts_as(&it.user)) {
+        for mut it in
+            listed.into_iter().filter(|it| sees_all || rights.acts_as(&it.user, it.user_id))
+        {
             let key = [&mut it.fingerprint, &mut it.database, &mut it.user].map(std::mem::take);
             sums.entry(key).or_default().add(id, it);
         }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use crdb_sql::{Limits, Session};
+use crdb_sql::{Limits, Session, SessionArgs};
 
 use crate::harness::{Cluster, block_on, rows, run};
 
@@ -85,8 +85,14 @@ fn the_least_recent_fingerprints_are_evicted() {
 #[test]
 fn internal_sessions_and_the_setting_turn_them_off() {
     let (cluster, mut session) = cluster();
-    let internal = "SET application_name = '$ internal x'; SELECT 1 AS off";
-    block_on(rows(&mut cluster.session(0), internal));
+    let args = SessionArgs { user: "root".to_owned(), internal: true, ..SessionArgs::default() };
+    let mut internal = Session::new(std::sync::Arc::clone(&cluster.nodes[0]), args).unwrap();
+    block_on(rows(&mut internal, "SELECT 1 AS off"));
+    block_on(rows(
+        &mut cluster.session(0),
+        "SET application_name = '$ internal'; SELECT 1 AS mine",
+    ));
+    assert_eq!(stats(&mut session, "count", "%mine"), ["1"]);
     block_on(rows(
         &mut session,
         "SET CLUSTER SETTING sql.metrics.statement_details.enabled = false",

@@ -7,8 +7,13 @@ use tonic::{Code, Status};
 use crate::status_detail::{JOB_COMMAND_REFUSED, UNKNOWN_JOB, status};
 
 /// Serves `Jobs`: lists one job, or all that still have a record.
-pub(super) async fn list(sql: &SqlNode, id: Option<i64>) -> Result<JobsResponse, Status> {
-    let jobs = sql.jobs(id).await.map_err(|error| Status::unavailable(error.to_string()))?;
+pub(super) async fn list(
+    sql: &SqlNode,
+    user: &str,
+    id: Option<i64>,
+) -> Result<JobsResponse, Status> {
+    let jobs =
+        sql.jobs_for(user, id).await.map_err(|error| Status::unavailable(error.to_string()))?;
     if let Some(id) = id.filter(|_| jobs.is_empty()) {
         return Err(unknown_job(id));
     }

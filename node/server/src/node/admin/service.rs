@@ -85,10 +85,7 @@ impl AdminService {
         request: Request<T>,
         serve: SurveyHandler<T, R>,
     ) -> Result<Response<R>, Status> {
-        let user = match &caller(&request)?.principal {
-            Principal::Node => "root".to_owned(),
-            other => other.name().to_owned(),
-        };
+        let user = sql_user(&request)?;
         let (slot, surveys) = (Arc::clone(&self.slot), Arc::clone(&self.surveys));
         let served = self.process.tasks.run_on_main(async move {
             let member = slot.member().ok_or_else(|| Status::unavailable(STARTING))?;
@@ -136,6 +133,14 @@ fn caller<T>(request: &Request<T>) -> Result<&Caller, Status> {
     origin
         .or_else(|| request.extensions().get())
         .ok_or_else(|| Status::internal("the call has no connection"))
+}
+
+/// Returns the user whose privileges decide what a call sees of tables.
+fn sql_user<T>(request: &Request<T>) -> Result<String, Status> {
+    Ok(match &caller(request)?.principal {
+        Principal::Node => "root".to_owned(),
+        other => other.name().to_owned(),
+    })
 }
 
 #[tonic::async_trait]
@@ -421,8 +426,8 @@ impl Admin for AdminService {
     }
 
     async fn jobs(&self, request: Request<JobsRequest>) -> Result<Response<JobsResponse>, Status> {
-        let request = request.into_inner();
-        jobs::list(&self.member()?.sql, request.job_id).await.map(Response::new)
+        let (user, request) = (sql_user(&request)?, request.into_inner());
+        jobs::list(&self.member()?.sql, &user, request.job_id).await.map(Response::new)
     }
 
     async fn pause_job(

@@ -10,10 +10,7 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
 use crdb_console::{Account, AdminChannel, Backend, LoginError, Password, Row};
 use crdb_proto::admin::admin_server::AdminServer;
-use crdb_sql::{
-    Column, Datum, FormatSettings, INTERNAL_APPLICATION, Login, Session, SessionArgs, SqlError,
-    SqlState,
-};
+use crdb_sql::{Column, Datum, FormatSettings, Login, Session, SessionArgs, SqlError, SqlState};
 use crdb_tls::rustls::pki_types::CertificateDer;
 use futures::future::BoxFuture;
 use http::StatusCode;
@@ -140,12 +137,13 @@ impl Backend for NodeBackend {
                 return Err(Status::unavailable("this node has no quorum, so it cannot run SQL"));
             }
             let settings = [
-                ("application_name", format!("{INTERNAL_APPLICATION} console")),
+                ("application_name", "$ internal console".to_owned()),
                 ("default_transaction_read_only", "on".to_owned()),
             ];
             let args = SessionArgs {
                 user: user.to_owned(),
                 authenticated: true,
+                internal: true,
                 // The only database that cannot be dropped.
                 database: "system".to_owned(),
                 settings: settings.map(|(name, value)| (name.to_owned(), value)).into(),

@@ -129,7 +129,7 @@ impl SqlNode {
         let localities = self.node_localities().await?;
         let created = Box::pin(self.change_catalog_in_parts(None, |snapshot, now| {
             let job = JobRecord::new(job_id, JobKind::Restore, spec.description.clone(), user, now);
-            self.first_version(snapshot, &source, job, &localities)
+            self.first_version(snapshot, &source, job.of_role(snapshot), &localities)
         }));
         match created.await {
             // Another call has created the job meanwhile, and so has taken the names.
