@@ -56,7 +56,9 @@ fn merge_roles(all: Versions<&RoleDesc>, conflicts: &mut bool) -> RoleDesc {
         managed_by,
         managed_record,
         managed_objects,
-        bypasses_row_security
+        bypasses_row_security,
+        connection_limit,
+        defaults
     )
 }
 

@@ -116,6 +116,8 @@ impl IdMap {
             managed_by: _,
             managed_record: _,
             bypasses_row_security: _,
+            connection_limit: _,
+            ref defaults,
             ref managed_objects,
         } = role;
         let member_of = member_of.iter().map(|(parent, admin)| Ok((self.id(*parent)?, *admin)));
@@ -125,7 +127,12 @@ impl IdMap {
             let ids = if it.path.len() == 2 { &self.schemas } else { &self.objects };
             Some(ManagedObject { id: *ids.get(&it.id)?, path: it.path.clone() })
         });
-        Ok(RoleDesc { id: self.id(id)?, member_of, managed_objects: managed.collect(), ..role })
+        let defaults = defaults.iter().filter_map(|(database, it)| match database {
+            0 => Some((0, it.clone())),
+            _ => Some((*self.objects.get(database)?, it.clone())),
+        });
+        let (managed_objects, defaults) = (managed.collect(), defaults.collect());
+        Ok(RoleDesc { id: self.id(id)?, member_of, managed_objects, defaults, ..role })
     }
 
     fn database(&self, database: DatabaseDesc) -> Result<DatabaseDesc> {

@@ -88,6 +88,20 @@ pub struct RoleDesc {
     /// The attribute BYPASSRLS, which is not inherited. Written from `Version::V0_2` on.
     #[prost(bool, tag = "14")]
     pub(crate) bypasses_row_security: bool,
+    /// The maximum number of its sessions in the cluster. Written from `Version::V0_2` on.
+    #[prost(uint32, optional, tag = "15")]
+    pub(crate) connection_limit: Option<u32>,
+    /// The defaults of session variables by database id, where 0 is all. Those of `public` apply to
+    /// all roles. Written from `Version::V0_2` on.
+    #[prost(btree_map = "uint64, message", tag = "16")]
+    pub(crate) defaults: BTreeMap<u64, VariableDefaults>,
+}
+
+/// The defaults of session variables, by name. Written from `Version::V0_2` on.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct VariableDefaults {
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub(crate) values: BTreeMap<String, String>,
 }
 
 /// An object under the name by which a controller has granted it, so that a revocation by that name

@@ -7,6 +7,7 @@ use crdb_sqlfront::ast::{AccessStatement, GrantTarget, OptionValue, RoleSpec, St
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
+use super::login::variable_change;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::statement_needs;
@@ -108,6 +109,10 @@ impl Session {
             | AccessStatement::AlterRole { options, .. } => {
                 self.role_change(options, params, &mut result.notices)?
             }
+            AccessStatement::RoleDefault { role, name, value, .. } => {
+                let default = Some(variable_change(name.as_deref(), value, role.is_some())?);
+                RoleChange { default, ..RoleChange::default() }
+            }
             AccessStatement::DropOwned { roles, behavior } => {
                 result.notices = self.drop_owned_relations(roles, *behavior, cancel).await?;
                 RoleChange::default()
@@ -146,12 +151,15 @@ impl Session {
             }
         };
         let verifier = match options.password.as_ref().map(text) {
-            Some(Some(password)) if password.is_empty() => {
-                notices
-                    .push(Notice::new("empty string is not a valid password, clearing password"));
-                Some(None)
+            Some(Some(password)) => {
+                let verifier = (!password.is_empty()).then(|| self.verifier(&password));
+                let verifier = verifier.transpose()?.filter(|it| !it.is_of_empty_password());
+                if verifier.is_none() {
+                    let message = "empty string is not a valid password, clearing password";
+                    notices.push(Notice::new(message));
+                }
+                Some(verifier.map(|it| it.to_text()))
             }
-            Some(Some(password)) => Some(Some(self.verifier(&password)?.to_text())),
             other => other,
         };
         let valid_until = match options.valid_until.as_ref().map(text) {
@@ -173,6 +181,8 @@ impl Session {
             no_superuser,
             verifier,
             valid_until,
+            connection_limit: options.connection_limit.map(connection_limit).transpose()?,
+            default: None,
         })
     }
 
@@ -258,12 +268,20 @@ impl Session {
     }
 }
 
+fn connection_limit(limit: i64) -> Result<Option<u32>> {
+    if !(-1..=i32::MAX.into()).contains(&limit) {
+        let message = format!("invalid connection limit: {limit}");
+        return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+    }
+    Ok(u32::try_from(limit).ok())
+}
+
 /// Returns the `eventType` of a statement. It is CockroachDB's where that has one.
 fn event_type(statement: &AccessStatement) -> &'static str {
     use AccessStatement as A;
     match statement {
         A::CreateRole { .. } => "create_role",
-        A::AlterRole { .. } => "alter_role",
+        A::AlterRole { .. } | A::RoleDefault { .. } => "alter_role",
         A::DropRole { .. } => "drop_role",
         A::Membership(grant) if grant.action.is_grant() => "grant_role",
         A::Membership(_) => "revoke_role",

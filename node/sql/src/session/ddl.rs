@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use crdb_settings::{Dialect, Version};
-use crdb_sqlfront::ast::{DropBehavior, SetValue, Statement};
+use crdb_sqlfront::ast::{DropBehavior, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Result, SqlError, SqlState};
 use futures::FutureExt as _;
 
-use super::utility::{setting_list, tagged, unsupported_statement};
-use super::{CancelFlag, ExecResult, Notice, Session, literal_text};
+use super::login::variable_change;
+use super::utility::{tagged, unsupported_statement};
+use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::analyze::{
     apply_partitioning, index_name, is_index_name, new_name, new_table, table_name, user_table,
     with_primary_key,
@@ -17,7 +18,6 @@ use crate::analyze::{
 use crate::catalog::{
     Access, Identity, Need, Object, Snapshot, TableDesc, TableName, undefined_index,
 };
-use crate::expr::{DUMPED_DIALECT, Vars};
 use crate::schema::{ElementName, SchemaStatement, resolve_role};
 
 pub(super) fn with_notices(tag: &str, notices: Vec<String>) -> ExecResult {
@@ -312,34 +312,10 @@ impl Session {
     }
 
     async fn set_database_default(&self, set: &ast::SetDatabaseDefault) -> Result<Vec<String>> {
-        let name = set
-            .name
-            .as_ref()
-            .map(|it| if it == DUMPED_DIALECT { "dialect" } else { it }.to_owned());
-        let value = match (&name, &set.value) {
-            (Some(name), _) if name == "database" || name == "role" => {
-                return Err(SqlError::new(
-                    SqlState("55P02"),
-                    format!("parameter \"{name}\" cannot have a default"),
-                ));
-            }
-            (Some(name), SetValue::Values(values)) => {
-                let text =
-                    setting_list(name, values.iter().map(literal_text).collect::<Result<_>>()?);
-                Some(
-                    Vars::default()
-                        .check(name, &text)
-                        .map_err(|error| error.with_position(set.pos.0))?,
-                )
-            }
-            _ => None,
-        };
-        let edit = |defaults: &mut std::collections::BTreeMap<String, String>| match (&name, &value)
-        {
-            (Some(name), Some(value)) => drop(defaults.insert(name.clone(), value.clone())),
-            (Some(name), None) => drop(defaults.remove(name)),
-            (None, _) => defaults.clear(),
-        };
+        let change = variable_change(set.name.as_deref(), &set.value, false);
+        let change = change.map_err(|error| error.with_position(set.pos.0))?;
+        let edit =
+            |defaults: &mut std::collections::BTreeMap<String, String>| change.apply(defaults);
         self.info
             .node
             .alter_database_defaults(&self.info, &set.database.value, edit)

@@ -29,6 +29,7 @@ mod execute;
 mod inspect;
 mod interruption;
 mod jobs;
+mod login;
 mod modes;
 mod open_result;
 
@@ -195,31 +196,6 @@ impl Session {
         // RESET restores the values that the client connected with, which connection pools rely on.
         session.info.env.vars.save_as_reset_values();
         Ok(session)
-    }
-
-    /// Applies the defaults of the session's database, and fails with 3D000 if that does not exist,
-    /// or with 42501 if the user may not connect to it.
-    /// Call it once, before confirming the connection to the client.
-    pub async fn check_database(&mut self) -> Result<()> {
-        let snapshot = self.refresh_names().await?;
-        let name = &self.info.env.database;
-        let missing = || {
-            SqlError::new(
-                SqlState::INVALID_CATALOG_NAME,
-                format!("database \"{name}\" does not exist"),
-            )
-        };
-        let database = snapshot.database(name).ok_or_else(missing)?;
-        self.check_role(&snapshot.data(), self.info.env.role())?;
-        self.info.env.rights.check(&[Need::connect(database.id)])?;
-        for (name, value) in &database.defaults {
-            if !self.client_variables.contains(name) {
-                self.set_variable(name, value)?;
-            }
-        }
-        self.choose_dump_dialect()?;
-        self.info.env.vars.save_as_reset_values();
-        Ok(())
     }
 
     /// Refreshes the catalog that resolves the relation names in `regclass` parameters.

@@ -1,11 +1,14 @@
-//! The catalog tables about comments, and about the settings of databases.
+//! The catalog tables about comments, and about the settings of databases and roles.
+
+use std::collections::BTreeMap;
 
 use crdb_value::{Datum, Row, SqlType as S};
 
 use super::pg_catalog::{listed, table};
 use super::virtual_table::{Key, Listing, VirtualTable, int, oid, text};
 use crate::catalog::description::Description;
-use crate::catalog::{DatabaseDesc, class};
+use crate::catalog::role::{PUBLIC_ROLE, role_oid};
+use crate::catalog::{CatalogData, DatabaseDesc, class};
 use crate::context::SessionInfo;
 use crate::expr::DUMPED_DIALECT;
 
@@ -37,7 +40,11 @@ pub(super) const TABLES: &[VirtualTable] = &[
         "pg_db_role_setting",
         &[("setdatabase", S::Oid), ("setrole", S::Oid), ("setconfig", S::Array(&S::Text))],
         |info| {
-            Ok(per_database(info, |it| (!it.defaults.is_empty()).then(|| [oid(0), settings(it)])))
+            let mut rows = per_database(info, |it| {
+                (!it.defaults.is_empty()).then(|| [oid(0), settings(&it.defaults)])
+            });
+            rows.extend(info.env.catalog.iter().flat_map(|it| role_settings(it)));
+            Ok(rows)
         },
     ),
 ];
@@ -54,8 +61,18 @@ fn per_database(
     rows.collect()
 }
 
-fn settings(database: &DatabaseDesc) -> Datum {
-    let items = database.defaults.iter().map(|(name, value)| {
+fn role_settings(catalog: &CatalogData) -> impl Iterator<Item = Row> {
+    let roles = catalog.roles.by_id(PUBLIC_ROLE).into_iter().chain(catalog.roles.all());
+    let all = roles.flat_map(|role| role.defaults.iter().map(|it| (role_oid(role.id), it)));
+    all.filter_map(|(role, (database, defaults))| {
+        let exists = *database == 0 || catalog.database_by_id(*database).is_some();
+        let database = u32::try_from(*database).ok().filter(|_| exists)?;
+        Some(vec![oid(database), oid(role), settings(&defaults.values)])
+    })
+}
+
+pub(super) fn settings(defaults: &BTreeMap<String, String>) -> Datum {
+    let items = defaults.iter().map(|(name, value)| {
         text(format!("{}={value}", if name == "dialect" { DUMPED_DIALECT } else { name }))
     });
     Datum::array(S::Text, items.collect())

@@ -3,6 +3,7 @@
 use crdb_value::system_names::{INFORMATION_SCHEMA, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
+use super::descriptions::settings;
 use super::pg_catalog::table;
 use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
 use crate::catalog::role::{
@@ -33,9 +34,11 @@ const ROLES: &[(&str, S)] = &[
 
 pub(super) const TABLES: &[VirtualTable] = &[
     table(12_001, "pg_roles", ROLES, |info| {
-        let mut rows = per_role(info, |roles, role| vec![attributes(roles, role)])?;
-        rows.extend(database_owner(info));
-        rows.iter_mut().for_each(|row| row.extend([text(HIDDEN_PASSWORD), Datum::Null]));
+        let mut rows = per_role(info, |roles, role| {
+            vec![[attributes(roles, role), vec![text(HIDDEN_PASSWORD), config(role)]].concat()]
+        })?;
+        let rest = vec![text(HIDDEN_PASSWORD), Datum::Null];
+        rows.extend(database_owner(info).map(|row| [row, rest].concat()));
         Ok(rows)
     }),
     table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |info| {
@@ -112,6 +115,11 @@ fn per_role(info: &SessionInfo, rows: impl Fn(&Roles, &RoleDesc) -> Vec<Row>) ->
     Ok(catalog.roles.with_predefined().flat_map(|role| rows(&catalog.roles, role)).collect())
 }
 
+/// Returns the defaults that a role has in all databases.
+fn config(role: &RoleDesc) -> Datum {
+    role.defaults.get(&0).map_or(Datum::Null, |it| settings(&it.values))
+}
+
 fn valid_until(role: &RoleDesc) -> Datum {
     role.valid_until.map_or(Datum::Null, Datum::TimestampTz)
 }
@@ -125,7 +133,7 @@ fn attributes(roles: &Roles, role: &RoleDesc) -> Row {
         [is_admin, create_role, create_db, role.can_login, true, false, role.bypasses_row_security]
             .map(Datum::Bool),
     );
-    row.extend([int(-1), valid_until(role)]);
+    row.extend([int(role.connection_limit.map_or(-1, i64::from)), valid_until(role)]);
     row
 }
 
@@ -143,7 +151,7 @@ fn user(roles: &Roles, role: &RoleDesc) -> Row {
     row.extend(
         [is_admin || role.create_db, is_admin, false, role.bypasses_row_security].map(Datum::Bool),
     );
-    row.extend([text(HIDDEN_PASSWORD), valid_until(role), Datum::Null]);
+    row.extend([text(HIDDEN_PASSWORD), valid_until(role), config(role)]);
     row
 }
 
@@ -164,12 +172,13 @@ pub(super) fn show_rows(info: &SessionInfo) -> Result<Vec<Row>> {
             let time = Datum::TimestampTz(micros).to_text(S::TimestampTz, &info.env.format);
             text(format!("VALID UNTIL={time}"))
         });
+        let limit = role.connection_limit.map(|it| text(format!("CONNECTION LIMIT={it}")));
         let parents = role.member_of.keys();
         let mut parents: Vec<String> = parents.map(|of| roles.name(*of)).collect();
         parents.sort();
         vec![vec![
             text(role.name.as_str()),
-            Datum::array(S::Text, flags.chain(until).collect()),
+            Datum::array(S::Text, flags.chain(until).chain(limit).collect()),
             Datum::array(S::Text, parents.into_iter().map(text).collect()),
         ]]
     })

@@ -4,7 +4,8 @@ use std::fmt::{self, Debug, Display, Formatter};
 
 use super::list::list;
 use super::{
-    ColumnPrivilege, DropBehavior, GrantTarget, Ident, ObjectName, Pos, Privilege, SystemPrivilege,
+    ColumnPrivilege, DropBehavior, GrantTarget, Ident, ObjectName, Pos, Privilege, SetValue,
+    SystemPrivilege,
 };
 
 /// A statement that changes roles, privileges or owners.
@@ -29,6 +30,17 @@ pub enum AccessStatement {
         if_exists: bool,
         /// The attributes to change.
         options: RoleOptions,
+    },
+    /// `ALTER ROLE ... SET` and `RESET`.
+    RoleDefault {
+        /// The role, or `None` for `ALL`.
+        role: Option<RoleSpec>,
+        /// `IN DATABASE`.
+        database: Option<Ident>,
+        /// The variable, lower case; `None` for `RESET ALL`.
+        name: Option<String>,
+        /// The new value; [`SetValue::Default`] for `RESET`.
+        value: SetValue,
     },
     /// DROP ROLE.
     DropRole {
@@ -105,6 +117,8 @@ pub struct RoleOptions {
     pub bypass_rls: Option<bool>,
     /// Whether `NOSUPERUSER` was written.
     pub no_superuser: bool,
+    /// `CONNECTION LIMIT`, where -1 is none.
+    pub connection_limit: Option<i64>,
     /// `PASSWORD`.
     pub password: Option<OptionValue>,
     /// `VALID UNTIL`.
@@ -155,7 +169,7 @@ impl AccessStatement {
     pub fn tag(&self) -> &'static str {
         match self {
             Self::CreateRole { .. } => "CREATE ROLE",
-            Self::AlterRole { .. } => "ALTER ROLE",
+            Self::AlterRole { .. } | Self::RoleDefault { .. } => "ALTER ROLE",
             Self::DropRole { .. } => "DROP ROLE",
             Self::Membership(grant) if grant.action.is_grant() => "GRANT ROLE",
             Self::Membership(_) => "REVOKE ROLE",
@@ -220,6 +234,9 @@ impl Display for RoleOptions {
                 write!(f, " {}{word}", if value { "" } else { "NO" })?;
             }
         }
+        if let Some(limit) = self.connection_limit {
+            write!(f, " CONNECTION LIMIT {limit}")?;
+        }
         if let Some(password) = &self.password {
             write!(f, " PASSWORD {password:?}")?;
         }
@@ -260,6 +277,10 @@ fn clause(f: &mut Formatter<'_>, words: &str, items: &[impl Display]) -> fmt::Re
     list(f, items)
 }
 
+fn role_or_all(role: Option<&RoleSpec>) -> String {
+    role.map_or_else(|| "ALL".to_owned(), RoleSpec::to_string)
+}
+
 impl Display for AccessStatement {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = |written: &bool| if *written { "IF EXISTS " } else { "" };
@@ -271,6 +292,14 @@ impl Display for AccessStatement {
             }
             Self::AlterRole { role, if_exists, options } => {
                 write!(f, "ALTER ROLE {}{role}{options}", exists(if_exists))
+            }
+            Self::RoleDefault { role, database, name, value } => {
+                write!(f, "ALTER ROLE {}", role_or_all(role.as_ref()))?;
+                clause(f, "IN DATABASE", database.as_slice())?;
+                match name {
+                    None => f.write_str(" RESET ALL"),
+                    Some(name) => write!(f, " SET {} = {value}", Ident::synthetic(name)),
+                }
             }
             Self::DropRole { names, if_exists } => {
                 write!(f, "DROP ROLE {}", exists(if_exists))?;

@@ -3,8 +3,10 @@
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
+use super::session::default_change;
 use crate::ast::{
-    AccessStatement, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec, Statement,
+    AccessStatement, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec,
+    SetDatabaseDefault, Statement,
 };
 use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
@@ -12,18 +14,8 @@ use crate::error::{ParseError, ParseErrorKind};
 /// The attributes that every role has. Tools spell them out.
 const DEFAULT_OPTIONS: [&str; 2] = ["INHERIT", "NOREPLICATION"];
 /// The first words of the unimplemented attributes and actions.
-const UNSUPPORTED_OPTIONS: [&str; 10] = [
-    "NOINHERIT",
-    "REPLICATION",
-    "CONNECTION",
-    "ROLE",
-    "ADMIN",
-    "USER",
-    "RENAME",
-    "SET",
-    "RESET",
-    "IN",
-];
+const UNSUPPORTED_OPTIONS: [&str; 7] =
+    ["NOINHERIT", "REPLICATION", "ROLE", "ADMIN", "USER", "RENAME", "IN"];
 
 pub(super) fn statement(statement: AccessStatement) -> Statement {
     Statement::Access(Box::new(statement))
@@ -79,16 +71,31 @@ pub(super) fn create_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
 pub(super) fn alter_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.next();
     cursor.next();
-    if cursor.peek_word().as_deref() == Some("ALL") {
-        return Err(ParseError::unsupported("ALTER ROLE ALL", cursor.pos()));
+    if cursor.eat_word("ALL") {
+        return role_default(cursor, None);
     }
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let (role, mut options) = (role_spec(cursor)?, RoleOptions::default());
+    if !if_exists && matches!(cursor.peek_word().as_deref(), Some("SET" | "RESET" | "IN")) {
+        return role_default(cursor, Some(role));
+    }
     cursor.eat_word("WITH");
     while !cursor.at_end() {
         option(cursor, &mut options)?;
     }
     Ok(statement(AccessStatement::AlterRole { role, if_exists, options }))
+}
+
+/// Parses `[IN DATABASE name] SET ...` or `RESET ...`.
+fn role_default(cursor: &mut Cursor<'_>, role: Option<RoleSpec>) -> Result<Statement> {
+    let database = cursor.eat_words(&["IN", "DATABASE"]).then(|| cursor.ident()).transpose()?;
+    let (name, value, pos) = default_change(cursor)?;
+    Ok(match (role, database) {
+        (None, Some(database)) => {
+            Statement::SetDatabaseDefault(SetDatabaseDefault { database, name, value, pos })
+        }
+        (role, database) => statement(AccessStatement::RoleDefault { role, database, name, value }),
+    })
 }
 
 /// Parses the rest of a statement after `DROP`.
@@ -106,9 +113,8 @@ fn option(cursor: &mut Cursor<'_>, options: &mut RoleOptions) -> Result<()> {
         options.password.replace(option_value(cursor)?).is_some()
     } else if cursor.eat_words(&["VALID", "UNTIL"]) {
         options.valid_until.replace(option_value(cursor)?).is_some()
-    } else if is_unlimited(cursor) {
-        cursor.eat_words(&["CONNECTION", "LIMIT"]);
-        cursor.integer().map(|_| false)?
+    } else if cursor.eat_words(&["CONNECTION", "LIMIT"]) {
+        options.connection_limit.replace(cursor.integer()?).is_some()
     } else {
         let word = cursor.peek_word().unwrap_or_default();
         let value = !word.starts_with("NO");
@@ -136,14 +142,6 @@ fn option(cursor: &mut Cursor<'_>, options: &mut RoleOptions) -> Result<()> {
         return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
     }
     Ok(())
-}
-
-/// Whether `CONNECTION LIMIT -1` is next.
-fn is_unlimited(cursor: &Cursor<'_>) -> bool {
-    cursor.peek_word().as_deref() == Some("CONNECTION")
-        && cursor.peek_nth_word(1).as_deref() == Some("LIMIT")
-        && *cursor.peek_nth(2) == Token::Minus
-        && matches!(cursor.peek_nth(3), Token::Number(number, _) if number == "1")
 }
 
 fn option_value(cursor: &mut Cursor<'_>) -> Result<OptionValue> {

@@ -205,6 +205,12 @@ pub(super) fn database_default(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("ALTER")?;
     cursor.expect_word("DATABASE")?;
     let database = cursor.ident()?;
+    let (name, value, pos) = default_change(cursor)?;
+    Ok(Statement::SetDatabaseDefault(SetDatabaseDefault { database, name, value, pos }))
+}
+
+/// Parses the `SET` or `RESET` of a default. The name is `None` for `RESET ALL`.
+pub(super) fn default_change(cursor: &mut Cursor<'_>) -> Result<(Option<String>, SetValue, Pos)> {
     let is_set = cursor.eat_word("SET");
     if !is_set {
         cursor.expect_word("RESET")?;
@@ -219,8 +225,7 @@ pub(super) fn database_default(cursor: &mut Cursor<'_>) -> Result<Statement> {
         (Some(reset_name(cursor)?), SetValue::Default)
     };
     // pg_dump quotes names such as "TimeZone", but variables are not case-sensitive.
-    let name = name.map(|name| name.to_lowercase());
-    Ok(Statement::SetDatabaseDefault(SetDatabaseDefault { database, name, value, pos }))
+    Ok((name.map(|name| name.to_lowercase()), value, pos))
 }
 
 /// Parses `name = value` or a special form such as `TIME ZONE value`.

@@ -76,6 +76,9 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
             Some(own) => RoleDesc {
                 create_db: own.create_db || role.create_db,
                 create_role: own.create_role || role.create_role,
+                bypasses_row_security: own.bypasses_row_security || role.bypasses_row_security,
+                connection_limit: own.connection_limit.or(role.connection_limit),
+                defaults: role.defaults.clone().into_iter().chain(own.defaults.clone()).collect(),
                 system: own.system | role.system,
                 system_grantable: own.system_grantable | role.system_grantable,
                 // The operator must know of the restored grants to revoke them.

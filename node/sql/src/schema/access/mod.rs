@@ -17,5 +17,5 @@ mod statement;
 
 pub(crate) use edits::AccessNotice;
 pub use managed::Login;
-pub(crate) use roles::RoleChange;
+pub(crate) use roles::{RoleChange, VariableChange};
 pub(crate) use statement::{resolve_grantee, resolve_role};

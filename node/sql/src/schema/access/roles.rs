@@ -1,5 +1,7 @@
 //! The rules for creating, changing and dropping roles, and for their memberships.
 
+use std::collections::BTreeMap;
+
 use crdb_sqlfront::ast::{GrantAction, SystemPrivilege};
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -24,12 +26,33 @@ pub(crate) struct RoleChange {
     pub(crate) no_superuser: bool,
     pub(crate) verifier: Option<Option<String>>,
     pub(crate) valid_until: Option<Option<i64>>,
+    pub(crate) connection_limit: Option<Option<u32>>,
+    /// The checked value of an `ALTER ROLE ... SET`.
+    pub(crate) default: Option<VariableChange>,
+}
+
+/// A change of the defaults of session variables.
+pub(crate) enum VariableChange {
+    Set(String, String),
+    Reset(String),
+    ResetAll,
+}
+
+impl VariableChange {
+    pub(crate) fn apply(&self, defaults: &mut BTreeMap<String, String>) {
+        match self {
+            Self::Set(name, value) => drop(defaults.insert(name.clone(), value.clone())),
+            Self::Reset(name) => drop(defaults.remove(name)),
+            Self::ResetAll => defaults.clear(),
+        }
+    }
 }
 
 impl RoleChange {
     fn is_only_password(&self) -> bool {
         [self.login, self.create_db, self.create_role, self.bypass_rls] == [None; 4]
             && self.valid_until.is_none()
+            && self.connection_limit.is_none()
     }
 }
 
@@ -84,6 +107,9 @@ impl AccessEdits<'_> {
             self.require_v0_2()?;
             self.rights.check(&[Need::Admin("change the attribute BYPASSRLS")])?;
         }
+        if change.connection_limit.flatten().is_some() {
+            self.require_v0_2()?;
+        }
         if id == ADMIN_ROLE {
             return Err(denied("the built-in role \"admin\" cannot be altered"));
         }
@@ -100,9 +126,31 @@ impl AccessEdits<'_> {
             role.create_role = change.create_role.unwrap_or(role.create_role);
             role.bypasses_row_security = change.bypass_rls.unwrap_or(bypasses);
             role.valid_until = change.valid_until.unwrap_or(role.valid_until);
+            role.connection_limit = change.connection_limit.unwrap_or(role.connection_limit);
             if let Some(verifier) = &change.verifier {
                 role.verifier.clone_from(verifier);
             }
+        })
+    }
+
+    /// Changes the defaults of a role in one database, or for 0 in all.
+    pub(super) fn change_defaults(
+        &mut self,
+        (id, database): (RoleId, u64),
+        change: &VariableChange,
+    ) -> Result<()> {
+        self.require_v0_2()?;
+        if id == PUBLIC_ROLE {
+            self.rights.check(&[Need::Admin("alter the settings of all roles")])?;
+        } else if id != self.rights.role()? {
+            self.check_manages(id)?;
+        }
+        let snapshot = self.snapshot;
+        self.edit_role(id, |role| {
+            change.apply(&mut role.defaults.entry(database).or_default().values);
+            role.defaults.retain(|id, it| {
+                !it.values.is_empty() && (*id == 0 || snapshot.database_by_id(*id).is_some())
+            });
         })
     }
 

@@ -99,7 +99,10 @@ impl StatementEdits<'_, '_> {
     }
 
     fn database(&self) -> Result<u64> {
-        let name = &self.env.database;
+        self.database_id(&self.env.database)
+    }
+
+    fn database_id(&self, name: &str) -> Result<u64> {
         self.edits.snapshot.database(name).map(|it| it.id).ok_or_else(|| undefined_database(name))
     }
 
@@ -132,6 +135,12 @@ impl StatementEdits<'_, '_> {
                 if let Some(id) = self.skip(*if_exists, SqlState::UNDEFINED_OBJECT, found)? {
                     self.edits.alter_role(id, options)?;
                 }
+            }
+            AccessStatement::RoleDefault { role, database, .. } => {
+                let role = role.as_ref().map_or(Ok(PUBLIC_ROLE), |it| self.role(it))?;
+                let database = database.as_ref().map_or(Ok(0), |it| self.database_id(&it.value))?;
+                let mut changes = options.default.iter();
+                changes.try_for_each(|it| self.edits.change_defaults((role, database), it))?;
             }
             AccessStatement::DropRole { names, if_exists } => {
                 self.edits.rights.check(&[Need::system(SystemPrivilege::CreateRole)])?;

@@ -1,0 +1,106 @@
+//! The start of a session: its database, its user's connection limit, and the defaults of its
+//! variables.
+
+use crdb_proto::admin::Liveness;
+use crdb_sqlfront::ast::SetValue;
+use crdb_value::{Result, SqlError, SqlState};
+use futures::future::join_all;
+
+use super::utility::setting_list;
+use super::{Notice, Session, Severity, literal_text};
+use crate::analyze::undefined_database;
+use crate::catalog::role::PUBLIC_ROLE;
+use crate::catalog::{CatalogData, DatabaseDesc, Need, Snapshot};
+use crate::expr::{DUMPED_DIALECT, Vars};
+use crate::schema::VariableChange;
+
+/// Checks the SET or RESET of a default. Only that `of_role` may choose a role.
+pub(super) fn variable_change(
+    name: Option<&str>,
+    value: &SetValue,
+    of_role: bool,
+) -> Result<VariableChange> {
+    let name = match name {
+        None => return Ok(VariableChange::ResetAll),
+        Some(name) if name == "database" || name == "role" && !of_role => {
+            let message = format!("parameter \"{name}\" cannot have a default");
+            return Err(SqlError::new(SqlState("55P02"), message));
+        }
+        Some(DUMPED_DIALECT) => "dialect",
+        Some(name) => name,
+    };
+    let SetValue::Values(values) = value else { return Ok(VariableChange::Reset(name.to_owned())) };
+    let text = setting_list(name, values.iter().map(literal_text).collect::<Result<_>>()?);
+    Ok(VariableChange::Set(name.to_owned(), Vars::default().check(name, &text)?))
+}
+
+impl Session {
+    /// Applies the defaults of the session's database and user. Fails with 3D000 if the database
+    /// does not exist, with 42501 if the user may not connect to it, and with 53300 beyond the
+    /// user's connection limit. Call it once, before confirming the connection to the client.
+    pub async fn check_database(&mut self) -> Result<()> {
+        let snapshot = self.refresh_names().await?;
+        let name = &self.info.env.database;
+        let database = snapshot.database(name).ok_or_else(|| undefined_database(name))?;
+        self.admit(&snapshot, database.id).await?;
+        self.apply_defaults(&snapshot, database)?;
+        self.choose_dump_dialect()?;
+        self.info.env.vars.save_as_reset_values();
+        Ok(())
+    }
+
+    async fn admit(&self, snapshot: &Snapshot, database: u64) -> Result<()> {
+        self.check_role(&snapshot.data(), self.info.env.role())?;
+        self.info.env.rights.check(&[Need::connect(database)])?;
+        Box::pin(self.check_connection_limit(snapshot)).await
+    }
+
+    /// Counts the user's sessions on the live nodes that respond. This one is listed already, so of
+    /// two concurrent logins at least one sees the other.
+    async fn check_connection_limit(&self, catalog: &CatalogData) -> Result<()> {
+        let (node, user) = (&self.info.node, self.registration.client().user_id);
+        let role = catalog.roles.by_id(user);
+        let Some(limit) = role.and_then(|it| it.connection_limit) else { return Ok(()) };
+        if catalog.roles.is_admin(user) {
+            return Ok(());
+        }
+        let mut sessions = node.sessions();
+        if let Some(peers) = node.peers() {
+            let live = peers.status().into_iter().filter(|it| it.liveness() == Liveness::Live);
+            let live = Vec::from_iter(live.filter_map(|it| Some(it.descriptor?.node_id)));
+            let others = peers.nodes().into_iter().filter(|it| live.contains(&it.get()));
+            let listed = join_all(others.map(|it| peers.sessions(it))).await;
+            sessions.extend(listed.into_iter().flatten().flatten());
+        }
+        let own = sessions.iter().filter(|it| it.user_id == user && !it.internal).count();
+        if own as u64 <= u64::from(limit) {
+            return Ok(());
+        }
+        let message = format!("too many connections for role \"{}\"", self.info.env.user);
+        Err(SqlError::new(SqlState("53300"), message))
+    }
+
+    /// Applies the defaults from the most general to the most specific.
+    fn apply_defaults(&mut self, snapshot: &Snapshot, database: &DatabaseDesc) -> Result<()> {
+        let of =
+            |role, database| Some(&snapshot.roles.by_id(role)?.defaults.get(&database)?.values);
+        let user = self.registration.client().user_id;
+        let levels =
+            [of(PUBLIC_ROLE, 0), Some(&database.defaults), of(user, 0), of(user, database.id)];
+        for (name, value) in levels.into_iter().flatten().flatten() {
+            if self.client_variables.contains(name) {
+                continue;
+            }
+            // As in PostgreSQL, a role that the user has lost does not lock it out.
+            if name == "role"
+                && let Err(error) = self.check_role(&snapshot.data(), value)
+            {
+                let notice = Notice::new(error.message.clone());
+                self.pending_notices.push(Notice { severity: Severity::Warning, ..notice });
+                continue;
+            }
+            self.set_variable(name, value)?;
+        }
+        Ok(())
+    }
+}
