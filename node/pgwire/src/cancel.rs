@@ -7,18 +7,15 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
-use crdb_sql::CancelFlag;
+use crdb_sql::{CancelFlag, PID_SESSION_BITS};
 use parking_lot::Mutex;
 use pgwire::messages::startup::SecretKey;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 
-/// The number of low bits of a process id that number a node's sessions. The node id is above them.
-const SESSION_BITS: u32 = 20;
-
 /// Returns the id of the node that issued a process id.
 pub(crate) fn node_of(pid: i32) -> u32 {
-    pid.cast_unsigned() >> SESSION_BITS
+    pid.cast_unsigned() >> PID_SESSION_BITS
 }
 
 /// The cancellable sessions of a node, by process id.
@@ -48,17 +45,17 @@ impl CancelRegistry {
 
     /// Returns the node id, truncated to the bits that a process id holds.
     pub(crate) fn node(&self) -> u32 {
-        self.node & (u32::MAX >> 1 >> SESSION_BITS)
+        self.node & (u32::MAX >> 1 >> PID_SESSION_BITS)
     }
 
-    /// Registers a session. `long_key` selects the 32-byte secret that protocol 3.2 allows.
-    pub(crate) fn register(&self, flag: CancelFlag, long_key: bool) -> Registration<'_> {
+    /// Issues a process id and a key. `long_key` selects the 32-byte secret of protocol 3.2.
+    pub(crate) fn register(&self, long_key: bool) -> Registration<'_> {
         let mut state = self.state.lock();
         let mut bytes = vec![0_u8; if long_key { 32 } else { 4 }];
         state.rng.fill_bytes(&mut bytes);
         let pid = loop {
-            let number = self.next.fetch_add(1, Ordering::Relaxed) & ((1 << SESSION_BITS) - 1);
-            let pid = ((self.node << SESSION_BITS | number) & (u32::MAX >> 1)).cast_signed();
+            let number = self.next.fetch_add(1, Ordering::Relaxed) & ((1 << PID_SESSION_BITS) - 1);
+            let pid = ((self.node << PID_SESSION_BITS | number) & (u32::MAX >> 1)).cast_signed();
             if pid != 0 && !state.sessions.contains_key(&pid) {
                 break pid;
             }
@@ -67,7 +64,7 @@ impl CancelRegistry {
             Ok(short) => SecretKey::I32(i32::from_be_bytes(short)),
             Err(_) => SecretKey::Bytes(Bytes::copy_from_slice(&bytes)),
         };
-        state.sessions.insert(pid, (Bytes::from(bytes), flag));
+        state.sessions.insert(pid, (Bytes::from(bytes), CancelFlag::new()));
         Registration { registry: self, pid, key }
     }
 
@@ -86,6 +83,13 @@ impl CancelRegistry {
 fn constant_time_eq(left: &[u8], right: &[u8]) -> bool {
     left.len() == right.len()
         && left.iter().zip(right).fold(0, |differs, (left, right)| differs | (left ^ right)) == 0
+}
+
+impl Registration<'_> {
+    /// Makes the key cancel the statements of a session.
+    pub(crate) fn attach(&self, flag: CancelFlag) {
+        self.registry.state.lock().sessions.entry(self.pid).and_modify(|it| it.1 = flag);
+    }
 }
 
 impl Drop for Registration<'_> {

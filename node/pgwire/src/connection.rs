@@ -147,11 +147,12 @@ where
     let PendingSession { startup, buffer, mut output, .. } = pending;
     let (mut reader, writer) = tokio::io::split(stream);
     let signals = Signals::default();
+    let registered = server.registry.register(startup.minor >= 2);
     let args = SessionArgs {
         user: startup.user,
         database: startup.database,
         client_address: peer.to_owned(),
-        session_id: server.next_session(),
+        session_id: registered.pid.unsigned_abs().into(),
         settings: startup.settings,
         authenticated,
         internal: false,
@@ -175,7 +176,7 @@ where
         }
     };
     writer.flag = session.cancel_flag();
-    let registered = server.registry.register(session.cancel_flag(), startup.minor >= 2);
+    registered.attach(session.cancel_flag());
     output.authentication(&Authentication::Ok);
     for (name, value) in session.parameters() {
         output.parameter(&name, &value);

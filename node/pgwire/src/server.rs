@@ -25,7 +25,6 @@ pub struct PgServer {
     pub(crate) stopping: CancellationToken,
     pub(crate) counters: Arc<StatementCounters>,
     connections: AtomicU64,
-    sessions: AtomicU64,
     left: Notify,
 }
 
@@ -74,7 +73,6 @@ impl PgServer {
             draining: CancellationToken::new(),
             stopping: CancellationToken::new(),
             connections: AtomicU64::new(0),
-            sessions: AtomicU64::new(0),
             left: Notify::new(),
         })
     }
@@ -111,11 +109,6 @@ impl PgServer {
     pub(crate) fn count_connection(&self) -> OpenConnection<'_> {
         self.connections.fetch_add(1, Ordering::AcqRel);
         OpenConnection(self)
-    }
-
-    /// Allocates a session number.
-    pub(crate) fn next_session(&self) -> u64 {
-        self.sessions.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Refuses new clients, and ends each session with 57P01 as soon as it is idle outside a

@@ -31,7 +31,7 @@
 //! | `analyze` | from a syntax tree to a plan |
 //! | `context`, `ranges`, `yield_budget` | services for a running statement |
 //! | `advisory`, `audit`, `sequences`, `jobs` | advisory locks, events, counters, job records |
-//! | `named` | a session's prepared statements, and its list of cursors |
+//! | `named`, `cancel` | a session's prepared statements and its list of cursors, cancellation on any node |
 //! | `node` | state that the sessions of a node share |
 //! | `activity`, `statement_stats` | the registry of sessions, cancellation, statistics by fingerprint |
 //! | `plan`, `temp` | plans as data, temporary storage |
@@ -58,6 +58,7 @@ mod advisory;
 mod analyze;
 mod audit;
 mod backup;
+mod cancel;
 pub mod catalog;
 mod context;
 mod encoding;
@@ -95,6 +96,7 @@ pub use backup::{
     backup_error, backup_info,
 };
 pub use backup::{RestoreOptions, RestoreSpec, RestoreTargets};
+pub use cancel::PID_SESSION_BITS;
 pub use crdb_backup::Destinations;
 pub use crdb_sqlfront::ast::SystemPrivilege;
 pub use crdb_value::{

@@ -17,7 +17,7 @@ const SQL: &[&[&str]] = &[
     &["plan", "temp"],
     &["activity", "statement_stats"],
     &["node"],
-    &["advisory", "audit", "jobs", "named", "sequences"],
+    &["advisory", "audit", "cancel", "jobs", "named", "sequences"],
     &["schema_txn"],
     &["context", "ranges", "upgrade", "yield_budget"],
     &["analyze"],

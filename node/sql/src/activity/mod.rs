@@ -107,6 +107,13 @@ pub enum CancelTarget {
     Session(u128),
 }
 
+impl CancelTarget {
+    pub(crate) fn id(self) -> u128 {
+        let (Self::Query(id) | Self::Session(id)) = self;
+        id
+    }
+}
+
 /// The sessions of a node.
 pub(crate) struct Registry {
     node: NodeId,

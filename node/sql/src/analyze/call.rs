@@ -371,6 +371,8 @@ fn blocking_function(
         ("currval", 1) => (BlockingFn::CurrentValue, &[Regclass], Int8),
         ("lastval", 0) => (BlockingFn::LastValue, &[], Int8),
         ("setval", 2 | 3) => (BlockingFn::SetValue, &[Regclass, Int8, Bool], Int8),
+        ("pg_cancel_backend", 1) => (BlockingFn::CancelBackend, &[Int8], Bool),
+        ("pg_terminate_backend", 1 | 2) => (BlockingFn::TerminateBackend, &[Int8, Int8], Bool),
         ("pg_advisory_unlock_all", 0) => (BlockingFn::AdvisoryUnlockAll, &[], Void),
         (_, 1 | 2) => {
             let (name, shared) =

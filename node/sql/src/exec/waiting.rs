@@ -1,4 +1,5 @@
-//! SQL functions that wait: `pg_sleep`, table and database sizes, advisory locks and sequences.
+//! SQL functions that wait: `pg_sleep`, table and database sizes, advisory locks, sequences and the
+//! cancellation of backends.
 
 use std::time::Duration;
 
@@ -73,6 +74,18 @@ pub(super) async fn call(
             ctx.info.effects.mark_irreversible();
             ctx.info.effects.locks.unlock_all().await;
             Ok(Datum::text(""))
+        }
+        (BlockingFn::CancelBackend, [Datum::Int(pid)]) => {
+            info.effects.mark_irreversible();
+            Box::pin(info.node.cancel_backend(&env.rights, *pid)).await.map(Datum::Bool)
+        }
+        (BlockingFn::TerminateBackend, [Datum::Int(pid), rest @ ..]) => {
+            let millis = if let [Datum::Int(millis)] = rest { *millis } else { 0 };
+            let timeout = u64::try_from(millis).map(Duration::from_millis).map_err(|_| {
+                SqlError::new(SqlState("22003"), "\"timeout\" must not be negative")
+            })?;
+            info.effects.mark_irreversible();
+            Box::pin(info.node.terminate_backend(&env.rights, *pid, timeout)).await.map(Datum::Bool)
         }
         (
             BlockingFn::NextValue

@@ -186,6 +186,8 @@ pub(crate) enum BlockingFn {
         shared: bool,
     },
     AdvisoryUnlockAll,
+    CancelBackend,
+    TerminateBackend,
     /// `nextval`. A second operand marks the default of an identity column, or of one that is being
     /// added, which needs no privilege on the sequence that it is bound to.
     NextValue,

@@ -23,7 +23,7 @@ pub struct SessionArgs {
     pub database: String,
     /// Address of the client, host:port.
     pub client_address: String,
-    /// A number that is unique on the node, from which `pg_backend_pid()` is derived.
+    /// The value of `pg_backend_pid()`, which is unique in the cluster; see `PID_SESSION_BITS`.
     pub session_id: u64,
     /// Settings of the startup packet, such as `application_name`.
     pub settings: Vec<(String, String)>,
