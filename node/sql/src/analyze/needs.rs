@@ -7,6 +7,7 @@ use crdb_sqlfront::ast::{
     ZoneTarget,
 };
 
+use crate::catalog::role::system_mask;
 use crate::catalog::{CatalogData, Need, VirtualDesc};
 use crate::context::SessionInfo;
 
@@ -63,15 +64,15 @@ pub(crate) fn show_needs(info: &SessionInfo, catalog: &CatalogData, show: &Show)
     })
 }
 
-/// Returns the needs of a statement on backups. Its destinations, the database of `into_db` and the
-/// owners of schedules are checked when they are resolved.
+/// Returns the needs of a statement on backups. Its objects and destinations, the database of
+/// `into_db` and the owners of schedules are checked when they are resolved.
 fn backup_needs(statement: &BackupStatement) -> Vec<Need> {
     use SystemPrivilege as P;
     match statement {
         BackupStatement::Backup(_)
         | BackupStatement::CreateSchedule(_)
         | BackupStatement::AlterSchedule(..) => {
-            vec![Need::system(P::Backup)]
+            vec![Need::SystemOrBackup(system_mask(P::Backup))]
         }
         BackupStatement::Restore(ast::Restore { targets, options, .. }) => {
             let creates = match targets {
@@ -86,6 +87,7 @@ fn backup_needs(statement: &BackupStatement) -> Vec<Need> {
         }
         BackupStatement::CreateConnection { .. }
         | BackupStatement::AlterConnection { .. }
+        | BackupStatement::GrantConnection(..)
         | BackupStatement::DropConnection { .. } => {
             vec![Need::Admin("manage external connections")]
         }

@@ -1,6 +1,9 @@
 //! External connections: destinations that an admin has stored under a name, with their
 //! credentials. Users without the admin role can reach no others.
 
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
 use crdb_backup::{Collection, DestinationUri, Repository};
 use crdb_keys::layout;
 use crdb_settings::Version;
@@ -9,7 +12,8 @@ use prost::Message;
 
 use super::error::backup_error;
 use crate::audit::AuditEvent;
-use crate::catalog::{Need, Rights, decode_stored, encode_stored};
+use crate::catalog::role::RoleId;
+use crate::catalog::{IdMap, Need, Rights, decode_stored, denied, encode_stored};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
@@ -26,6 +30,26 @@ pub(crate) struct Connection {
     /// The URI with its credentials.
     #[prost(string, tag = "2")]
     pub(crate) uri: String,
+    /// The roles that have USAGE. Written from `Version::V0_2` on.
+    #[prost(uint64, repeated, tag = "3")]
+    pub(crate) users: Vec<RoleId>,
+}
+
+impl Connection {
+    pub(crate) fn is_usable_by(&self, rights: &Rights) -> bool {
+        rights.allows(Need::ALL_CONNECTIONS) || self.users.iter().any(|it| rights.is_member(*it))
+    }
+}
+
+fn decode(stored: &[u8]) -> Result<Connection> {
+    decode_stored(stored, "external connection")
+}
+
+/// Returns a connection of a backup with the new ids of its users.
+pub(super) fn restored_connection(stored: &[u8], ids: &IdMap) -> Result<Bytes> {
+    let mut connection = decode(stored)?;
+    connection.users = connection.users.iter().filter_map(|it| ids.id(*it).ok()).collect();
+    Ok(encode_stored(&connection))
 }
 
 /// Leaves out the URI.
@@ -78,7 +102,7 @@ impl SqlNode {
         let mut batch = Batch::new();
         batch.scan(&layout::connection_span(), 0, 0, false);
         let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
-        rows.iter().map(|row| decode_stored(&row.value, "external connection")).collect()
+        rows.iter().map(|row| decode(&row.value)).collect()
     }
 
     /// Stores a connection, which must exist if and only if it is `replaced`.
@@ -88,7 +112,7 @@ impl SqlNode {
         replaced: bool,
         event: &AuditEvent,
     ) -> Result<()> {
-        let Connection { name, uri } = connection;
+        let Connection { name, uri, .. } = connection;
         self.require_version(Version::BACKUPS, "external connections").await?;
         check_connection_name(name)?;
         DestinationUri::parse(uri).map_err(backup_error)?;
@@ -105,7 +129,29 @@ impl SqlNode {
                 let message = format!("external connection \"{name}\" already exists");
                 Err(SqlError::new(SqlState::DUPLICATE_OBJECT, message))
             }
-            _ => Ok(Some(encode_stored(connection))),
+            None => Ok(Some(encode_stored(connection))),
+            Some(stored) => {
+                Ok(Some(encode_stored(&Connection { uri: uri.clone(), ..decode(stored)? })))
+            }
+        })
+        .await
+    }
+
+    /// Grants or revokes USAGE on a connection.
+    pub(crate) async fn grant_connection(
+        &self,
+        name: &str,
+        (grants, roles): (bool, &[RoleId]),
+        event: &AuditEvent,
+    ) -> Result<()> {
+        self.require_version(Version::V0_2, "privileges on external connections").await?;
+        check_connection_name(name)?;
+        let catalog = self.catalog().pin().await?.data();
+        self.edit_key(layout::connection_key(name), Some(event), |stored| {
+            let mut connection = decode(stored.ok_or_else(|| undefined_connection(name))?)?;
+            connection.users.retain(|it| !roles.contains(it) && catalog.roles.by_id(*it).is_some());
+            connection.users.extend(BTreeSet::from_iter(roles.iter().filter(|_| grants)));
+            Ok(Some(encode_stored(&connection)))
         })
         .await
     }
@@ -144,7 +190,10 @@ impl SqlNode {
             batch.get(layout::connection_key(name));
             let stored = sql(self.kv.send(batch, None, None).await)?.value(0)?;
             let stored = stored.ok_or_else(|| undefined_connection(name))?;
-            let connection: Connection = decode_stored(&stored, "external connection")?;
+            let connection = decode(&stored)?;
+            if !connection.is_usable_by(rights) {
+                return Err(denied(format!("permission denied for external connection {name}")));
+            }
             resolved
                 .push(DestinationUri::parse(&connection.uri).and_then(|it| it.join(path, None)));
         }

@@ -1,13 +1,17 @@
 //! The objects of a BACKUP by their full names, which a schedule resolves again for each run.
 
 use crdb_backup::TablePatterns;
-use crdb_sqlfront::ast::{BackupTargets, ObjectName, TablePattern};
+use crdb_sqlfront::ast::{BackupTargets, ObjectName, SystemPrivilege, TablePattern};
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
 use super::spec::BackupScope;
 use crate::analyze::{object_name, undefined_database};
-use crate::catalog::{CatalogData, Object, SearchPath, undefined_schema, undefined_table};
+use crate::catalog::acl::BACKUP;
+use crate::catalog::role::system_mask;
+use crate::catalog::{
+    CatalogData, Need, Object, Rights, SearchPath, undefined_schema, undefined_table,
+};
 
 /// The objects of a backup; none for the cluster. Written from `Version::BACKUPS` on.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -48,6 +52,20 @@ impl Targets {
             }
         }
         Ok(all)
+    }
+
+    /// Fails unless `rights` have the system privilege BACKUP, or BACKUP on each database.
+    pub(crate) fn check(&self, rights: &Rights, catalog: &CatalogData) -> Result<()> {
+        let of_cluster = Need::system(SystemPrivilege::Backup);
+        if *self == Self::default() || rights.allows(of_cluster) {
+            return rights.check(&[of_cluster]);
+        }
+        rights.check(&[Need::SystemOrBackup(system_mask(SystemPrivilege::Backup))])?;
+        let mut names = self.databases.iter().chain(self.tables.iter().map(|it| &it.database));
+        names.try_for_each(|name| match catalog.database(name) {
+            Some(it) => rights.check(&[Need::Privilege(Object::Database(it.id), BACKUP)]),
+            None => rights.check(&[of_cluster]),
+        })
     }
 
     /// Resolves the names, and fails if one does not exist.

@@ -28,6 +28,8 @@ pub(crate) const USAGE: Mask = 1 << 7;
 pub(crate) const CREATE: Mask = 1 << 8;
 pub(crate) const TEMPORARY: Mask = 1 << 9;
 pub(crate) const CONNECT: Mask = 1 << 10;
+/// Granted from `Version::V0_2` on.
+pub(crate) const BACKUP: Mask = 1 << 11;
 
 /// Returns the bit of a privilege, and its letter in the text form of an ACL.
 fn encoding(privilege: Privilege) -> (Mask, char) {
@@ -43,6 +45,7 @@ fn encoding(privilege: Privilege) -> (Mask, char) {
         Privilege::Create => (CREATE, 'C'),
         Privilege::Temporary => (TEMPORARY, 'T'),
         Privilege::Connect => (CONNECT, 'c'),
+        Privilege::Backup => (BACKUP, 'B'),
     }
 }
 
@@ -93,7 +96,8 @@ impl ObjectKind {
 
     /// Converts the privileges of a GRANT, where none means all.
     pub(crate) fn mask(self, privileges: &[Privilege]) -> Result<Mask> {
-        if let Some(invalid) = privileges.iter().find(|it| mask_of(**it) & self.all() == 0) {
+        let valid = self.all() | if self == Self::Database { BACKUP } else { 0 };
+        if let Some(invalid) = privileges.iter().find(|it| mask_of(**it) & valid == 0) {
             let message = format!("invalid privilege type {invalid} for {}", self.noun());
             return Err(SqlError::new(SqlState::INVALID_GRANT_OPERATION, message));
         }
@@ -145,7 +149,8 @@ impl Held {
         let letters = |(privilege, grantable): (Privilege, bool)| {
             [encoding(privilege).1].into_iter().chain(grantable.then_some('*'))
         };
-        self.listed().flat_map(letters).collect()
+        // `pg_dump` fails on a letter that it does not know.
+        self.listed().filter(|(it, _)| *it != Privilege::Backup).flat_map(letters).collect()
     }
 }
 

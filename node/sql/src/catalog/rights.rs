@@ -16,7 +16,8 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::CatalogData;
 use super::acl::{
-    Acl, CONNECT, CREATE, DELETE, Held, INSERT, Mask, ObjectKind, SELECT, TEMPORARY, UPDATE, USAGE,
+    Acl, BACKUP, CONNECT, CREATE, DELETE, Held, INSERT, Mask, ObjectKind, SELECT, TEMPORARY,
+    UPDATE, USAGE,
 };
 use super::plan_needs::{AppliedPolicies, RunAs};
 use super::role::{
@@ -72,6 +73,8 @@ pub(crate) enum Need {
     AllRows(u64),
     /// At least one of these system privileges.
     System(Mask),
+    /// Like `System`, unless it has BACKUP on some database.
+    SystemOrBackup(Mask),
     /// Membership in a role.
     Member(RoleId),
     /// The admin role, for the action that the text describes.
@@ -86,8 +89,13 @@ impl Need {
             | system_mask(SystemPrivilege::ModifyZoneConfig),
     );
 
-    pub(crate) const VIEW_BACKUPS: Self =
-        Self::System(system_mask(SystemPrivilege::Backup) | system_mask(SystemPrivilege::Restore));
+    pub(crate) const VIEW_BACKUPS: Self = Self::SystemOrBackup(Self::OF_BACKUPS);
+
+    /// The need for using any external connection without a grant on it.
+    pub(crate) const ALL_CONNECTIONS: Self = Self::System(Self::OF_BACKUPS);
+
+    const OF_BACKUPS: Mask =
+        system_mask(SystemPrivilege::Backup) | system_mask(SystemPrivilege::Restore);
 
     /// Returns the need for reading a virtual table. One of `crdb_internal` is closed unless it is
     /// listed here.
@@ -456,6 +464,12 @@ impl Rights {
             Need::Drop(id) => role.catalog.schema_object(id),
             Need::Reachable(id) | Need::AllRows(id) => Object::Relation(id),
             Need::System(mask) => return (role.system.privileges & mask == 0).then_some(need),
+            Need::SystemOrBackup(mask) => {
+                let mut held =
+                    role.catalog.databases().map(|it| self.held(Object::Database(it.id)));
+                let has_one = held.any(|it| it.privileges & BACKUP != 0);
+                return self.unmet(role, Need::System(mask)).filter(|_| !has_one);
+            }
             Need::Member(of) => return (!self.is_member(of)).then_some(need),
             Need::Admin(_) => return Some(need),
         };
@@ -516,7 +530,7 @@ impl RoleRights {
                 denied("permission denied to manage roles")
                     .with_detail("Only roles with CREATEROLE may create, alter or drop roles.")
             }
-            Need::System(mask) => {
+            Need::System(mask) | Need::SystemOrBackup(mask) => {
                 let names: Vec<_> = system_privileges(mask).map(SystemPrivilege::name).collect();
                 let (user, names) = (&self.desc.name, names.join(" or "));
                 denied(format!("user {user} does not have {names} system privilege"))

@@ -64,7 +64,7 @@ mod zone_history;
 mod zones;
 
 pub use access::Login;
-pub(crate) use access::{AccessNotice, RoleChange, VariableChange, resolve_role};
+pub(crate) use access::{AccessNotice, RoleChange, VariableChange, resolve_grantee, resolve_role};
 pub(crate) use alter::{ElementName, SchemaStatement};
 pub(crate) use change::Change;
 pub use conformance::ConformanceReport;

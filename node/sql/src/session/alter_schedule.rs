@@ -24,7 +24,9 @@ impl Session {
             let (node, rights) = (&self.info.node, &self.info.env.rights);
             let old = node.controlled_schedule(id, rights).await?;
             let (mut new, now) = (old.clone(), node.clock.wall_nanos());
-            if node.catalog().pin().await?.roles.by_id(old.owner).is_none() {
+            let catalog = node.catalog().pin().await?.data();
+            old.targets.check(rights, &catalog)?;
+            if catalog.roles.by_id(old.owner).is_none() {
                 rights.check(&[Need::Admin("alter a schedule without an owner")])?;
                 new.owner = rights.role()?;
             }

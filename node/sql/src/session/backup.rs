@@ -7,7 +7,7 @@ use crdb_kv::AsOf;
 use crdb_settings::Version;
 use crdb_sqlfront::ast::{
     Argument, Backup, BackupOptions, BackupStatement, BackupTargets, CancelIds, CollectionUris,
-    Expr, Restore,
+    Expr, Grant, GrantAction, Privilege, Restore,
 };
 use crdb_value::{Datum, Result, SqlError, SqlState};
 use futures::FutureExt as _;
@@ -23,6 +23,7 @@ use crate::backup::{
 use crate::catalog::{Need, Object, named_schemas};
 use crate::context::Params;
 use crate::kv::Batch;
+use crate::schema::resolve_grantee;
 
 /// A job that a statement is about to start.
 enum JobSpec {
@@ -84,6 +85,9 @@ impl Session {
                 let control = self.control_schedules(statement, (*command, ids), params, cancel);
                 return Box::pin(control).await;
             }
+            BackupStatement::GrantConnection(grant, name) => {
+                Box::pin(self.grant_connection(statement, (grant, name), params)).await?
+            }
             _ => Box::pin(self.change_connection(statement, params)).await?,
         };
         Ok(ExecResult { tag: tag.to_owned(), columns: columns(statement).map(Arc::from), ..result })
@@ -107,6 +111,7 @@ impl Session {
         let catalog = self.begin_statement_at(as_of).await?.data();
         let arguments = self.backup_arguments(params);
         let targets = Targets::new(&backup.targets, &self.info.env.path, &catalog)?;
+        targets.check(&self.info.env.rights, &catalog)?;
         Ok(BackupSpec {
             collection: arguments.collection(&backup.collection, &backup.options).await?,
             description: Backup {
@@ -296,6 +301,31 @@ impl Session {
         Ok(ExecResult { notices, ..ExecResult::default() })
     }
 
+    async fn grant_connection(
+        &self,
+        statement: &BackupStatement,
+        (Grant { action, items, grantees }, name): (&Grant<Privilege>, &Argument),
+        params: Params<'_>,
+    ) -> Result<ExecResult> {
+        if let Some(other) = items.iter().find(|it| **it != Privilege::Usage) {
+            let message = format!("invalid privilege type {other} for external connection");
+            return Err(SqlError::new(SqlState::INVALID_GRANT_OPERATION, message));
+        }
+        if let GrantAction::Grant { with_option: true }
+        | GrantAction::Revoke { only_option: true, .. } = action
+        {
+            return Err(SqlError::unsupported("the grant option on external connections"));
+        }
+        let (env, catalog) = (&self.info.env, self.info.pin_catalog().await?.data());
+        let roles = grantees.iter().map(|it| resolve_grantee(env, &catalog.roles, &env.rights, it));
+        let roles = roles.collect::<Result<Vec<_>>>()?;
+        let name = self.backup_arguments(params).text(name)?;
+        let event =
+            self.audit_event("change_external_connection_privilege", &statement.to_string());
+        self.info.node.grant_connection(&name, (action.is_grant(), &roles), &event).await?;
+        Ok(ExecResult::default())
+    }
+
     /// Runs CREATE, ALTER or DROP EXTERNAL CONNECTION.
     async fn change_connection(
         &self,
@@ -305,7 +335,8 @@ impl Session {
         let (node, arguments) = (&self.info.node, self.backup_arguments(params));
         let event = |kind| self.audit_event(kind, &statement.to_string());
         let connection = |name, uri| {
-            Ok::<_, SqlError>(Connection { name: arguments.text(name)?, uri: arguments.text(uri)? })
+            let (name, uri) = (arguments.text(name)?, arguments.text(uri)?);
+            Ok::<_, SqlError>(Connection { name, uri, users: Vec::new() })
         };
         let (outcome, skipped) = match statement {
             BackupStatement::CreateConnection { if_not_exists, name, uri } => {

@@ -117,6 +117,7 @@ impl Session {
         node.open_collection(&args.collection(&backup.collection, &backup.options).await?).await?;
         let catalog = self.info.pin_catalog().await?.data();
         let targets = Targets::new(&backup.targets, &self.info.env.path, &catalog)?;
+        targets.check(&self.info.env.rights, &catalog)?;
         targets.scope(&catalog)?;
         let (now, recurrence) = (node.clock.wall_nanos(), args.text(&create.recurring)?);
         let label = create.label.as_ref().map(|it| args.text(it)).transpose()?;

@@ -153,6 +153,7 @@ pub(super) async fn rows(
         }
         ShowBackup::Connections(name) => {
             let mut all = node.connections().await?;
+            all.retain(|it| it.is_usable_by(&info.env.rights));
             if let Some(name) = name.as_ref().map(|it| arguments.text(it)).transpose()? {
                 check_connection_name(&name)?;
                 all.retain(|it| it.name == name);
@@ -427,4 +428,14 @@ fn schedule_row(info: &SessionInfo, schedule: Schedule) -> Row {
         schedule.restorable_nanos().map_or(Datum::Null, time),
         jobs::notes(state.notices.iter().cloned()),
     ]
+}
+
+/// Returns the rows of `crdb_internal.external_connection_grants`.
+pub(super) async fn connection_grants(info: &SessionInfo) -> Result<Vec<Row>> {
+    let (connections, catalog) = (info.node.connections().await?, info.pin_catalog().await?);
+    let grants = connections.iter().flat_map(|it| it.users.iter().map(move |id| (&it.name, *id)));
+    let row = |(name, id): (&String, _)| {
+        Some(vec![text(name.as_str()), text(catalog.roles.by_id(id)?.name.as_str())])
+    };
+    Ok(grants.filter_map(row).collect())
 }

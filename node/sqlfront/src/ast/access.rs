@@ -195,7 +195,7 @@ impl GrantAction {
         matches!(self, Self::Grant { .. })
     }
 
-    fn verb(self) -> &'static str {
+    pub(super) fn verb(self) -> &'static str {
         if self.is_grant() { "GRANT" } else { "REVOKE" }
     }
 }
@@ -252,7 +252,13 @@ impl Display for RoleOptions {
 
 impl<T: Display> Grant<T> {
     /// Writes the statement, with `before` and `after` around the items.
-    fn write(&self, f: &mut Formatter<'_>, option: &str, before: &str, after: &str) -> fmt::Result {
+    pub(super) fn write(
+        &self,
+        f: &mut Formatter<'_>,
+        option: &str,
+        before: &str,
+        after: &str,
+    ) -> fmt::Result {
         write!(f, "{} ", self.action.verb())?;
         if let GrantAction::Revoke { only_option: true, .. } = self.action {
             write!(f, "{option} OPTION FOR ")?;

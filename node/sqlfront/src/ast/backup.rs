@@ -41,6 +41,8 @@ pub enum BackupStatement {
         /// The new destination.
         uri: Argument,
     },
+    /// GRANT or REVOKE on the external connection with this name.
+    GrantConnection(super::Grant<super::Privilege>, Argument),
     /// DROP EXTERNAL CONNECTION.
     DropConnection {
         /// `IF EXISTS`.
@@ -160,6 +162,7 @@ impl BackupStatement {
             Self::DropChain { .. } => "DROP BACKUP",
             Self::CreateConnection { .. } => "CREATE EXTERNAL CONNECTION",
             Self::AlterConnection { .. } => "ALTER EXTERNAL CONNECTION",
+            Self::GrantConnection(grant, _) => grant.action.verb(),
             Self::DropConnection { .. } => "DROP EXTERNAL CONNECTION",
             Self::CreateSchedule(_) => "CREATE SCHEDULE",
             Self::AlterSchedule(..) => "ALTER BACKUP SCHEDULE",
@@ -186,6 +189,9 @@ impl Display for BackupStatement {
                 write!(f, "{tag} {exists}{name} AS {uri}")
             }
             Self::AlterConnection { name, uri } => write!(f, "{tag} {name} AS {uri}"),
+            Self::GrantConnection(grant, name) => {
+                grant.write(f, "GRANT", "", &format!(" ON EXTERNAL CONNECTION {name}"))
+            }
             Self::DropConnection { if_exists, name } => {
                 write!(f, "{tag} {}{name}", if *if_exists { "IF EXISTS " } else { "" })
             }

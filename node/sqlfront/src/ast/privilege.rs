@@ -66,6 +66,8 @@ keywords! {
         Temporary = "TEMPORARY",
         /// Connect to a database, and use its objects.
         Connect = "CONNECT",
+        /// Back a database up. PostgreSQL lacks it, and `ALL` does not grant it.
+        Backup = "BACKUP",
     }
 }
 

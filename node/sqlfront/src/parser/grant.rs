@@ -2,11 +2,12 @@
 
 use sqlparser::tokenizer::Token;
 
+use super::backup_argument;
 use super::cursor::Cursor;
 use super::role::{database_name, role_name, role_spec, statement};
 use crate::ast::{
-    AccessStatement, ColumnPrivilege, DropBehavior, Grant, GrantAction, GrantTarget, Privilege,
-    ShowGrants, ShownGrants, Statement, SystemPrivilege,
+    AccessStatement, BackupStatement, ColumnPrivilege, DropBehavior, Grant, GrantAction,
+    GrantTarget, Privilege, ShowGrants, ShownGrants, Statement, SystemPrivilege,
 };
 use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
@@ -49,6 +50,12 @@ pub(super) fn grant(cursor: &mut Cursor<'_>) -> Result<Statement> {
     } else if has_objects {
         let items = object_privileges(cursor)?;
         cursor.expect_word("ON")?;
+        if cursor.eat_words(&["EXTERNAL", "CONNECTION"]) {
+            let name = backup_argument::name(cursor)?;
+            let grant =
+                tail(cursor, head, items.into_iter().filter_map(|it| it.privilege).collect())?;
+            return Ok(Statement::Backup(Box::new(BackupStatement::GrantConnection(grant, name))));
+        }
         let target = target(cursor)?;
         if items.iter().any(|it| !it.columns.is_empty()) {
             AccessStatement::ColumnPrivileges(tail(cursor, head, items)?, target)

@@ -11,6 +11,7 @@ use crdb_settings::Kind;
 use crdb_sqlfront::ast::GrantAction;
 use crdb_value::Result;
 
+use crate::backup::connection::restored_connection;
 use crate::backup::schedule::restored_schedule;
 use crate::catalog::acl::{DefaultGrant, ObjectKind};
 use crate::catalog::role::{PUBLIC_ROLE, ROOT_ROLE, Roles};
@@ -46,7 +47,7 @@ pub(super) fn cluster_records(
             }
             value.clone()
         } else if layout::connection_span().contains_key(key) {
-            value.clone()
+            restored_connection(value, ids)?
         } else if layout::schedule_span().contains_key(key) {
             restored_schedule(value, ids)?
         } else {

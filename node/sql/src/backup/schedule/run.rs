@@ -9,7 +9,7 @@ use crdb_backup::{Collection, Repository, Retained, Timeline};
 use crdb_keys::{Timestamp, layout, nanos};
 use crdb_proto::admin::BackupInfo;
 use crdb_settings::{CLUSTER_VERSION, Version};
-use crdb_sqlfront::ast::{JobCommand, SystemPrivilege};
+use crdb_sqlfront::ast::JobCommand;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::{Either, select};
 use tracing::warn;
@@ -18,7 +18,7 @@ use super::decide::{JobState, Observed, Step};
 use super::record::Schedule;
 use crate::backup::error::backup_error;
 use crate::backup::spec::{BackupMode, BackupSpec, KeepProtected};
-use crate::catalog::{CatalogData, Need, Rights, denied, encode_stored};
+use crate::catalog::{CatalogData, Rights, denied, encode_stored};
 use crate::jobs::{BackupStatus, JobStatus};
 use crate::node::SqlNode;
 use crate::schema::is_transient;
@@ -205,7 +205,7 @@ impl SqlNode {
             return Err(denied(OWNER_DROPPED));
         }
         let rights = Rights::of(&catalog, it.owner);
-        rights.check(&[Need::system(SystemPrivilege::Backup)])?;
+        it.targets.check(&rights, &catalog)?;
         let collection = self.resolve_collection(&it.uris, it.passphrase.clone(), &rights).await?;
         Ok((catalog, collection))
     }

@@ -4,7 +4,7 @@ use crdb_sqlfront::ast::{ColumnPrivilege, GrantAction, Privilege, SystemPrivileg
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::edits::AccessEdits;
-use crate::catalog::acl::{DefaultGrant, Held, Mask, ObjectKind, mask_of};
+use crate::catalog::acl::{BACKUP, DefaultGrant, Held, Mask, ObjectKind, mask_of};
 use crate::catalog::column_acl::OF_COLUMN;
 use crate::catalog::role::{PUBLIC_ROLE, RoleId, system_mask, system_privileges};
 use crate::catalog::{Need, Object, ObjectInfo, denied};
@@ -52,6 +52,22 @@ impl AccessEdits<'_> {
         self.rights.check(&[Need::Visible(object)])?;
         let info = self.object(object)?;
         let requested = info.kind.mask(privileges)?;
+        let held = self.rights.held(object);
+        // Privileges on columns alone do not count here.
+        if held.privileges | held.grantable == 0 {
+            self.rights.check(&[Need::Privilege(object, requested)])?;
+        }
+        if requested & BACKUP != 0 && action.is_grant() {
+            self.require_v0_2()?;
+            // A backup has all rows, also those of tables that the database's owner cannot read.
+            self.rights.check(&[Need::Admin("grant BACKUP")])?;
+            if action == (GrantAction::Grant { with_option: true }) {
+                return Err(SqlError::unsupported("the grant option for BACKUP"));
+            }
+        }
+        let revokes_all = privileges.is_empty() && !action.is_grant();
+        let requested =
+            requested | if revokes_all && info.kind == ObjectKind::Database { BACKUP } else { 0 };
         let (grantor, mask) = self.grantor(info, None, requested)?;
         if mask == 0 || mask != requested && !privileges.is_empty() {
             self.warn_of_missing_option(action, mask, &format!("\"{}\"", info.name));
