@@ -66,5 +66,6 @@ LABEL org.opencontainers.image.title="crdb-node" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY --from=build /out/crdb /usr/local/bin/crdb
 USER 65532:65532
+ENV CRDB_AUDIT_LOG_STDERR=true
 EXPOSE 26257 26258 8080
 ENTRYPOINT ["/usr/local/bin/crdb"]

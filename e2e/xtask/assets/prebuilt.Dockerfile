@@ -9,6 +9,7 @@ LABEL org.opencontainers.image.title="crdb-node" \
       org.opencontainers.image.description="A node of the distributed SQL database crdb" \
       org.opencontainers.image.licenses="Apache-2.0"
 COPY node /
+ENV CRDB_AUDIT_LOG_STDERR=true
 EXPOSE 26257 26258 8080
 ENTRYPOINT ["/usr/local/bin/crdb"]
 

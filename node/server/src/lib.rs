@@ -39,6 +39,7 @@ mod history;
 mod http;
 mod limits;
 pub mod lock_owner;
+pub mod log_limit;
 pub mod metrics;
 mod net;
 pub mod node;
@@ -56,6 +57,7 @@ mod transfers;
 
 pub use clock_guard::{ClockOffsetError, ClockOffsets};
 pub use crdb_settings::Version;
+pub use crdb_sql::{AuditBatch, AuditLog};
 pub use limits::{AllLimits, InvalidLimits, Limits};
 pub use net::bind::BindError;
 pub use net::dialer::{DialError, Dialer};

@@ -351,12 +351,14 @@ crdb_settings::limits! {
         /// Verifiers whose check for the empty password is cached. A full cache is cleared, and
         /// each user's next login then takes one more hash.
         pub login_verifiers_max: usize = 16_384, min 16;
+        /// Bytes of unwritten audit records at which the sessions that add records wait.
+        pub audit_queue_bytes: usize = 4 << 20, min 256 << 10;
         /// Interval at which audit events are written to the event log.
         pub audit_flush_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Period within which repetitions of a login or refusal become one event with a count.
         pub audit_window: Duration = Duration::from_secs(600), min Duration::from_secs(1);
         /// Distinct events of one type in that period, and events that wait to be written. Further
-        /// ones are counted, and appear only in the node's log.
+        /// ones are counted, and appear only in the audit log.
         pub audit_events_max: usize = 256, min 64;
         /// Interval at which the consistency queue looks for ranges that are due or damaged.
         pub consistency_scan_interval: Duration = Duration::from_secs(5), min Duration::from_millis(100);

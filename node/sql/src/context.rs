@@ -1,5 +1,6 @@
 //! The context that a session passes down to the analyzer and the executor.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
@@ -39,6 +40,8 @@ pub(crate) struct SessionEffects {
     pub(crate) schema: Mutex<Weak<SchemaTxn>>,
     /// The running statement's online schema change, once it may have been published.
     pub(crate) published: Mutex<Option<PublishedChange>>,
+    /// The full names of the objects that the running schema change has written.
+    pub(crate) changed_objects: Mutex<BTreeSet<String>>,
     pub(crate) statements: NamedStatements,
     pub(crate) cursors: CursorList,
     /// Whether the running statement did something that must not be repeated by an automatic retry.

@@ -38,7 +38,7 @@
 //! | `program` | the filters, projections and aggregates that scans push down to the replicas |
 //! | `expr`, `func` | expressions, operators and functions |
 //! | `catalog`, `encoding` | descriptors, roles and privileges, and rows as keys and values |
-//! | `kv`, `memory` | KV batches and errors, memory accounting |
+//! | `kv`, `memory`, `audit_log` | KV batches and errors, memory accounting, the queue of audit records |
 //! | `limits`, `timer`, `planted` | limits and sleeping; values and errors are in `crdb-value` |
 //!
 //! Invariants:
@@ -57,6 +57,7 @@ mod activity;
 mod advisory;
 mod analyze;
 mod audit;
+mod audit_log;
 mod backup;
 mod cancel;
 pub mod catalog;
@@ -91,6 +92,7 @@ mod yield_budget;
 
 pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
 pub use audit::Actor;
+pub use audit_log::{AuditBatch, AuditLog, AuditStream};
 pub use backup::{
     BackupHealth, BackupMode, BackupScope, BackupSpec, KeepProtected, Protections, ScheduleTask,
     backup_error, backup_info,

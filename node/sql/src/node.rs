@@ -14,6 +14,7 @@ use crdb_settings::{Settings, Version};
 use parking_lot::Mutex;
 
 use crate::activity::{CancelTarget, Registry, SqlPeers};
+use crate::audit_log::AuditLog;
 use crate::catalog::{Catalog, LateWrites};
 use crate::expr::{Env, NodeEnv, RandomState, Vars};
 use crate::kv::Kv;
@@ -57,6 +58,8 @@ pub struct SqlNodeConfig {
     pub settings: Arc<Settings>,
     /// The access to the destinations of backups.
     pub destinations: Destinations,
+    /// The node's audit log.
+    pub audit_log: AuditLog,
 }
 
 /// The SQL layer of a node.
@@ -70,6 +73,7 @@ pub struct SqlNode {
     pub(crate) temp: Arc<TempSpace>,
     pub(crate) settings: Arc<Settings>,
     pub(crate) destinations: Destinations,
+    pub(crate) audit_log: AuditLog,
     /// The read timestamp of the values in `settings`.
     pub(crate) settings_read_at: Mutex<Option<Timestamp>>,
     migrations: OnceLock<Vec<Box<dyn Migration>>>,
@@ -137,6 +141,7 @@ impl SqlNode {
             temp: TempSpace::new(config.temp_storage, config.temp_bytes, &limits),
             settings: config.settings,
             destinations: config.destinations,
+            audit_log: config.audit_log,
             settings_read_at: Mutex::default(),
             migrations: OnceLock::new(),
             kv,

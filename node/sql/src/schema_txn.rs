@@ -65,6 +65,8 @@ pub(crate) struct Staged {
     pub(crate) dropped: Vec<DroppedKeys>,
     /// The events to log after the commit.
     pub(crate) events: Vec<AuditEvent>,
+    /// Like `events`, for the statements that only the audit log records.
+    pub(crate) ddl_events: Vec<AuditEvent>,
     pub(crate) locks: Vec<Arc<SchemaLock>>,
 }
 

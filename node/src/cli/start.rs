@@ -9,7 +9,7 @@ use clap::Args;
 use clap::builder::BoolishValueParser;
 use crdb_server::address::{Address, DEFAULT_HTTP_PORT, DEFAULT_PORT, JoinList, PartialAddress};
 use crdb_server::{
-    AllLimits, HttpAddress, Node, NodeConfig, Serving, StartError, StartMode, StoreDir,
+    AllLimits, AuditLog, HttpAddress, Node, NodeConfig, Serving, StartError, StartMode, StoreDir,
 };
 
 use super::failure::Failure;
@@ -19,6 +19,7 @@ use super::signals::{Signals, exit_code};
 use super::start_security::{ClientOptions, SecurityArgs, print_warnings};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
 use super::{background, file_modes, limits, running};
+use crate::audit_sink::AuditSink;
 use crate::logging;
 
 /// The time without serving after which troubleshooting hints are printed.
@@ -99,6 +100,9 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "LEVEL", num_args = 0..=1, default_missing_value = "INFO",
           require_equals = true, value_parser = parse_level)]
     logtostderr: Option<tracing::Level>,
+    /// Also write the audit log to stderr, as the container image does
+    #[arg(long, env = "CRDB_AUDIT_LOG_STDERR", value_parser = BoolishValueParser::new())]
+    audit_log_stderr: bool,
     /// Port to listen on (deprecated: use --listen-addr)
     #[arg(short, long, value_name = "PORT", hide = true)]
     port: Option<u16>,
@@ -280,6 +284,7 @@ fn config(
         external_io_dir: args.external_io_dir.clone(),
         open_files: crdb_server::raise_open_files_limit(),
         max_offset: args.max_offset,
+        audit_log: AuditLog::default(),
         auto_finalize: !args.no_auto_finalize,
         build_tag: super::version::build_tag(),
         limits,
@@ -311,13 +316,16 @@ async fn run_node(
     let mode = config.mode.clone();
     let locality = config.locality.clone();
     let security = config.security.clone();
-    let _log = logging::start(&store.logs(), args.logtostderr)
-        .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
+    let unwritable = |error| Failure::new(format!("cannot write logs: {error}")).exit_code(6);
+    let _log = logging::start(&store.logs(), args.logtostderr).map_err(unwritable)?;
+    let audit_log = AuditLog::new(config.limits.server.audit_queue_bytes);
+    let _audit = AuditSink::start(&store.logs(), audit_log.clone(), args.audit_log_stderr)
+        .map_err(unwritable)?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");
     file_modes::warn_if_exposed(&store);
     let mut signals = Signals::term_or_int()?;
     let inferred = locality.first().filter(|_| config.locality_inferred);
-    let node = Node::start(config, store).map_err(failure)?;
+    let node = Node::start(NodeConfig { audit_log, ..config }, store).map_err(failure)?;
     node.keep_open_until_exit();
     print_warnings(security.as_ref(), &listen);
     if let Some((key, value)) = inferred {

@@ -161,6 +161,10 @@ pub struct ErrorFields {
     pub context: Option<String>,
     /// The name of PostgreSQL's reporting function, for clients that distinguish errors by it.
     pub routine: Option<&'static str>,
+    /// The full name of the object to which access was denied. Only the audit log gets it.
+    pub denied_object: Option<String>,
+    /// The privileges of which one was needed. Only the audit log gets them.
+    pub missing_privileges: Vec<&'static str>,
 }
 
 /// The error of a statement. It is one pointer wide, because every operation on every row returns a
@@ -256,6 +260,14 @@ impl SqlError {
     #[must_use]
     pub fn with_detail(mut self, detail: impl Into<String>) -> Self {
         self.fields_mut().detail = Some(detail.into());
+        self
+    }
+
+    /// Adds the fields of a refusal for the audit log.
+    #[must_use]
+    pub fn with_missing(mut self, privileges: Vec<&'static str>, object: Option<String>) -> Self {
+        let fields = self.fields_mut();
+        (fields.missing_privileges, fields.denied_object) = (privileges, object);
         self
     }
 

@@ -10,7 +10,7 @@ type Layers = &'static [&'static [&'static str]];
 
 const SQL: &[&[&str]] = &[
     &["limits", "migration", "planted", "rate_limiter", "timer", "verification_queue"],
-    &["kv", "memory"],
+    &["audit_log", "kv", "memory"],
     &["catalog", "encoding"],
     &["expr", "func"],
     &["program"],

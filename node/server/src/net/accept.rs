@@ -36,6 +36,7 @@ use super::reject::{reject, reject_now};
 use super::slots::{Slot, Slots};
 use super::stream::NetStream;
 use crate::limits::Limits;
+use crate::log_limit::warn_of_refusal;
 use crate::peer::framing::PREFACE;
 
 /// The connection preface of every HTTP/2 client.
@@ -273,7 +274,7 @@ async fn identify(
         return Ok((protocol, RemoteAddress { client: remote, proxy: None }));
     }
     let header = with_deadline(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
-        warn!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
+        warn_of_refusal!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
     })?;
     let proxy = Some(remote.ip());
     let Header::Client(client) = header else {
@@ -334,7 +335,8 @@ async fn dispatch(
             let _busy = slot.activity().busy();
             let own = tokio::time::timeout(deadline, destinations.rpc_slots.acquire());
             let Ok(own) = own.await else {
-                return warn!(%peer, "RPC connection refused: every slot has a call in progress");
+                warn_of_refusal!(%peer, "RPC connection refused: every slot has a call in progress");
+                return;
             };
             if destinations.rpc.send(Ok(Evictable::new(stream, own, peer.client))).await.is_err() {
                 debug!(%peer, "RPC connection refused: the node is stopping");
@@ -356,33 +358,33 @@ async fn dispatch(
             }
         }
         (Protocol::Http2 | Protocol::Stream, Accepts::Sql) => {
-            warn!(%peer, "RPC connection refused: this address serves only SQL");
+            warn_of_refusal!(%peer, "RPC connection refused: this address serves only SQL");
         }
         (Protocol::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
         (Protocol::ProxyV1 | Protocol::ProxyV2, _) if peer.proxy.is_some() => {
-            warn!(%peer, "connection refused: a second PROXY header follows the first");
+            warn_of_refusal!(%peer, "connection refused: a second PROXY header follows the first");
         }
         (Protocol::ProxyV1, _) => {
-            warn!(%peer, "connection refused: PROXY protocol v1; have the proxy send v2");
+            warn_of_refusal!(%peer, "connection refused: PROXY protocol v1; have the proxy send v2");
         }
         (Protocol::ProxyV2, _) => {
-            warn!(
+            warn_of_refusal!(
                 %peer,
                 "connection refused: PROXY header from an address that is not in \
                  server.proxy_protocol.trusted_cidrs"
             );
         }
         (Protocol::Tls, _) => {
-            warn!(%peer, "TLS connection refused: this node runs with --insecure");
+            warn_of_refusal!(%peer, "TLS connection refused: this node runs with --insecure");
         }
         (Protocol::Unknown(byte), Accepts::Both | Accepts::Sql) => {
-            warn!(%peer, "first byte {byte:#04x} belongs to no known protocol");
+            warn_of_refusal!(%peer, "first byte {byte:#04x} belongs to no known protocol");
             // Most likely a startup packet with an invalid length, which the SQL handler reports to
             // the client.
             destinations.sql.serve(stream, peer, slot).await;
         }
         (Protocol::Unknown(byte), Accepts::Rpc) => {
-            warn!(%peer, "connection refused: first byte {byte:#04x} belongs to no known protocol");
+            warn_of_refusal!(%peer, "connection refused: first byte {byte:#04x} belongs to no known protocol");
         }
     }
 }

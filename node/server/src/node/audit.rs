@@ -1,6 +1,6 @@
 //! The audit trail of logins and admin calls.
 //!
-//! Each occurrence is one line in the node's log. It also goes to the cluster's event log, but
+//! Each occurrence is one record of the audit log. It also goes to the cluster's event log, but
 //! through a queue, so that no login waits for a write to another region.
 //!
 //! A client can cause any number of logins and refusals. So the first of each kind, user and host
@@ -10,15 +10,19 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use crdb_sql::{AuditLog, AuditStream};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tracing::info;
 
 use crate::clock::{elapsed, system_time};
 use crate::limits::Limits;
+use crate::log_limit::may_log_refusal;
 
 /// The characters of a client's text that are recorded.
 const TEXT_CHARS_MAX: usize = 1024;
+/// The same for a user name. No role has a longer one.
+const NAME_CHARS_MAX: usize = 63;
 
 /// The type of an audit event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -52,25 +56,37 @@ pub(crate) struct QueuedEvent {
 }
 
 /// The audit trail of a node.
-pub(crate) struct Audit(Mutex<Queue>);
+pub(crate) struct Audit {
+    log: AuditLog,
+    queue: Mutex<Queue>,
+}
 
 impl Audit {
-    pub(crate) fn new(limits: &Limits) -> Self {
-        Self(Mutex::new(Queue::new(limits.audit_events_max, limits.audit_window, elapsed())))
+    pub(crate) fn new(log: AuditLog, limits: &Limits) -> Self {
+        let queue = Queue::new(limits.audit_events_max, limits.audit_window, elapsed());
+        Self { log, queue: Mutex::new(queue) }
     }
 
     /// Records an occurrence. `user` and `detail` may be any text from a client.
     pub(crate) fn record(&self, kind: AuditKind, user: &str, address: SocketAddr, detail: &str) {
-        let [user, detail] =
-            [user, detail].map(|text| text.chars().take(TEXT_CHARS_MAX).collect::<String>());
-        info!(target: "audit", event = kind.event_type(), ?user, %address, ?detail);
-        let key = Key { kind, user, host: address.ip().to_canonical(), detail };
-        self.0.lock().push(key, address, wall_nanos());
+        let [user, detail] = [(user, NAME_CHARS_MAX), (detail, TEXT_CHARS_MAX)]
+            .map(|(text, most)| text.chars().take(most).collect::<String>());
+        let stream = match kind {
+            AuditKind::LoginFailed | AuditKind::AdminCallDenied => AuditStream::Refusals,
+            _ => AuditStream::Trail,
+        };
+        if stream == AuditStream::Trail || may_log_refusal() {
+            info!(target: "audit", event = kind.event_type(), ?user, %address, ?detail);
+        }
+        let (key, now) =
+            (Key { kind, user, host: address.ip().to_canonical(), detail }, wall_nanos());
+        self.log.push(stream, &key.event(&address.to_string(), 1, now).info.to_string());
+        self.queue.lock().push(key, address, now);
     }
 
     /// Takes the events that are due.
     pub(crate) fn take(&self) -> Vec<QueuedEvent> {
-        self.0.lock().take(elapsed(), wall_nanos())
+        self.queue.lock().take(elapsed(), wall_nanos())
     }
 }
 

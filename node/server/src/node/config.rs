@@ -7,6 +7,7 @@ use crate::address::{Address, JoinList, PartialAddress};
 use crate::limits::AllLimits;
 use crate::lock_owner::{FlagDigests, LockOwner};
 use crate::security::SecurityConfig;
+use crdb_sql::AuditLog;
 
 /// The configuration of a node, built from the flags of `crdb start`.
 #[derive(Debug, Clone)]
@@ -49,6 +50,8 @@ pub struct NodeConfig {
     pub auto_finalize: bool,
     /// Version of the binary.
     pub build_tag: String,
+    /// The destination of audit records.
+    pub audit_log: AuditLog,
     /// The limits of all crates.
     pub limits: AllLimits,
 }

@@ -112,7 +112,7 @@ impl Process {
         let process = Self {
             dialer: PeerDialer::new(&config.limits.server, credentials.clone()),
             credentials,
-            audit: Arc::new(Audit::new(&config.limits.server)),
+            audit: Arc::new(Audit::new(config.audit_log.clone(), &config.limits.server)),
             config,
             files,
             advertised,

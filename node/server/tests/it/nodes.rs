@@ -81,6 +81,7 @@ pub(crate) fn config(store: &Path, mode: StartMode) -> NodeConfig {
         external_io_dir: None,
         open_files: 1_024,
         max_offset: Duration::from_millis(500),
+        audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
         build_tag: "v0.1.0".to_owned(),
         limits: limits(),

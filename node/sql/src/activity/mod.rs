@@ -372,6 +372,18 @@ impl SessionGuard {
         &self.entry.client
     }
 
+    /// Returns the id of the running statement, which hides those that it runs itself.
+    pub(crate) fn statement_id(&self) -> Option<u128> {
+        self.entry.state.lock().statement.as_ref().map(|it| it.id)
+    }
+
+    /// Returns the text of the running or else the last statement, truncated to `most` bytes.
+    pub(crate) fn statement_text(&self, most: usize) -> String {
+        let state = self.entry.state.lock();
+        let text = state.statement.as_ref().map(|it| &it.text).or(state.last.as_ref());
+        text.map(|it| it.truncated(most)).unwrap_or_default()
+    }
+
     /// Whether `target` is this session or its running statement.
     pub(crate) fn is_target(&self, target: CancelTarget) -> bool {
         match target {

@@ -179,11 +179,34 @@ pub struct Acl {
     /// The grants on columns, sorted. Written from `Version::V0_2` on.
     #[prost(message, repeated, tag = "4")]
     pub(super) columns: Vec<ColumnAcl>,
+    /// The accesses to a table or view that are recorded. Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "5")]
+    pub(crate) audited: Option<Audited>,
+}
+
+/// The accesses that the audit log records. Written from `Version::V0_2` on.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Audited {
+    #[prost(bool, tag = "1")]
+    pub(crate) reads: bool,
+    #[prost(bool, tag = "2")]
+    pub(crate) writes: bool,
+}
+
+impl Audited {
+    pub(crate) fn union(self, other: Self) -> Self {
+        Self { reads: self.reads || other.reads, writes: self.writes || other.writes }
+    }
 }
 
 impl Acl {
-    pub(super) const OF_ROOT: &Self =
-        &Self { stored_owner: None, is_explicit: false, entries: Vec::new(), columns: Vec::new() };
+    pub(super) const OF_ROOT: &Self = &Self {
+        stored_owner: None,
+        is_explicit: false,
+        entries: Vec::new(),
+        columns: Vec::new(),
+        audited: None,
+    };
 
     pub(crate) fn owned_by(owner: RoleId) -> Self {
         Self { stored_owner: (owner != ROOT_ROLE).then_some(owner), ..Self::default() }
@@ -202,7 +225,7 @@ impl Acl {
 
     /// Returns the list with other ids for its roles.
     pub(super) fn map_roles(&self, map: impl Fn(RoleId) -> Result<RoleId>) -> Result<Self> {
-        let Self { stored_owner: _, is_explicit, entries, columns } = self;
+        let Self { stored_owner: _, is_explicit, entries, columns, audited } = self;
         let mapped = |entries: &[AclEntry]| {
             let entries = entries.iter().map(|&AclEntry { grantee, grantor, held }| {
                 Ok(AclEntry { grantee: map(grantee)?, grantor: map(grantor)?, held })
@@ -216,6 +239,7 @@ impl Acl {
             is_explicit: *is_explicit,
             entries,
             columns,
+            audited: *audited,
             ..Self::owned_by(map(self.owner())?)
         })
     }

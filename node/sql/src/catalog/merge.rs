@@ -37,9 +37,14 @@ impl<'a, T> Versions<&'a T> {
 }
 
 fn merge_roles(all: Versions<&RoleDesc>, conflicts: &mut bool) -> RoleDesc {
+    // A grant option must not outlive its privilege.
+    let system = |it: &RoleDesc| (it.system, it.system_grantable);
+    let [origin, own, published] = [all.origin, all.own, all.published].map(system);
+    let (system, system_grantable) =
+        Versions { origin: &origin, own: &own, published: &published }.merge(conflicts);
     macro_rules! merged {
         ($($field:ident),*) => {
-            RoleDesc { $($field: all.part(|it| &it.$field).merge(conflicts)),* }
+            RoleDesc { system, system_grantable, $($field: all.part(|it| &it.$field).merge(conflicts)),* }
         };
     }
     merged!(
@@ -51,14 +56,13 @@ fn merge_roles(all: Versions<&RoleDesc>, conflicts: &mut bool) -> RoleDesc {
         create_db,
         create_role,
         member_of,
-        system,
-        system_grantable,
         managed_by,
         managed_record,
         managed_objects,
         bypasses_row_security,
         connection_limit,
-        defaults
+        defaults,
+        audited
     )
 }
 

@@ -27,6 +27,7 @@ pub(crate) mod columns;
 pub(crate) mod comment;
 mod default_text;
 pub(crate) mod definition;
+mod denial;
 mod desc;
 pub(crate) mod description;
 mod draft;

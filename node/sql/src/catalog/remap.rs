@@ -98,7 +98,10 @@ impl IdMap {
     }
 
     fn acl(&self, acl: &Acl) -> Result<Acl> {
-        self.owner.map_or_else(|| acl.map_roles(|it| self.id(it)), |it| Ok(Acl::owned_by(it)))
+        let Some(owner) = self.owner else { return acl.map_roles(|it| self.id(it)) };
+        let mut owned = Acl::owned_by(owner);
+        owned.audited = acl.audited;
+        Ok(owned)
     }
 
     fn role(&self, role: RoleDesc) -> Result<RoleDesc> {
@@ -117,6 +120,7 @@ impl IdMap {
             managed_record: _,
             bypasses_row_security: _,
             connection_limit: _,
+            audited: _,
             ref defaults,
             ref managed_objects,
         } = role;

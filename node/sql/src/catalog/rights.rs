@@ -22,7 +22,6 @@ use super::acl::{
 use super::plan_needs::{AppliedPolicies, RunAs};
 use super::role::{
     ADMIN_ROLE, READ_ALL_DATA, ROOT_ROLE, RoleDesc, RoleId, WRITE_ALL_DATA, system_mask,
-    system_privileges,
 };
 
 /// The value of the session variable `role` when no role is set.
@@ -235,9 +234,9 @@ pub(crate) struct Rights {
     role: Option<Arc<RoleRights>>,
 }
 
-struct RoleRights {
-    catalog: Arc<CatalogData>,
-    desc: Arc<RoleDesc>,
+pub(super) struct RoleRights {
+    pub(super) catalog: Arc<CatalogData>,
+    pub(super) desc: Arc<RoleDesc>,
     /// The roles whose privileges it has, including itself and `public`.
     inherited: BTreeSet<RoleId>,
     system: Held,
@@ -495,52 +494,5 @@ impl Rights {
             _ => owns,
         };
         outer.and_then(|outer| self.unmet(role, outer)).or((!is_met).then_some(need))
-    }
-}
-
-impl RoleRights {
-    fn denial(&self, need: Need) -> SqlError {
-        let about = |words: &str, object| match self.catalog.object(object) {
-            Some(it) => denied(format!("{words} {} {}", it.noun(), it.name)),
-            None => denied("permission denied for an object that was dropped"),
-        };
-        match need {
-            Need::Privilege(Object::Schema(id), CREATE) if self.catalog.is_temporary(id) => {
-                let database = self.catalog.schema_by_id(id).map_or(0, |it| it.database);
-                self.denial(Need::Privilege(Object::Database(database), TEMPORARY))
-            }
-            Need::Privilege(Object::Database(id), TEMPORARY) => {
-                let name = self.catalog.database_by_id(id).map_or("", |it| &it.name);
-                denied(format!(
-                    "permission denied to create temporary tables in database \"{name}\""
-                ))
-            }
-            Need::Privilege(object, _) | Need::Visible(object) => {
-                about("permission denied for", object)
-            }
-            Need::Owner(object) => about("must be owner of", object),
-            Need::Drop(id) => about("must be owner of", self.catalog.schema_object(id)),
-            Need::Reachable(id) | Need::AllRows(id) => {
-                about("permission denied for", Object::Relation(id))
-            }
-            _ if need == Need::system(SystemPrivilege::CreateDb) => {
-                denied("permission denied to create database")
-            }
-            _ if need == Need::system(SystemPrivilege::CreateRole) => {
-                denied("permission denied to manage roles")
-                    .with_detail("Only roles with CREATEROLE may create, alter or drop roles.")
-            }
-            Need::System(mask) | Need::SystemOrBackup(mask) => {
-                let names: Vec<_> = system_privileges(mask).map(SystemPrivilege::name).collect();
-                let (user, names) = (&self.desc.name, names.join(" or "));
-                denied(format!("user {user} does not have {names} system privilege"))
-            }
-            Need::Member(role) => {
-                denied(format!("must be member of role \"{}\"", self.catalog.roles.name(role)))
-            }
-            Need::Admin(action) => {
-                denied(format!("only users with the admin role are allowed to {action}"))
-            }
-        }
     }
 }

@@ -12,6 +12,8 @@ use crdb_value::system_names::{PUBLIC, ROOT_OID};
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
+use super::acl::Audited;
+
 /// The descriptor id of a role. Ids are never reused.
 pub(crate) type RoleId = u64;
 
@@ -95,6 +97,9 @@ pub struct RoleDesc {
     /// all roles. Written from `Version::V0_2` on.
     #[prost(btree_map = "uint64, message", tag = "16")]
     pub(crate) defaults: BTreeMap<u64, VariableDefaults>,
+    /// The accesses of its members that are recorded. Written from `Version::V0_2` on.
+    #[prost(message, optional, tag = "17")]
+    pub(crate) audited: Option<Audited>,
 }
 
 /// The defaults of session variables, by name. Written from `Version::V0_2` on.

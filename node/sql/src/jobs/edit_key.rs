@@ -37,7 +37,7 @@ impl SqlNode {
             batch.put(key, row);
         }
         match self.kv.send(batch, None, None).await {
-            Ok(_) => event.into_iter().for_each(AuditEvent::log),
+            Ok(_) => event.into_iter().for_each(|it| it.log_change(self)),
             Err(SendError::ConditionFailed { .. }) => return Ok(false),
             Err(error) => return Err(to_sql_error(error)),
         }

@@ -87,7 +87,8 @@ impl SchemaTxn {
     /// it cannot fail.
     pub(crate) async fn after_commit(&self, started: u64) {
         let (staged, node) = (std::mem::take(self.state.lock().edit()), &self.node);
-        staged.events.iter().for_each(|event| event.log());
+        staged.events.iter().for_each(|event| event.log_change(node));
+        staged.ddl_events.iter().for_each(|event| event.log(node));
         drop(node.catalog().adopt_latest().await);
         // A transaction without a draft has left all its records.
         self.remove_released_locks().await;

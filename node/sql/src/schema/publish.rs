@@ -9,6 +9,7 @@ use crdb_value::Result;
 use super::change::{Change, Decision};
 use super::wait::CatalogWait;
 use crate::activity::CancelFlag;
+use crate::audit::ChangedNames;
 use crate::catalog::{Draft, SchemaLock, Snapshot};
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
@@ -90,8 +91,16 @@ impl SqlNode {
     pub(super) async fn apply_change<T>(
         &self,
         info: &SessionInfo,
-        decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
+        mut decide: impl FnMut(&Snapshot, u64) -> Result<Decision<T>>,
     ) -> Result<(T, Applied)> {
+        let decide = |snapshot: &Snapshot, now| {
+            let decision = decide(snapshot, now)?;
+            if let Decision::Publish(change, _) = &decision {
+                let names = ChangedNames::of(snapshot, &change.writes)?;
+                info.effects.changed_objects.lock().extend(names.objects);
+            }
+            Ok(decision)
+        };
         if let Some(txn) = info.schema_txn() {
             return Box::pin(txn.stage(decide)).await.map(|value| (value, Applied::Staged));
         }

@@ -114,7 +114,7 @@ impl SqlNode {
                 Ok(Decision::Publish(change, true))
             })
             .await?;
-        event.into_iter().filter(|_| is_changed).for_each(AuditEvent::log);
+        event.into_iter().filter(|_| is_changed).for_each(|it| it.log_change(self));
         self.announce_zones(version).await;
         Ok(known)
     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_auth::Verifier;
-use crdb_sqlfront::ast::{AccessStatement, GrantTarget, OptionValue, RoleSpec, Statement};
+use crdb_sqlfront::ast::{AccessStatement, OptionValue, RoleSpec, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
@@ -11,7 +11,6 @@ use super::login::variable_change;
 use super::utility::tagged;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::statement_needs;
-use crate::audit::{Actor, AuditEvent};
 use crate::catalog::role::{ROOT_ROLE, undefined_role};
 use crate::catalog::{CatalogData, NO_ROLE, Need, denied};
 use crate::context::Params;
@@ -23,6 +22,7 @@ impl Session {
         let env = &mut self.info.env;
         env.identity = env.identity.at(&catalog, &env.user);
         env.rights = env.rights_at(&catalog);
+        self.audit.follow_roles(&catalog, env);
         self.rights_catalog = Some(catalog);
         self.resolve_path();
         self.report_superuser();
@@ -85,17 +85,6 @@ impl Session {
         }
     }
 
-    /// Starts the audit event of a statement, whose text has no password.
-    pub(super) fn audit_event(&self, kind: &'static str, text: &str) -> AuditEvent {
-        let env = &self.info.env;
-        let actor = Actor { user: env.user.clone(), address: self.client_address.clone() };
-        let text: String = text.chars().take(self.info.node.limits.audit_text_chars).collect();
-        AuditEvent::new(kind, actor)
-            .with("Statement", text)
-            .with("Role", env.current_user())
-            .with("DatabaseName", &env.database)
-    }
-
     /// Runs a statement on roles, privileges or owners.
     pub(super) async fn change_access(
         &mut self,
@@ -119,8 +108,7 @@ impl Session {
             }
             _ => RoleChange::default(),
         };
-        // The formatted statement has no comments that could push its end past the limit.
-        let event = self.audit_event(event_type(statement), &statement.to_string());
+        let event = self.access_event(statement);
         self.lend_txn(cancel).await?;
         let notices =
             self.info.node.run_access_statement(&self.info, statement, &options, &event).await?;
@@ -274,26 +262,4 @@ fn connection_limit(limit: i64) -> Result<Option<u32>> {
         return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
     }
     Ok(u32::try_from(limit).ok())
-}
-
-/// Returns the `eventType` of a statement. It is CockroachDB's where that has one.
-fn event_type(statement: &AccessStatement) -> &'static str {
-    use AccessStatement as A;
-    match statement {
-        A::CreateRole { .. } => "create_role",
-        A::AlterRole { .. } | A::RoleDefault { .. } => "alter_role",
-        A::DropRole { .. } => "drop_role",
-        A::Membership(grant) if grant.action.is_grant() => "grant_role",
-        A::Membership(_) => "revoke_role",
-        A::SystemPrivileges(_) => "change_system_privilege",
-        A::Privileges(_, GrantTarget::Databases(_)) => "change_database_privilege",
-        A::Privileges(_, GrantTarget::Schemas(_)) => "change_schema_privilege",
-        A::Privileges(..) | A::ColumnPrivileges(..) => "change_table_privilege",
-        A::DefaultPrivileges { .. } => "alter_default_privileges",
-        A::SetOwner { target: GrantTarget::Databases(_), .. } => "alter_database_owner",
-        A::SetOwner { target: GrantTarget::Schemas(_), .. } => "alter_schema_owner",
-        A::SetOwner { .. } => "alter_table_owner",
-        A::ReassignOwned { .. } => "reassign_owned",
-        A::DropOwned { .. } => "drop_owned",
-    }
 }

@@ -322,6 +322,9 @@ impl Session {
         let name = self.backup_arguments(params).text(name)?;
         let event =
             self.audit_event("change_external_connection_privilege", &statement.to_string());
+        let event = event.with_list("Roles", roles.iter().map(|it| catalog.roles.name(*it)));
+        let event = event.with("Action", statement.tag()).with_list("Objects", [&name]);
+        let event = event.with_list("Privileges", ["USAGE"]);
         self.info.node.grant_connection(&name, (action.is_grant(), &roles), &event).await?;
         Ok(ExecResult::default())
     }

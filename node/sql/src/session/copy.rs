@@ -171,7 +171,8 @@ impl Session {
         self.authorize(&statement).await?;
         let snapshot = self.begin_statement().await?;
         let table = user_table(&self.info, &snapshot, name)?;
-        let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT))?;
+        let table = table.check(&self.info.env.rights, Access::AnyColumn(INSERT));
+        let table = table.inspect_err(|error| self.audit_refusal(error))?;
         let mut columns: Vec<(String, SqlType)> = Vec::new();
         for ident in named {
             let column = table.column_index(&ident.value).and_then(|at| table.columns.get(at));

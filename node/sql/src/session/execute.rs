@@ -107,6 +107,7 @@ impl Session {
                 Ok(execution)
             }
             Err(error) => {
+                self.audit_refusal(&error);
                 let error = self.with_schema_field(error, &prepared.plan().tables.uses);
                 Err(Box::pin(self.fail_with(error)).await)
             }
@@ -143,6 +144,9 @@ impl Session {
                     prepared.param_types.len()
                 ),
             ));
+        }
+        if self.audit.has_recorded() {
+            Box::pin(self.wait_for_audit_log(request.cancel)).await?;
         }
         if self.txn.is_some() {
             self.check_usable(&prepared.parsed.statement)?;

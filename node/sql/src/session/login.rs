@@ -42,7 +42,8 @@ impl Session {
         let snapshot = self.refresh_names().await?;
         let name = &self.info.env.database;
         let database = snapshot.database(name).ok_or_else(|| undefined_database(name))?;
-        self.admit(&snapshot, database.id).await?;
+        let admitted = self.admit(&snapshot, database.id).await;
+        admitted.inspect_err(|error| self.audit_denial("connection_denied", error))?;
         self.apply_defaults(&snapshot, database)?;
         self.choose_dump_dialect()?;
         self.info.env.vars.save_as_reset_values();

@@ -13,6 +13,7 @@ mod alter;
 mod alter_schedule;
 mod api;
 mod as_of;
+mod audit;
 mod backup;
 mod backup_columns;
 mod cancel;
@@ -64,7 +65,7 @@ use crdb_kv::AsOf;
 use crdb_settings::{DEFAULT_DIALECT, Dialect, RESULTS_BUFFER_SIZE};
 use crdb_sqlfront::ast;
 use crdb_value::datetime::parse_zone;
-use crdb_value::{DateOrder, FormatSettings, Result, SqlError, SqlState};
+use crdb_value::{DateOrder, FormatSettings, Result, SqlError};
 pub use declare::PortalRows;
 pub use results::{Execution, RemainingRows};
 pub use txn::TransactionStatus;
@@ -74,7 +75,7 @@ use crate::activity::{
     CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
 };
 use crate::catalog::{
-    CatalogData, DEFAULT_DATABASE, Identity, Need, PathSource, Rights, SearchPath, Snapshot,
+    CatalogData, DEFAULT_DATABASE, Identity, PathSource, Rights, SearchPath, Snapshot,
 };
 use crate::context::SessionInfo;
 use crate::expr::{Env, Vars, backend_pid};
@@ -124,6 +125,7 @@ pub struct Session {
     has_commit_actions: bool,
     /// The catalog version that the session's rights come from.
     rights_catalog: Option<Arc<CatalogData>>,
+    audit: audit::SessionAudit,
 }
 
 impl Session {
@@ -185,6 +187,7 @@ impl Session {
             may_have_temporary: false,
             has_commit_actions: false,
             rights_catalog: None,
+            audit: audit::SessionAudit::default(),
         };
         session.apply_variables()?;
         for (name, value) in &args.settings {

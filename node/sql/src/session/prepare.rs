@@ -40,8 +40,12 @@ impl Session {
     /// on, where 0 means infer.
     pub async fn prepare(&mut self, parsed: &Arc<Parsed>, param_oids: &[u32]) -> Result<Prepared> {
         let _listed = self.register_statement(StatementText::Parsed(Arc::clone(parsed)), true);
+        if self.audit.has_recorded() {
+            Box::pin(self.wait_for_audit_log(&self.cancel_flag())).await?;
+        }
         let prepared = self.try_prepare(parsed, param_oids).await;
-        if prepared.is_err() {
+        if let Err(error) = &prepared {
+            self.audit_refusal(error);
             self.fail().await;
         }
         prepared

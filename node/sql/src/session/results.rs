@@ -165,6 +165,7 @@ impl Session {
                 Ok(rows)
             }
             Err(error) => {
+                self.audit_refusal(&error);
                 let error = self.after_first_rows(error);
                 self.fail().await;
                 Err(error)

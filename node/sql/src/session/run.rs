@@ -247,6 +247,7 @@ impl Session {
                 table.name
             )));
         }
+        self.audit_accesses(&snapshot, &plan.tables);
         Ok((snapshot, plan))
     }
 

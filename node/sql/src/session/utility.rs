@@ -58,6 +58,7 @@ impl Session {
         if let Some(what) = schema_change(statement) {
             self.before_schema_change(what, statement, cancel).await?;
             let changed = Box::pin(self.run_utility(parsed, params, cancel)).await;
+            self.audit_ddl(what, statement, changed.as_ref().err());
             return self.end_schema_change(changed);
         }
         self.run_utility(parsed, params, cancel).await

@@ -6,8 +6,9 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 
 use super::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
+use super::roles::audit_settings;
 use super::virtual_table::{Rows, VirtualTable};
-use super::{jobs, nodes, protections, settings, statement_stats, zones};
+use super::{backups, jobs, nodes, protections, settings, statement_stats, zones};
 use crate::context::SessionInfo;
 use crate::func::{CRDB_VERSION, version_text};
 use crate::tables::locks;
@@ -98,6 +99,18 @@ pub(super) const TABLES: &[VirtualTable] = &[
         "node_build_info",
         &[("node_id", S::Int8), ("field", S::Text), ("value", S::Text)],
         Rows::Computed(build_info),
+    ),
+    table(
+        14_073,
+        "audit_settings",
+        &[("kind", S::Text), ("name", S::Text), ("reads", S::Bool), ("writes", S::Bool)],
+        Rows::Computed(|info| Ok(audit_settings(info))),
+    ),
+    table(
+        14_074,
+        "external_connection_grants",
+        &[("connection_name", S::Text), ("grantee", S::Text)],
+        Rows::Fetched(|info| backups::connection_grants(info).boxed()),
     ),
     table(14_017, "jobs", &jobs::COLUMNS, Rows::Fetched(|info| jobs::rows(info, None).boxed())),
     table(

@@ -6,9 +6,10 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use super::descriptions::settings;
 use super::pg_catalog::table;
 use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
+use crate::catalog::acl::Audited;
 use crate::catalog::role::{
-    DATABASE_OWNER, DATABASE_OWNER_OID, RoleDesc, Roles, is_predefined, lists_database_owner,
-    role_oid,
+    DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleDesc, Roles, is_predefined,
+    lists_database_owner, role_oid,
 };
 use crate::context::SessionInfo;
 
@@ -43,6 +44,10 @@ pub(super) const TABLES: &[VirtualTable] = &[
     }),
     table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |info| {
         let mut rows = per_role(info, |roles, role| {
+            // Programs that copy roles from this table do not expect those that they never used.
+            if is_predefined(role.id) && !roles.all().any(|it| it.member_of.contains_key(&role.id)) {
+                return Vec::new();
+            }
             let verifier = role.verifier.as_deref().map_or(Datum::Null, text);
             vec![[attributes(roles, role), vec![verifier]].concat()]
         })?;
@@ -153,6 +158,21 @@ fn user(roles: &Roles, role: &RoleDesc) -> Row {
     );
     row.extend([text(HIDDEN_PASSWORD), valid_until(role), config(role)]);
     row
+}
+
+/// Returns the rows of `crdb_internal.audit_settings`.
+pub(super) fn audit_settings(info: &SessionInfo) -> Vec<Row> {
+    let Some(catalog) = &info.env.catalog else { return Vec::new() };
+    let roles = catalog.roles.by_id(PUBLIC_ROLE).into_iter().chain(catalog.roles.all());
+    let roles = roles.filter_map(|it| Some(("role", it.audited?, it.name.clone())));
+    let objects = catalog.databases().flat_map(|it| catalog.objects(it.id)).filter_map(|object| {
+        let it = catalog.object(object)?;
+        Some((it.noun(), it.acl.audited?, catalog.full_object_name(object)?))
+    });
+    let row = |(kind, it, name): (&str, Audited, String)| {
+        vec![text(kind), text(name), Datum::Bool(it.reads), Datum::Bool(it.writes)]
+    };
+    roles.chain(objects).map(row).collect()
 }
 
 /// Returns the rows of SHOW USERS and SHOW ROLES.

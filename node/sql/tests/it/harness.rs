@@ -58,6 +58,8 @@ pub(crate) struct Cluster {
     pub(crate) stores: OnceLock<Vec<crdb_allocator::StoreInfo>>,
     wall: Arc<ManualClock>,
     clock: Clock,
+    /// The records of all nodes. It is closed, so that taking them never blocks.
+    pub(crate) audit_log: crdb_sql::AuditLog,
 }
 
 /// A future that yields once, so that other tasks can run.
@@ -371,6 +373,8 @@ impl Cluster {
         };
         let destinations = DESTINATIONS.with(Destinations::clone);
         let txns: Vec<TxnClient> = (1..=gateways).map(client).collect();
+        let audit_log = crdb_sql::AuditLog::new(1 << 40);
+        audit_log.close();
         let nodes: Vec<_> = (1..=gateways)
             .zip(&txns)
             .map(|(id, txns)| {
@@ -388,13 +392,22 @@ impl Cluster {
                     limits,
                     settings: Arc::default(),
                     destinations: destinations.clone(),
+                    audit_log: audit_log.clone(),
                 })
             })
             .collect();
         local.store().install_scan_interpreter(nodes[0].scan_interpreter());
         let down = (0..gateways).map(|_| AtomicBool::new(false)).collect();
-        let cluster =
-            Arc::new(Self { nodes, txns, down, local, stores: OnceLock::new(), wall, clock });
+        let cluster = Arc::new(Self {
+            nodes,
+            txns,
+            down,
+            local,
+            stores: OnceLock::new(),
+            wall,
+            clock,
+            audit_log,
+        });
         timer.0.set(Arc::downgrade(&cluster)).expect("the timer is set once");
         for node in 1..=gateways {
             let peers = Peers { own: NodeId(node), cluster: Arc::downgrade(&cluster) };

@@ -77,6 +77,15 @@ pub enum AccessStatement {
         /// The new owner.
         owner: RoleSpec,
     },
+    /// `ALTER ... AUDIT SET`.
+    Audit {
+        /// The table or role.
+        target: AuditTarget,
+        /// `READ`.
+        reads: bool,
+        /// `WRITE`.
+        writes: bool,
+    },
     /// REASSIGN OWNED.
     ReassignOwned {
         /// The present owners.
@@ -91,6 +100,15 @@ pub enum AccessStatement {
         /// `CASCADE` or `RESTRICT`.
         behavior: DropBehavior,
     },
+}
+
+/// The subject of an audit setting.
+#[derive(Clone, Debug)]
+pub enum AuditTarget {
+    /// A table or view.
+    Table(ObjectName),
+    /// A role, or `None` for `ALL`.
+    Role(Option<RoleSpec>),
 }
 
 /// A reference to a role.
@@ -182,7 +200,8 @@ impl AccessStatement {
             Self::SetOwner { target: GrantTarget::Sequences(_), .. } => "ALTER SEQUENCE",
             Self::SetOwner { target: GrantTarget::Views(_), .. } => "ALTER VIEW",
             Self::SetOwner { target: GrantTarget::Types(_), .. } => "ALTER TYPE",
-            Self::SetOwner { .. } => "ALTER TABLE",
+            Self::Audit { target: AuditTarget::Role(_), .. } => "ALTER ROLE",
+            Self::SetOwner { .. } | Self::Audit { .. } => "ALTER TABLE",
             Self::ReassignOwned { .. } => "REASSIGN OWNED",
             Self::DropOwned { .. } => "DROP OWNED",
         }
@@ -329,6 +348,15 @@ impl Display for AccessStatement {
                 write!(f, "{} {}", self.tag(), exists(if_exists))?;
                 list(f, target.names())?;
                 write!(f, " OWNER TO {owner}")
+            }
+            Self::Audit { target, reads, writes } => {
+                let name = match target {
+                    AuditTarget::Table(name) => name.to_string(),
+                    AuditTarget::Role(role) => role_or_all(role.as_ref()),
+                };
+                let words = [(*reads, " READ"), (*writes, " WRITE"), (!reads && !writes, " OFF")];
+                let words = String::from_iter(words.iter().filter(|it| it.0).map(|it| it.1));
+                write!(f, "{} {name} AUDIT SET{words}", self.tag())
             }
             Self::ReassignOwned { from, to } => {
                 f.write_str("REASSIGN OWNED")?;

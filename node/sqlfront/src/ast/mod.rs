@@ -53,7 +53,9 @@ mod view;
 mod visit;
 mod zone;
 
-pub use access::{AccessStatement, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec};
+pub use access::{
+    AccessStatement, AuditTarget, Grant, GrantAction, OptionValue, RoleOptions, RoleSpec,
+};
 pub use admin::{
     AddPrimaryKey, Cancel, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget, RangeIds,
     Relocate, Scatter, SplitAt, UnsplitAt,

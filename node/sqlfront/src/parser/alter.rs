@@ -31,6 +31,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
     match cursor.peek_nth_word(1).as_deref() {
         _ if role::is_role_at(cursor, 1) => role::alter_role(cursor),
+        _ if role::audits_table(cursor) => role::audit_table(cursor),
         _ if role::sets_owner(cursor) => role::set_owner(cursor),
         Some("TABLE" | "INDEX") => {
             cursor.next();

@@ -5,7 +5,7 @@ use sqlparser::tokenizer::Token;
 use super::cursor::Cursor;
 use super::session::default_change;
 use crate::ast::{
-    AccessStatement, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec,
+    AccessStatement, AuditTarget, Expr, GrantTarget, Ident, OptionValue, RoleOptions, RoleSpec,
     SetDatabaseDefault, Statement,
 };
 use crate::convert::Result;
@@ -72,12 +72,13 @@ pub(super) fn alter_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.next();
     cursor.next();
     if cursor.eat_word("ALL") {
-        return role_default(cursor, None);
+        return role_setting(cursor, None);
     }
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let (role, mut options) = (role_spec(cursor)?, RoleOptions::default());
-    if !if_exists && matches!(cursor.peek_word().as_deref(), Some("SET" | "RESET" | "IN")) {
-        return role_default(cursor, Some(role));
+    if !if_exists && matches!(cursor.peek_word().as_deref(), Some("SET" | "RESET" | "IN" | "AUDIT"))
+    {
+        return role_setting(cursor, Some(role));
     }
     cursor.eat_word("WITH");
     while !cursor.at_end() {
@@ -86,8 +87,11 @@ pub(super) fn alter_role(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(statement(AccessStatement::AlterRole { role, if_exists, options }))
 }
 
-/// Parses `[IN DATABASE name] SET ...` or `RESET ...`.
-fn role_default(cursor: &mut Cursor<'_>, role: Option<RoleSpec>) -> Result<Statement> {
+/// Parses `AUDIT SET ...`, or `[IN DATABASE name]` and `SET ...` or `RESET ...`.
+fn role_setting(cursor: &mut Cursor<'_>, role: Option<RoleSpec>) -> Result<Statement> {
+    if cursor.eat_word("AUDIT") {
+        return audit_setting(cursor, AuditTarget::Role(role));
+    }
     let database = cursor.eat_words(&["IN", "DATABASE"]).then(|| cursor.ident()).transpose()?;
     let (name, value, pos) = default_change(cursor)?;
     Ok(match (role, database) {
@@ -221,4 +225,34 @@ pub(super) fn drop_owned(cursor: &mut Cursor<'_>) -> Result<Statement> {
     cursor.expect_word("BY")?;
     let roles = cursor.comma_separated(role_spec)?;
     Ok(statement(AccessStatement::DropOwned { roles, behavior: cursor.drop_behavior() }))
+}
+
+/// Whether the statement has the form `ALTER TABLE name AUDIT ...`.
+pub(super) fn audits_table(cursor: &Cursor<'_>) -> bool {
+    let word = |at: usize| cursor.peek_nth_word(at).unwrap_or_default();
+    let end = [3, 5, 7].into_iter().find(|at| *cursor.peek_nth(*at) != Token::Period);
+    matches!(word(1).as_str(), "TABLE" | "VIEW")
+        && end.is_some_and(|at| {
+            matches!(word(at).as_str(), "AUDIT" | "EXPERIMENTAL_AUDIT")
+                && word(at + 1) == "SET"
+                && matches!(word(at + 2).as_str(), "READ" | "WRITE" | "OFF")
+        })
+}
+
+/// Parses a statement for which [`audits_table`] holds.
+pub(super) fn audit_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
+    cursor.next();
+    cursor.next();
+    let target = AuditTarget::Table(cursor.object_name()?);
+    cursor.next();
+    audit_setting(cursor, target)
+}
+
+fn audit_setting(cursor: &mut Cursor<'_>, target: AuditTarget) -> Result<Statement> {
+    cursor.expect_word("SET")?;
+    let (reads, writes) = (cursor.eat_word("READ"), cursor.eat_word("WRITE"));
+    if !reads && !writes {
+        cursor.expect_word("OFF")?;
+    }
+    Ok(statement(AccessStatement::Audit { target, reads, writes }))
 }

@@ -248,6 +248,7 @@ fn configure(layout: &Layout, id: u16, mode: StartMode) -> Result<NodeConfig, Fa
         external_io_dir: None,
         open_files: share_of_files.max(crdb_server::OPEN_FILES_MIN),
         max_offset: Duration::from_millis(500),
+        audit_log: crdb_server::AuditLog::default(),
         auto_finalize: true,
         build_tag: version::build_tag(),
         limits: limits::from_env()?,

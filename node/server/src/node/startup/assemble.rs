@@ -333,6 +333,7 @@ fn sql_layer(
         limits: process.config.limits.sql,
         settings: Arc::clone(&process.settings),
         destinations: destinations(process),
+        audit_log: process.config.audit_log.clone(),
     });
     store.install_scan_interpreter(sql.scan_interpreter());
     sql.register_migrations(crate::node::migrations::all());

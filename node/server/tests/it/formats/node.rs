@@ -112,6 +112,7 @@ fn config(store: &Path) -> NodeConfig {
         external_io_dir: None,
         open_files: 1_024,
         max_offset: MAX_OFFSET,
+        audit_log: crdb_sql::AuditLog::default(),
         auto_finalize: true,
         build_tag: "v0.1.0".to_owned(),
         limits: AllLimits::default(),

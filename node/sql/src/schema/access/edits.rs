@@ -1,5 +1,6 @@
 //! A change of roles and access control lists under construction, and its publication.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 
 use super::roles::reserved_name;
-use crate::audit::AuditEvent;
+use crate::audit::{AuditEvent, ChangedNames};
 use crate::catalog::acl::{Acl, ObjectKind};
 use crate::catalog::role::{RoleDesc, RoleId, Roles, is_predefined};
 use crate::catalog::{
@@ -47,6 +48,8 @@ pub(super) struct AccessEdits<'a> {
     lists: BTreeMap<u64, Acl>,
     /// The roles to remove from the policies of each table.
     pub(super) untargeted: BTreeMap<u64, BTreeSet<RoleId>>,
+    /// The roles that the statement has resolved, for its audit event.
+    pub(super) named_roles: RefCell<BTreeSet<String>>,
 }
 
 /// The result of a change.
@@ -74,6 +77,7 @@ impl<'a> AccessEdits<'a> {
             databases: BTreeMap::new(),
             lists: BTreeMap::new(),
             untargeted: BTreeMap::new(),
+            named_roles: RefCell::default(),
             version_error: None,
         }
     }
@@ -205,24 +209,28 @@ impl SqlNode {
             let mut edits = AccessEdits::new(snapshot, rights(snapshot)?, has_schemas, has_backups);
             edits.version_error.clone_from(&version_error);
             let value = edit(&mut edits)?;
+            let named = edits.named_roles.take();
             let (mut change, notices) = edits.into_change(now);
             let outcome = AccessOutcome { value, changed: !change.writes.is_empty(), notices };
             if !outcome.changed {
-                return Ok(Decision::Done(outcome));
+                return Ok(Decision::Done((outcome, None)));
             }
-            change.record(self, event);
-            Ok(Decision::Publish(change, outcome))
+            let ChangedNames { objects, roles } = ChangedNames::of(snapshot, &change.writes)?;
+            let roles = roles.into_iter().chain(named);
+            let event = event.clone().with_list("Objects", objects).with_list("Roles", roles);
+            change.record(self, &event);
+            Ok(Decision::Publish(change, (outcome, Some(event))))
         };
-        let (outcome, applied) = match session {
+        let ((outcome, event), applied) = match session {
             Some(info) => self.apply_change(info, decide).await?,
             None => {
                 self.change_catalog(decide).await.map(|(it, at)| (it, Applied::Published(at)))?
             }
         };
-        match session.and_then(SessionInfo::schema_txn) {
-            _ if !outcome.changed => {}
-            Some(txn) => txn.state.lock().edit().events.push(event.clone()),
-            None => event.log(),
+        match (event, session.and_then(SessionInfo::schema_txn)) {
+            (None, _) => {}
+            (Some(event), Some(txn)) => txn.state.lock().edit().events.push(event),
+            (Some(event), None) => event.log_change(self),
         }
         // Also without a change, because an earlier attempt may have ended before this wait.
         applied.wait_for_nodes(self).await.map(|()| outcome)

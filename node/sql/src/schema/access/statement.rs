@@ -1,7 +1,8 @@
 //! The SQL statements on roles, privileges and owners: their names, and the edits that they make.
 
 use crdb_sqlfront::ast::{
-    AccessStatement, Grant, GrantAction, GrantTarget, ObjectName, RoleSpec, SystemPrivilege,
+    AccessStatement, AuditTarget, ColumnPrivilege, Grant, GrantAction, GrantTarget, ObjectName,
+    RoleSpec, SystemPrivilege,
 };
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -9,7 +10,7 @@ use super::edits::{AccessEdits, AccessNotice};
 use super::roles::{RoleChange, duplicate_role};
 use crate::analyze::{grant_objects, resolve_schema, undefined_database};
 use crate::audit::AuditEvent;
-use crate::catalog::acl::DefaultGrant;
+use crate::catalog::acl::{Audited, DefaultGrant, ObjectKind};
 use crate::catalog::role::{DATABASE_OWNER, PUBLIC_ROLE, RoleId, Roles, undefined_role};
 use crate::catalog::{Need, Rights};
 use crate::context::SessionInfo;
@@ -73,7 +74,13 @@ struct StatementEdits<'a, 's> {
 
 impl StatementEdits<'_, '_> {
     fn role(&self, spec: &RoleSpec) -> Result<RoleId> {
-        resolve_role(self.env, self.edits.roles(), &self.edits.rights, spec)
+        resolve_role(self.env, self.edits.roles(), &self.edits.rights, spec).map(|it| self.note(it))
+    }
+
+    /// Adds a role to the audit event.
+    fn note(&self, role: RoleId) -> RoleId {
+        self.edits.named_roles.borrow_mut().insert(self.edits.roles().name(role));
+        role
     }
 
     /// Resolves the role of OWNER TO. A dump gives the schema `public` to `pg_database_owner`.
@@ -95,7 +102,10 @@ impl StatementEdits<'_, '_> {
 
     fn grantees(&self, specs: &[RoleSpec]) -> Result<Vec<RoleId>> {
         let (roles, rights) = (self.edits.roles(), &self.edits.rights);
-        specs.iter().map(|spec| resolve_grantee(self.env, roles, rights, spec)).collect()
+        specs
+            .iter()
+            .map(|spec| Ok(self.note(resolve_grantee(self.env, roles, rights, spec)?)))
+            .collect()
     }
 
     fn database(&self) -> Result<u64> {
@@ -114,6 +124,46 @@ impl StatementEdits<'_, '_> {
                 Ok(None)
             }
             result => result.map(Some),
+        }
+    }
+
+    fn column_privileges(
+        &mut self,
+        grant: &Grant<ColumnPrivilege>,
+        target: &GrantTarget,
+    ) -> Result<()> {
+        let grantees = self.grantees(&grant.grantees)?;
+        for object in grant_objects(self.edits.snapshot, &self.env.path, target)? {
+            for item in &grant.items {
+                self.edits.change_column_privilege(grant.action, item, object, &grantees)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn set_audited(&mut self, target: &AuditTarget, audited: Audited) -> Result<()> {
+        self.edits.rights.check(&[Need::Admin("change audit settings")])?;
+        self.edits.require_v0_2()?;
+        let audited = (audited != Audited::default()).then_some(audited);
+        match target {
+            AuditTarget::Role(role) => {
+                let role = role.as_ref().map_or(Ok(PUBLIC_ROLE), |it| self.role(it))?;
+                self.edits.edit_role(role, |role| role.audited = audited)
+            }
+            AuditTarget::Table(name) => {
+                let (snapshot, path) = (self.edits.snapshot, &self.env.path);
+                let found =
+                    grant_objects(snapshot, path, &GrantTarget::Tables(vec![name.clone()]))?;
+                found.into_iter().try_for_each(|object| match self.edits.acl(object)? {
+                    (acl, ObjectKind::Table) => {
+                        acl.audited = audited;
+                        Ok(())
+                    }
+                    _ => {
+                        Err(SqlError::new(SqlState("42809"), format!("\"{name}\" is not a table")))
+                    }
+                })
+            }
         }
     }
 
@@ -160,13 +210,8 @@ impl StatementEdits<'_, '_> {
                     self.edits.change_privileges(*action, items, object, &grantees)?;
                 }
             }
-            AccessStatement::ColumnPrivileges(Grant { action, items, grantees }, target) => {
-                let grantees = self.grantees(grantees)?;
-                for object in grant_objects(snapshot, &env.path, target)? {
-                    for item in items {
-                        self.edits.change_column_privilege(*action, item, object, &grantees)?;
-                    }
-                }
+            AccessStatement::ColumnPrivileges(grant, target) => {
+                self.column_privileges(grant, target)?
             }
             AccessStatement::DefaultPrivileges { creators, schemas, grant, sequences } => {
                 for scope in self.default_scopes(schemas, *sequences)? {
@@ -180,6 +225,9 @@ impl StatementEdits<'_, '_> {
                     let owner = self.new_owner(target, owner)?;
                     self.edits.set_owner(object, owner)?;
                 }
+            }
+            AccessStatement::Audit { target, reads, writes } => {
+                self.set_audited(target, Audited { reads: *reads, writes: *writes })?;
             }
             AccessStatement::ReassignOwned { from, to } => {
                 let (to, database) = (self.role(to)?, self.database()?);

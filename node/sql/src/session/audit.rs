@@ -1,0 +1,198 @@
+//! The audit events of a session's statements.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crdb_sqlfront::ast::{AccessStatement, GrantTarget, RoleSpec, Statement};
+use crdb_value::names::quote_ident;
+use crdb_value::{Result, SqlError, SqlState};
+
+use super::{CancelFlag, Session};
+use crate::activity::format_id;
+use crate::audit::{Actor, AuditEvent};
+use crate::catalog::acl::{Audited, Held, Mask, SELECT};
+use crate::catalog::{CatalogData, Object};
+use crate::expr::Env;
+use crate::plan::PlanTables;
+
+/// The audit state of a session.
+#[derive(Default)]
+pub(super) struct SessionAudit {
+    /// The accesses that are recorded for the session's user or role, on any relation.
+    of_roles: Audited,
+    /// The last statement with a recorded access, and its accesses. A retry adds no record.
+    recorded: (Option<u128>, BTreeSet<(u64, Mask)>),
+    /// Whether an event was made since the session last saw room in the audit log.
+    has_recorded: AtomicBool,
+}
+
+impl SessionAudit {
+    /// Reads the settings of the user's roles. SET ROLE adds those of another, and ends none.
+    pub(super) fn follow_roles(&mut self, catalog: &CatalogData, env: &Env) {
+        let own = env.identity.role().into_iter().flat_map(|it| catalog.roles.inherited(it));
+        let roles = own.chain(env.rights.inherited()).filter_map(|id| catalog.roles.by_id(id));
+        self.of_roles = roles.filter_map(|it| it.audited).fold(Audited::default(), Audited::union);
+    }
+
+    pub(super) fn has_recorded(&self) -> bool {
+        self.has_recorded.load(Ordering::Relaxed)
+    }
+}
+
+impl Session {
+    /// Starts the audit event of a statement, whose text has no password.
+    pub(super) fn audit_event(&self, kind: &'static str, text: &str) -> AuditEvent {
+        let env = &self.info.env;
+        self.audit.has_recorded.store(true, Ordering::Relaxed);
+        let actor = Actor { user: env.user.clone(), address: self.client_address.clone() };
+        let text: String = text.chars().take(self.info.node.limits.audit_text_chars).collect();
+        AuditEvent::new(kind, actor)
+            .with("Statement", text)
+            .with("Role", env.current_user())
+            .with("DatabaseName", &env.database)
+            .with("SessionID", format_id(self.registration.id()))
+    }
+
+    fn running_event(&self, kind: &'static str) -> AuditEvent {
+        let text = self.registration.statement_text(self.info.node.limits.audit_text_chars);
+        self.audit_event(kind, &text)
+    }
+
+    /// Waits until the audit log has room for the records of a further statement.
+    pub(super) async fn wait_for_audit_log(&self, cancel: &CancelFlag) -> Result<()> {
+        let node = &self.info.node;
+        while node.audit_log.is_full() {
+            cancel.check()?;
+            node.timer.sleep(node.limits.offline_poll_interval).await;
+        }
+        self.audit.has_recorded.store(false, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// Starts the event of a statement on roles, privileges or owners.
+    pub(super) fn access_event(&self, statement: &AccessStatement) -> AuditEvent {
+        use AccessStatement as A;
+        let name = |role: &RoleSpec| match role {
+            RoleSpec::Named(name) => name.value.clone(),
+            RoleSpec::CurrentUser => self.info.env.current_user().to_owned(),
+            RoleSpec::SessionUser => self.info.env.user.clone(),
+        };
+        // The formatted statement has no comments that could push its end past the limit.
+        let event = self.audit_event(event_type(statement), &statement.to_string());
+        let (action, privileges): (_, Vec<_>) = match statement {
+            A::CreateRole { member_of, .. } => {
+                return event.with_list("GrantedRoles", member_of.iter().map(name));
+            }
+            A::Membership(grant) => {
+                return event.with_list("GrantedRoles", grant.items.iter().map(name));
+            }
+            A::SystemPrivileges(it) => {
+                (it.action, it.items.iter().map(ToString::to_string).collect())
+            }
+            A::ColumnPrivileges(it, _) => {
+                (it.action, it.items.iter().map(ToString::to_string).collect())
+            }
+            A::Privileges(it, _) | A::DefaultPrivileges { grant: it, .. } => {
+                (it.action, it.items.iter().map(ToString::to_string).collect())
+            }
+            _ => return event,
+        };
+        let all = privileges.is_empty().then(|| "ALL".to_owned());
+        let event = event.with("Action", if action.is_grant() { "GRANT" } else { "REVOKE" });
+        event.with_list("Privileges", privileges.into_iter().chain(all))
+    }
+
+    /// Records a schema change, which within a transaction waits for the commit. A failed one is
+    /// recorded too, because it may have taken effect in part.
+    pub(super) fn audit_ddl(&self, tag: &str, statement: &Statement, error: Option<&SqlError>) {
+        let mut objects = std::mem::take(&mut *self.info.effects.changed_objects.lock());
+        let has_own_event = matches!(
+            statement,
+            Statement::Access(_)
+                | Statement::SetClusterSetting { .. }
+                | Statement::ConfigureZone(_)
+        );
+        if error.map_or(has_own_event, |it| it.code == SqlState::INSUFFICIENT_PRIVILEGE) {
+            return;
+        }
+        objects.extend(match statement {
+            Statement::CreateDatabase(it) => Some(quote_ident(&it.name.value)),
+            Statement::DropDatabase(it) => Some(quote_ident(&it.name.value)),
+            _ => None,
+        });
+        let event = self.running_event("ddl").with("Tag", tag).with_list("Objects", objects);
+        match (error, self.info.schema_txn()) {
+            (Some(error), _) => event.with_error(error).log(&self.info.node),
+            (None, Some(txn)) => txn.state.lock().edit().ddl_events.push(event),
+            (None, None) => event.log(&self.info.node),
+        }
+    }
+
+    /// Records the running statement if `error` refuses it for a lack of privileges.
+    pub(super) fn audit_refusal(&self, error: &SqlError) {
+        if error.code == SqlState::INSUFFICIENT_PRIVILEGE {
+            self.audit_denial("statement_denied", error);
+        }
+    }
+
+    pub(super) fn audit_denial(&self, kind: &'static str, error: &SqlError) {
+        let (event, fields) = (self.running_event(kind).with_error(error), error.fields());
+        let event =
+            event.with("ErrorText", &error.message).with_list("Objects", fields.denied_object);
+        event.with_list("Privileges", fields.missing_privileges).log(&self.info.node);
+    }
+
+    /// Records the audited accesses of a plan before it runs. `planned` is the plan's catalog, which
+    /// may be a past one.
+    pub(super) fn audit_accesses(&mut self, planned: &CatalogData, tables: &PlanTables) {
+        let current = self.rights_catalog.as_deref().unwrap_or(planned);
+        let table = |id| current.table_by_id(id).or_else(|| planned.table_by_id(id));
+        let is_audited = |(id, privilege): &(u64, Mask)| {
+            let audited = table(*id).and_then(|it| it.acl.audited).unwrap_or_default();
+            let Audited { reads, writes } = audited.union(self.audit.of_roles);
+            if *privilege == SELECT { reads } else { writes }
+        };
+        // The actions of foreign keys need no privilege.
+        let written = tables.uses.iter().filter(|it| it.writes).map(|it| (it.table, 0));
+        let mut accesses = tables.needs.relations().chain(written).filter(is_audited).peekable();
+        if accesses.peek().is_none() {
+            return;
+        }
+        let (statement, accesses) =
+            (self.registration.statement_id(), BTreeSet::from_iter(accesses));
+        let (recorded_statement, recorded) = &self.audit.recorded;
+        if statement.is_some() && *recorded_statement == statement && accesses.is_subset(recorded) {
+            return;
+        }
+        let objects =
+            accesses.iter().filter_map(|(id, _)| planned.full_object_name(Object::Relation(*id)));
+        let privileges = accesses.iter().fold(0, |all, (_, it)| all | it);
+        let privileges = Held { privileges, grantable: 0 }.listed().map(|(it, _)| it.name());
+        let event = self.running_event("table_access").with_list("Objects", objects);
+        event.with_list("Privileges", privileges).log(&self.info.node);
+        self.audit.recorded = (statement, accesses);
+    }
+}
+
+/// Returns the `eventType` of a statement. It is CockroachDB's where that has one.
+fn event_type(statement: &AccessStatement) -> &'static str {
+    use AccessStatement as A;
+    match statement {
+        A::CreateRole { .. } => "create_role",
+        A::AlterRole { .. } | A::RoleDefault { .. } => "alter_role",
+        A::DropRole { .. } => "drop_role",
+        A::Membership(grant) if grant.action.is_grant() => "grant_role",
+        A::Membership(_) => "revoke_role",
+        A::SystemPrivileges(_) => "change_system_privilege",
+        A::Privileges(_, GrantTarget::Databases(_)) => "change_database_privilege",
+        A::Privileges(_, GrantTarget::Schemas(_)) => "change_schema_privilege",
+        A::Privileges(..) | A::ColumnPrivileges(..) => "change_table_privilege",
+        A::DefaultPrivileges { .. } => "alter_default_privileges",
+        A::SetOwner { target: GrantTarget::Databases(_), .. } => "alter_database_owner",
+        A::SetOwner { target: GrantTarget::Schemas(_), .. } => "alter_schema_owner",
+        A::SetOwner { .. } => "alter_table_owner",
+        A::Audit { .. } => "change_audit_setting",
+        A::ReassignOwned { .. } => "reassign_owned",
+        A::DropOwned { .. } => "drop_owned",
+    }
+}
