@@ -107,6 +107,14 @@ impl Verifier {
         self.is_of(b"")
     }
 
+    /// Like [`Verifier::new`], with a salt that looks random but follows from a unique `seed`.
+    #[must_use]
+    pub fn with_seed(password: &str, seed: &[u8]) -> Self {
+        let mut salt = [0; 16];
+        salt.iter_mut().zip(Sha256::digest(seed)).for_each(|(byte, hash)| *byte = hash);
+        Self::new(password, salt)
+    }
+
     fn is_of(&self, prepared: &[u8]) -> bool {
         let derived = Self::derive(prepared, self.salt.clone(), self.iterations);
         derived.stored_key.ct_eq(&self.stored_key).into()

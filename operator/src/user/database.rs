@@ -153,12 +153,13 @@ fn drop_failure(status: &Status) -> Option<Problem> {
     )))
 }
 
-/// Returns the verifier, which is empty for a user without a password. The salt is the object's
-/// random UID, so that applying the same password again changes nothing.
+/// Returns the verifier, which is empty for a user without a password. The salt follows from the
+/// object's UID, so that applying the same password again changes nothing. It is hashed, because
+/// the fixed bits of a UID would tell a real user from an unknown one before the login.
 fn verifier(user: &CrdbUser, login: &Login) -> String {
     let Login::Known(Credential::Password(password)) = login else { return String::new() };
-    let uid = user.uid().and_then(|uid| uuid::Uuid::parse_str(&uid).ok());
-    Verifier::new(&password.text, uid.unwrap_or_else(uuid::Uuid::new_v4).into_bytes()).to_text()
+    let uid = user.uid().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
+    Verifier::with_seed(&password.text, uid.as_bytes()).to_text()
 }
 
 fn encode(access: &Access) -> Vec<admin::Grant> {
