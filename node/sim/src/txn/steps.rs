@@ -120,12 +120,12 @@ impl Job {
                 None => self.rollback_to_savepoint(active).await,
             },
             Statement::Savepoint => {
-                active.saves.push((active.txn.savepoint(), active.own.clone()));
+                self.set_savepoint(active);
                 Ok(())
             }
             Statement::RollbackToSavepoint => self.rollback_to_savepoint(active).await,
             Statement::FlushAndRollBack => {
-                active.saves.push((active.txn.savepoint(), active.own.clone()));
+                self.set_savepoint(active);
                 for _ in 0..self.draw(|rng, _| 1 + rng.index(4)) {
                     let key = self.any_key(active);
                     self.put(active, key).await?;
@@ -141,11 +141,20 @@ impl Job {
         }
     }
 
+    fn set_savepoint(&self, active: &mut ActiveTxn) {
+        let mut reads = 0;
+        self.log.lock().with(active.attempt, |attempt| reads = attempt.reads.len());
+        active.saves.push((active.txn.savepoint(), active.own.clone(), reads));
+    }
+
     /// Rolls back to the latest savepoint, if there is one.
     async fn rollback_to_savepoint(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
-        let Some((savepoint, own)) = active.saves.pop() else { return Ok(()) };
+        let Some((savepoint, own, reads)) = active.saves.pop() else { return Ok(()) };
         active.txn.rollback_to(savepoint).await?;
         active.txn.unlock_since(savepoint).await;
+        self.log.lock().with(active.attempt, |attempt| {
+            attempt.reads.iter_mut().skip(reads).for_each(|read| read.locked = false);
+        });
         active.own = own;
         Ok(())
     }

@@ -104,16 +104,20 @@ impl From<TxnError> for TxnFailure {
     }
 }
 
+/// The value of each written key, or `None` if it was deleted.
+type OwnWrites = BTreeMap<KeyId, Option<u64>>;
+
 /// A transaction in progress, with the client's model of its writes.
 pub(super) struct ActiveTxn {
     pub(super) txn: Txn,
     pub(super) attempt: usize,
     pub(super) kind: Kind,
     /// The transaction's writes that were not rolled back.
-    pub(super) own: BTreeMap<KeyId, Option<u64>>,
+    pub(super) own: OwnWrites,
     /// Inserts over the transaction's own flushed writes, which must make the commit fail.
     pub(super) over: Vec<(KeyId, u64)>,
-    pub(super) saves: Vec<(SavepointId, BTreeMap<KeyId, Option<u64>>)>,
+    /// The savepoints, each with `own` and the number of reads at its time.
+    pub(super) saves: Vec<(SavepointId, OwnWrites, usize)>,
     /// The start time of the current statement. Versions known before it must be visible.
     pub(super) statement: u64,
 }
