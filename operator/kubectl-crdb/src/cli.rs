@@ -108,9 +108,10 @@ pub(crate) enum Command {
         removed. Parts that\ncannot be read are listed in errors.txt; the exit status is still \
         0.\n\n\
         Read the logs before you share them. They name users, client addresses, databases \
-        and\ntables. Audit lines quote statements that change roles, privileges, zones and \
-        settings,\nwith passwords masked, and an error message may quote a value. The operator's \
-        log\nalso covers its other clusters.\n\n\
+        and\ntables. Records of the audit log are left out, but other lines quote changes of \
+        roles\nand settings, with passwords masked, and an error message may quote a value.\n\
+        The operator's \
+        log also covers its other clusters.\n\n\
         Examples:\n  \
         kubectl crdb debug-bundle\n  \
         kubectl crdb debug-bundle report.zip --since 2h\n  \

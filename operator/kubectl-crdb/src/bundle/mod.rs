@@ -243,7 +243,10 @@ impl<'a, W: Write + Seek> Bundle<'a, W> {
                 },
                 () = &mut deadline => break self.timed_out(),
             }
-            self.zip.write_all(redact::text(&String::from_utf8_lossy(&line)).as_bytes())?;
+            let text = String::from_utf8_lossy(&line);
+            if !redact::is_audit_record(&text) {
+                self.zip.write_all(redact::text(&text).as_bytes())?;
+            }
             line.clear();
         };
         self.errors.push(format!("the end of {path}: {cause}"));

@@ -93,6 +93,11 @@ fn line(line: &str) -> Cow<'_, str> {
     }
 }
 
+/// Whether a line of a log is a record of a node's audit log, whose statements may contain rows.
+pub(super) fn is_audit_record(line: &str) -> bool {
+    line.contains(r#""EventType":"#)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
