@@ -11,7 +11,7 @@ use super::{Database, python_packages};
 /// The timeout of a driver in seconds.
 const TIMEOUT: u64 = 4 * 3600;
 
-/// Runs a driver for `count` transactions or rows.
+/// Runs a driver for `count` transactions, worlds or rows.
 async fn compare(driver: &str, count: u32) -> Result<()> {
     let site = python_packages(driver)?;
     let (mut database, reference) = (Database::start().await?, Postgres::start(0).await?);
@@ -38,6 +38,17 @@ async fn a_few_ddl_transactions() -> Result<()> {
 #[ignore = "takes minutes: cargo xtask soak apps"]
 async fn many_ddl_transactions() -> Result<()> {
     compare("ddl_transactions", 1000).await
+}
+
+#[tokio::test]
+async fn privileges_in_a_few_worlds() -> Result<()> {
+    compare("privileges", 2).await
+}
+
+#[tokio::test]
+#[ignore = "takes minutes: cargo xtask soak apps"]
+async fn privileges_in_many_worlds() -> Result<()> {
+    compare("privileges", 100).await
 }
 
 #[tokio::test]

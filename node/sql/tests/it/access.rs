@@ -13,16 +13,16 @@ use futures::FutureExt as _;
 
 use crate::harness::{Cluster, block_on, poll_for, rows, run, run_params};
 
-fn must(session: &mut Session, script: &str) -> Vec<String> {
+pub(crate) fn must(session: &mut Session, script: &str) -> Vec<String> {
     block_on(rows(session, script))
 }
 
-fn code(session: &mut Session, sql: &str) -> &'static str {
+pub(crate) fn code(session: &mut Session, sql: &str) -> &'static str {
     block_on(run(session, sql)).map_or_else(|error| error.code.0, |_| "ok")
 }
 
 /// Returns two nodes, and a session of root on the first. Alice may read `t` through a role.
-fn cluster() -> (Arc<Cluster>, Session) {
+pub(crate) fn cluster() -> (Arc<Cluster>, Session) {
     let cluster = Cluster::new(2).upgraded();
     let mut root = cluster.session(0);
     must(

@@ -7,6 +7,7 @@
 mod access;
 mod alter_pairs;
 mod alter_race;
+mod audit;
 mod backup;
 mod backup_schedules;
 mod backup_statements;
@@ -40,6 +41,7 @@ mod rekey_race;
 mod restore;
 mod results;
 mod retention;
+mod revocation;
 mod schema_transactions;
 mod scripts;
 mod sequence_restarts;

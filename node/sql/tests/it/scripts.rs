@@ -22,6 +22,7 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "catalog_elements",
     "checks",
     "collations",
+    "column_privileges",
     "comments",
     "conflicts",
     "dialect",
@@ -33,11 +34,14 @@ const NEEDS_NEWEST_VERSION: &[&str] = &[
     "index_plans",
     "indexes",
     "named_objects_and_ddl",
+    "privilege_escapes",
     "privileges",
     "pushdown",
     "reflection",
     "rewrites",
+    "role_settings",
     "roles",
+    "row_security",
     "schemas",
     "sequences",
     "show_elements",
@@ -120,4 +124,5 @@ scripts! {
     windows zone_errors zones
     collations cursors grouping_sets named_objects_and_ddl named_statements row_assignments
     writes_in_with pushdown
+    column_privileges privilege_escapes role_settings row_security
 }

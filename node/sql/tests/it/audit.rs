@@ -1,0 +1,104 @@
+//! The records of the audit log.
+
+use crdb_value::Json;
+use expect_test::expect;
+
+use crate::access::{cluster, code, must};
+use crate::harness::{Cluster, block_on};
+
+/// Takes the records, and shows the fields that do not change from run to run.
+fn records(cluster: &Cluster) -> String {
+    let [trail, _] = cluster.audit_log.take().unwrap_or_default();
+    let line = |line: &str| {
+        let Ok(Json::Object(mut fields)) = crdb_value::json::parse(line) else { panic!("{line}") };
+        for field in
+            ["Timestamp", "SessionID", "ClientAddress", "DatabaseName", "Statement", "Role"]
+        {
+            assert!(fields.remove(field).is_some(), "{line} has no {field}");
+        }
+        format!("{}\n", Json::Object(fields)).replace(['"', '{', '}'], "")
+    };
+    trail.lines.lines().map(line).collect()
+}
+
+#[test]
+fn changes_and_refusals_name_their_roles_objects_and_privileges() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "GRANT SELECT (k), UPDATE ON t TO CURRENT_USER, public; ALTER TABLE t RENAME TO u",
+    );
+    must(&mut root, "CREATE DATABASE d; DROP DATABASE d; TRUNCATE u; CREATE INDEX i ON u (k)");
+    must(&mut root, "SET autocommit_before_ddl = off; BEGIN; CREATE TABLE undone (); ROLLBACK");
+    must(
+        &mut root,
+        "BEGIN; CREATE TABLE kept (); REVOKE CONNECT ON DATABASE defaultdb FROM public; COMMIT",
+    );
+    assert!(block_on(cluster.login(1, "bob", "").check_database()).is_err());
+    must(&mut root, "GRANT CONNECT ON DATABASE defaultdb TO bob");
+    for sql in ["DELETE FROM u", "DROP TABLE u", "CREATE USER x PASSWORD 'secret'"] {
+        assert_eq!(code(&mut cluster.login(1, "bob", ""), sql), "42501");
+    }
+    expect![[r#"
+        EventType: ddl, Objects: [defaultdb.public.t], Tag: CREATE TABLE, User: root
+        EventType: create_role, Roles: [readers], User: root
+        EventType: create_role, GrantedRoles: [readers], Roles: [alice, readers], User: root
+        EventType: create_role, Roles: [bob], User: root
+        Action: GRANT, EventType: change_table_privilege, Objects: [defaultdb.public.t], Privileges: [SELECT], Roles: [readers], User: root
+        Action: GRANT, EventType: change_table_privilege, Objects: [defaultdb.public.t], Privileges: [SELECT (k), UPDATE], Roles: [public, root], User: root
+        EventType: ddl, Objects: [defaultdb.public.t, defaultdb.public.u], Tag: ALTER TABLE, User: root
+        EventType: ddl, Objects: [d], Tag: CREATE DATABASE, User: root
+        EventType: ddl, Objects: [d], Tag: DROP DATABASE, User: root
+        EventType: ddl, Tag: TRUNCATE, User: root
+        EventType: ddl, Objects: [defaultdb.public.u], Tag: CREATE INDEX, User: root
+        Action: REVOKE, EventType: change_database_privilege, Objects: [defaultdb], Privileges: [CONNECT], Roles: [public], User: root
+        EventType: ddl, Objects: [defaultdb.public.kept], Tag: CREATE TABLE, User: root
+        ErrorText: permission denied for database defaultdb, EventType: connection_denied, Objects: [defaultdb], Privileges: [CONNECT], SQLSTATE: 42501, User: bob
+        Action: GRANT, EventType: change_database_privilege, Objects: [defaultdb], Privileges: [CONNECT], Roles: [bob], User: root
+        ErrorText: permission denied for table u, EventType: statement_denied, Objects: [defaultdb.public.u], Privileges: [DELETE], SQLSTATE: 42501, User: bob
+        ErrorText: must be owner of table u, EventType: statement_denied, Objects: [defaultdb.public.u], Privileges: [OWNER], SQLSTATE: 42501, User: bob
+        ErrorText: permission denied to manage roles, EventType: statement_denied, Privileges: [CREATEROLE], SQLSTATE: 42501, User: bob
+    "#]].assert_eq(&records(&cluster));
+}
+
+#[test]
+fn a_long_statement_hides_no_grantee_and_a_refused_one_no_password() {
+    let (cluster, mut root) = cluster();
+    let padding = "p".repeat(63);
+    must(&mut root, &format!("CREATE ROLE {padding}"));
+    assert_eq!(
+        code(&mut cluster.login(1, "bob", ""), "ALTER USER alice PASSWORD 'hunter2'"),
+        "42501"
+    );
+    assert!(!cluster.audit_log.take().unwrap()[0].lines.contains("hunter2"));
+    must(&mut root, &format!("GRANT admin TO {} bob", format!("{padding},").repeat(300)));
+    assert!(records(&cluster).contains(&format!("Roles: [admin, bob, {padding}]")));
+    let logged =
+        "SELECT info::JSONB->'Roles'->>1 FROM system.eventlog WHERE \"eventType\" = 'grant_role'";
+    assert_eq!(must(&mut root, logged), ["bob"]);
+}
+
+#[test]
+fn the_accesses_of_chosen_tables_and_roles_are_recorded() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE child (k INT REFERENCES t ON DELETE CASCADE); CREATE VIEW v AS TABLE child;
+         GRANT readers TO bob; CREATE ROLE watched; GRANT watched TO bob;
+         ALTER TABLE child AUDIT SET READ WRITE; ALTER ROLE watched AUDIT SET READ;
+         ALTER TABLE child OWNER TO alice; ALTER TABLE child ADD w INT",
+    );
+    let settings = must(&mut root, "TABLE crdb_internal.audit_settings");
+    assert_eq!(settings, ["role watched t f", "table defaultdb.public.child t t"]);
+    drop(records(&cluster));
+    must(&mut cluster.login(1, "alice", ""), "TABLE t; INSERT INTO child VALUES (1)");
+    must(&mut cluster.login(1, "bob", ""), "SET ROLE readers; TABLE t");
+    must(&mut root, "TABLE v; DELETE FROM t; ALTER TABLE child AUDIT SET OFF; TABLE v");
+    expect![[r#"
+        EventType: table_access, Objects: [defaultdb.public.child], Privileges: [INSERT], User: alice
+        EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: bob
+        EventType: table_access, Objects: [defaultdb.public.child], Privileges: [SELECT], User: root
+        EventType: table_access, Objects: [defaultdb.public.child], User: root
+        EventType: change_audit_setting, Objects: [defaultdb.public.child], User: root
+    "#]].assert_eq(&records(&cluster));
+}

@@ -1,0 +1,169 @@
+//! The end of rights: a revocation waits for nobody, and neither the past nor a reused name brings
+//! a right back.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_sql::{Session, SessionArgs};
+
+use crate::access::{cluster, code, must};
+use crate::harness::{Cluster, block_on};
+
+#[test]
+fn a_revocation_waits_for_no_transaction_of_its_target() {
+    let holds = [
+        "ALTER USER alice PASSWORD 'x'",
+        "CREATE VIEW v AS SELECT k FROM t",
+        "LOCK t IN SHARE UPDATE EXCLUSIVE MODE",
+        "LOCK t IN ACCESS EXCLUSIVE MODE",
+        "ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO bob",
+        "GRANT SELECT ON t TO bob",
+        "SELECT k FROM t FOR UPDATE",
+        "DECLARE c CURSOR FOR SELECT k FROM t",
+    ];
+    let revocations = [
+        "REVOKE ALL ON t FROM readers CASCADE",
+        "REVOKE readers FROM alice",
+        "REVOKE ALL ON SCHEMA public FROM public",
+        "REVOKE CONNECT ON DATABASE defaultdb FROM public",
+        "DROP USER alice",
+    ];
+    for (hold, revocation) in holds.into_iter().flat_map(|it| revocations.map(|other| (it, other)))
+    {
+        let (cluster, mut root) = cluster();
+        must(&mut root, "GRANT ALL ON t TO readers WITH GRANT OPTION; SET lock_timeout = 1");
+        must(&mut root, "GRANT CREATE ON SCHEMA public TO public");
+        let mut alice = cluster.login(1, "alice", "");
+        must(&mut alice, &format!("SET autocommit_before_ddl = off; BEGIN; {hold}"));
+        assert_eq!(code(&mut root, revocation), "ok", "{hold}, then {revocation}");
+        let ending = code(&mut alice, "COMMIT");
+        assert!(["ok", "40001"].contains(&ending), "{hold}, then {revocation}: {ending}");
+        let read = code(&mut alice, "SELECT k FROM public.t");
+        assert_eq!(read, "42501", "{hold}, then {revocation}");
+    }
+}
+
+#[test]
+fn a_commit_keeps_its_changes_beside_a_concurrent_revocation() {
+    let (cluster, mut root) = cluster();
+    let mut other = cluster.session(1);
+    must(&mut other, "SET autocommit_before_ddl = off; BEGIN; ALTER TABLE t ADD v INT");
+    must(&mut other, "ALTER USER alice CREATEDB");
+    must(&mut root, "REVOKE SELECT ON t FROM readers; REVOKE readers FROM alice");
+    must(&mut other, "COMMIT");
+    let state = "SELECT v, has_table_privilege('readers', 't', 'select'), rolcreatedb,
+        pg_has_role('alice', 'readers', 'member') FROM t, pg_roles WHERE rolname = 'alice'";
+    assert_eq!(must(&mut root, state), ["NULL f t f"]);
+}
+
+#[test]
+fn a_cursor_stops_at_a_revocation() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "CREATE SEQUENCE s; GRANT ALL ON s TO readers");
+    let mut alice = cluster.login(1, "alice", "");
+    let query = "SELECT setval('s', g), repeat('x', 1000) FROM generate_series(1, 1000000) g";
+    must(&mut alice, &format!("BEGIN; DECLARE c CURSOR FOR {query}; MOVE 1 IN c"));
+    must(&mut root, "REVOKE readers FROM alice");
+    let before = must(&mut root, "SELECT last_value FROM s");
+    assert_eq!(code(&mut alice, "MOVE 50000 IN c"), "42501");
+    assert_eq!(must(&mut root, "SELECT last_value FROM s"), before);
+}
+
+#[test]
+fn the_past_of_a_changed_definition_needs_the_rights_of_that_time() {
+    let cases = [
+        ("CREATE OR REPLACE VIEW h AS SELECT k, 0 AS v FROM secret", "h", "42501"),
+        ("DROP VIEW h; ALTER TABLE secret DROP COLUMN v", "secret", "42501"),
+        ("DROP VIEW h; ALTER TABLE secret ALTER v TYPE TEXT USING ''", "secret", "42501"),
+        ("TRUNCATE secret", "secret", "42501"),
+        ("ALTER TABLE secret ENABLE ROW LEVEL SECURITY", "secret", "42501"),
+        ("ALTER TABLE secret ADD w INT", "secret", "ok"),
+    ];
+    for (change, relation, expected) in cases {
+        let (cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "CREATE TABLE secret (k INT PRIMARY KEY, v INT); INSERT INTO secret VALUES (1, 2)",
+        );
+        must(&mut root, "CREATE VIEW h AS SELECT k, v FROM secret");
+        cluster.advance(Duration::from_millis(10));
+        let time = must(&mut root, "SELECT cluster_logical_timestamp()").concat();
+        must(&mut root, &format!("{change}; GRANT SELECT ON {relation} TO bob"));
+        let (mut bob, query) = (cluster.login(1, "bob", ""), format!("SELECT * FROM {relation}"));
+        assert_eq!(code(&mut bob, &query), "ok");
+        assert_eq!(
+            code(&mut bob, &format!("{query} AS OF SYSTEM TIME {time}")),
+            expected,
+            "{change}"
+        );
+        must(&mut bob, &format!("BEGIN AS OF SYSTEM TIME {time}"));
+        assert_eq!(code(&mut bob, &query), expected, "{change}");
+    }
+}
+
+#[test]
+fn a_new_user_of_the_same_name_inherits_no_session_statement_or_job() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "GRANT CREATE ON SCHEMA public TO bob");
+    let mut old = cluster.login(1, "bob", "");
+    must(&mut old, "CREATE TABLE b (k INT); INSERT INTO b VALUES (1); CREATE INDEX ON b (k)");
+    let seen = "SELECT (SELECT count(*) FROM [SHOW JOBS]), (SELECT count(*) FROM [SHOW SESSIONS]),
+        (SELECT count(*) FROM crdb_internal.cluster_statement_stats WHERE fingerprint LIKE 'INSERT%')";
+    assert_eq!(must(&mut cluster.login(1, "bob", ""), seen), ["1 2 1"]);
+    let id = must(&mut old, "SHOW session_id").concat();
+    must(&mut root, "DROP OWNED BY bob; DROP USER bob; CREATE USER bob");
+    let mut new = cluster.login(1, "bob", "");
+    assert_eq!(must(&mut new, seen), ["0 1 0"]);
+    assert_eq!(code(&mut new, &format!("CANCEL SESSION '{id}'")), "42501");
+}
+
+#[test]
+fn the_error_of_a_job_needs_select_on_its_table() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "ALTER TABLE t ADD n TEXT; UPDATE t SET n = '4111-secret'; GRANT pg_monitor TO alice, bob",
+    );
+    assert_eq!(code(&mut root, "ALTER TABLE t ALTER n TYPE INT USING n::INT"), "22P02");
+    let shown = "SELECT error LIKE '%secret%' FROM [SHOW JOBS] WHERE status = 'failed'";
+    assert_eq!(
+        ["alice", "bob"].map(|it| must(&mut cluster.login(1, it, ""), shown)),
+        [["t"], ["f"]]
+    );
+}
+
+fn backend(cluster: &Cluster, gateway: usize, user: &str, number: u64) -> (Session, u64) {
+    let session_id = (gateway as u64 + 1) << crdb_sql::PID_SESSION_BITS | number;
+    let args =
+        SessionArgs { user: user.to_owned(), authenticated: true, session_id, ..<_>::default() };
+    (Session::new(Arc::clone(&cluster.nodes[gateway]), args).unwrap(), session_id)
+}
+
+#[test]
+fn a_backend_is_terminated_from_any_node_by_its_user_or_with_the_privilege() {
+    let (cluster, mut root) = cluster();
+    let [(alice, of_alice), (admin, of_admin)] =
+        [("alice", 1), ("root", 2)].map(|(user, number)| backend(&cluster, 1, user, number));
+    let (mut bob, _) = backend(&cluster, 0, "bob", 1);
+    let terminate = |pid| format!("SELECT pg_terminate_backend({pid})");
+    assert_eq!(code(&mut bob, &terminate(of_alice)), "42501");
+    assert_eq!(code(&mut bob, &format!("SELECT pg_cancel_backend({of_alice})")), "42501");
+    must(&mut root, "GRANT pg_signal_backend TO bob");
+    assert_eq!(code(&mut bob, &terminate(of_admin)), "42501");
+    assert_eq!(must(&mut bob, &terminate(of_alice)), ["t"]);
+    assert_eq!([alice, admin].map(|it| it.cancel_flag().is_closed()), [true, false]);
+}
+
+#[test]
+fn the_connection_limit_counts_the_sessions_on_all_nodes() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER USER alice CONNECTION LIMIT 2");
+    let connect = |gateway| {
+        let mut session = cluster.login(gateway, "alice", "");
+        block_on(session.check_database()).map(|()| session).map_err(|it| it.code.0)
+    };
+    let (first, _second) = (connect(0).unwrap(), connect(1).unwrap());
+    assert_eq!(connect(1).err(), Some("53300"));
+    drop(first);
+    assert_eq!(connect(1).err(), None);
+}
