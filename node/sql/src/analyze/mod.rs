@@ -15,6 +15,7 @@ mod conflict;
 mod constraint;
 mod conversion;
 mod create_view;
+mod early_needs;
 mod enums;
 mod expr;
 mod frame;
@@ -60,6 +61,7 @@ use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use create_view::{new_condition, new_view};
+pub(crate) use early_needs::early_needs;
 pub(crate) use enums::{
     find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types,
 };
