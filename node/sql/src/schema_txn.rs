@@ -19,7 +19,7 @@
 //!    cannot commit.
 //! 3. A savepoint covers the draft and the locks together.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +29,7 @@ use parking_lot::Mutex;
 
 use crate::activity::CancelFlag;
 use crate::audit::AuditEvent;
+use crate::catalog::role::{Power, RoleId};
 use crate::catalog::{CatalogData, Descriptor, Draft, LockMode, SchemaLock, Snapshot};
 use crate::jobs::DroppedKeys;
 use crate::node::SqlNode;
@@ -63,6 +64,9 @@ pub(crate) struct Staged {
     pub(crate) draft: Draft,
     /// The keys that become garbage at the commit.
     pub(crate) dropped: Vec<DroppedKeys>,
+    /// The users who have made changes, with their published powers at that time. The commit fails
+    /// if one has lost any, or a revoked admin could commit its rights back.
+    pub(crate) authors: BTreeMap<RoleId, BTreeSet<Power>>,
     /// The events to log after the commit.
     pub(crate) events: Vec<AuditEvent>,
     /// Like `events`, for the statements that only the audit log records.

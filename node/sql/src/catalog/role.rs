@@ -179,6 +179,15 @@ pub(crate) fn undefined_role(name: &str) -> SqlError {
     SqlError::new(SqlState::UNDEFINED_OBJECT, format!("role \"{name}\" does not exist"))
 }
 
+/// A right of a role that is stored in roles.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Power {
+    Member(RoleId),
+    Administers(RoleId),
+    System(SystemPrivilege),
+    GrantsSystem(SystemPrivilege),
+}
+
 /// All roles of a catalog version.
 #[derive(Clone, Debug)]
 pub(crate) struct Roles {
@@ -264,6 +273,26 @@ impl Roles {
             open.extend(parents.filter(|parent| found.insert(**parent)));
         }
         found
+    }
+
+    /// Lists what a role may do apart from its privileges on objects. It is empty for no role.
+    pub(crate) fn powers(&self, role: RoleId) -> BTreeSet<Power> {
+        let Some(own) = self.by_id(role) else { return BTreeSet::new() };
+        let attributes = [
+            (own.create_db, SystemPrivilege::CreateDb),
+            (own.create_role, SystemPrivilege::CreateRole),
+        ];
+        let mut powers = BTreeSet::from_iter(
+            attributes.into_iter().filter(|it| it.0).map(|it| Power::System(it.1)),
+        );
+        for it in self.inherited(role).into_iter().filter_map(|id| self.by_id(id)) {
+            powers.insert(Power::Member(it.id));
+            powers
+                .extend(it.member_of.iter().filter(|it| *it.1).map(|it| Power::Administers(*it.0)));
+            powers.extend(system_privileges(it.system).map(Power::System));
+            powers.extend(system_privileges(it.system_grantable).map(Power::GrantsSystem));
+        }
+        powers
     }
 
     pub(crate) fn is_admin(&self, role: RoleId) -> bool {

@@ -62,6 +62,10 @@ impl SchemaTxn {
     fn next_version(&self, base: &Snapshot) -> Result<Vec<(Key, Option<Bytes>)>> {
         let (state, now) = (self.state.lock(), self.node.clock.wall_nanos());
         let staged = state.staged();
+        if staged.authors.iter().any(|(role, powers)| !powers.is_subset(&base.roles.powers(*role)))
+        {
+            return Err(retry_error("the user has lost a role or a privilege since its change"));
+        }
         let mut draft = staged.draft.clone();
         draft.rebase(base);
         if let Some(conflict) = draft.conflict_with(base) {

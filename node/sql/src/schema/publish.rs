@@ -98,6 +98,15 @@ impl SqlNode {
             if let Decision::Publish(change, _) = &decision {
                 let names = ChangedNames::of(snapshot, &change.writes)?;
                 info.effects.changed_objects.lock().extend(names.objects);
+                if let Some(txn) = info.schema_txn() {
+                    let (roles, mut state) = (&snapshot.published().roles, txn.state.lock());
+                    for role in [info.env.identity.role(), info.env.rights.role().ok()]
+                        .into_iter()
+                        .flatten()
+                    {
+                        state.edit().authors.entry(role).or_default().extend(roles.powers(role));
+                    }
+                }
             }
             Ok(decision)
         };
