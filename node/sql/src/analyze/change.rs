@@ -54,6 +54,7 @@ impl Analyzer<'_> {
         scan.lock = Some(RowLock::WRITE);
         let (mut scan, mut scope) = (Plan::Scan(Box::new(scan)), table_scope(table, &database));
         apply_hint(&mut scan, target.index_hint.as_ref())?;
+        target.index_hint.iter().for_each(|it| self.needs.add_hint(self.run_as, table, &it.value));
         rename_scope(&mut scope, target.alias.as_ref().map(|it| &it.name));
         let mut others = None;
         if !extra.is_empty() {

@@ -125,6 +125,7 @@ impl Analyzer<'_> {
         item.alias.iter().for_each(|alias| scan.alias.clone_from(&alias.name.value));
         let mut plan = Plan::Scan(Box::new(scan));
         apply_hint(&mut plan, item.index_hint.as_ref())?;
+        item.index_hint.iter().for_each(|it| self.needs.add_hint(self.run_as, table, &it.value));
         let uses =
             if is_locked { PolicyUse::UPDATE.with_reads(true) } else { vec![PolicyUse::SELECT] };
         self.secure_scan(&mut plan, &uses).map(|()| plan)

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use crdb_value::{Result, SqlError};
 
 use super::acl::{Mask, SELECT};
+use super::policy::Policy;
 use super::rights::{Need, Object, Rights, denied};
 use super::role::RoleId;
 use super::{CatalogData, TableDesc};
@@ -38,6 +39,8 @@ pub(crate) struct PlanNeeds {
     relations: BTreeMap<(RunAs, u64, Mask), Columns>,
     /// The policies that the plan enforces, for each table with row-level security.
     policies: BTreeMap<(RunAs, u64), AppliedPolicies>,
+    /// The columns whose order an index hint shows to a statement that reads their table.
+    hinted: BTreeMap<(RunAs, u64), Columns>,
 }
 
 impl PlanNeeds {
@@ -65,6 +68,18 @@ impl PlanNeeds {
         self.relations.entry((run_as, relation, privilege)).or_default().extend(columns);
     }
 
+    /// Adds the columns of the index that a hint names. Those of an expression count as all.
+    pub(crate) fn add_hint(&mut self, run_as: RunAs, table: &TableDesc, index: &str) {
+        let Some(index) = table.elements.public_indexes().find(|it| it.name == index) else {
+            return;
+        };
+        let is_plain =
+            index.predicate.is_none() && index.key.iter().all(|it| it.expression.is_none());
+        let all = table.columns.iter().filter(|it| it.is_public()).map(|it| it.id);
+        let used = all.filter(|id| !is_plain || index.key.iter().any(|it| it.column == *id));
+        self.hinted.entry((run_as, table.id)).or_default().extend(used);
+    }
+
     pub(crate) fn add_policies(&mut self, run_as: RunAs, table: u64, applied: AppliedPolicies) {
         self.policies.insert((run_as, table), applied);
     }
@@ -90,15 +105,20 @@ impl PlanNeeds {
         self.check_relations(rights, |_| true)
     }
 
-    /// Like [`Self::check`], for a query that has begun. A view may have been dropped since.
-    pub(crate) fn check_running(&self, rights: &Rights) -> Result<()> {
+    /// Like [`Self::check`], for a query that has begun with the rights `before`. A view may have
+    /// been dropped since.
+    pub(crate) fn check_running(&self, rights: &Rights, before: &Rights) -> Result<()> {
         let Some(catalog) = rights.catalog() else { return rights.check(&[]) };
         let exists = |id| catalog.object(Object::Relation(id)).is_some();
         self.check_relations(rights, exists)?;
         for (run_as, table, _) in self.relations.keys().filter(|(_, id, _)| exists(*id)) {
             let enforced = self.policies.get(&(*run_as, *table)).and_then(Option::as_ref);
             let applied = rights.running_as(*run_as).policies(*table);
-            if applied.is_some() && applied.as_ref() != enforced {
+            let is_altered =
+                |old: &Arc<CatalogData>| policies(old, *table) != policies(catalog, *table);
+            if applied.is_some()
+                && (applied.as_ref() != enforced || before.catalog().is_some_and(is_altered))
+            {
                 return Err(changed_error(catalog, *table, "policies", "the query began"));
             }
         }
@@ -112,7 +132,14 @@ impl PlanNeeds {
         }
         for (&(run_as, relation, privilege), columns) in &self.relations {
             if is_checked(relation) {
-                check_relation(&rights.running_as(run_as), (run_as, relation, privilege), columns)?;
+                let hinted = self.hinted.get(&(run_as, relation)).filter(|_| privilege == SELECT);
+                for columns in [columns].into_iter().chain(hinted) {
+                    check_relation(
+                        &rights.running_as(run_as),
+                        (run_as, relation, privilege),
+                        columns,
+                    )?;
+                }
             }
         }
         Ok(())
@@ -151,11 +178,8 @@ impl PlanNeeds {
             }
             // The plan has the policies of that time, chosen by today's memberships.
             let applied = rights.running_as(run_as).policies(relation);
-            let policies = |it: &CatalogData| {
-                it.table_by_id(relation).and_then(|it| it.elements.row_security.clone())
-            };
             let applied_then = is_old.then(|| reader.policies(relation)).flatten();
-            if applied.is_some() && policies(past) != policies(now)
+            if applied.is_some() && policies(past, relation) != policies(now, relation)
                 || applied_then.is_some() && applied_then != applied && !rights.is_admin()
             {
                 return Err(changed_error(now, relation, "policies", "that time"));
@@ -163,6 +187,10 @@ impl PlanNeeds {
         }
         Ok(())
     }
+}
+
+fn policies(catalog: &CatalogData, table: u64) -> Option<(bool, &[Policy])> {
+    catalog.table_by_id(table).map(|it| (it.has_row_security(), it.policies()))
 }
 
 /// Whether the `old` definition of a relation may show values that the `new` one does not.

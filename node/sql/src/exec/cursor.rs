@@ -30,8 +30,8 @@ use super::context::row_memory;
 use super::txn_slot::{BorrowedTxn, RowBatch, TxnSlot};
 use super::{ExecCtx, StatementTxn};
 use crate::activity::{CancelFlag, WriteFlag};
-use crate::catalog::Identity;
 use crate::catalog::role::ROOT_ROLE;
+use crate::catalog::{Identity, Rights};
 use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
 
@@ -136,19 +136,29 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     Ok(())
 }
 
-/// Checks the plan's needs again if the catalog is newer than `version`.
-async fn refresh_rights(ctx: &mut ExecCtx<'_>, plan: &CachedPlan, version: &mut u64) -> Result<()> {
-    let info = ctx.info;
+/// Checks the needs of a running plan again if the catalog is newer than `version`, and then returns
+/// the new rights. `info` is the session as it was when the plan began.
+pub(crate) async fn recheck_rights(
+    info: &SessionInfo,
+    plan: &CachedPlan,
+    version: &mut u64,
+) -> Result<Option<Rights>> {
     // Root's follower reads must not wait for the node's liveness record.
     if info.env.identity == Identity::Role(ROOT_ROLE) || info.node.catalog().version() <= *version {
-        return Ok(());
+        return Ok(None);
     }
     let snapshot = Box::pin(info.pin_catalog()).await?;
     let rights = info.rights_at(&snapshot);
+    plan.tables.needs.check_running(&rights, &info.env.rights)?;
     *version = snapshot.version();
-    plan.tables.needs.check_running(&rights)?;
-    let mut env = info.env.clone();
-    env.rights = rights;
-    ctx.replaced_env = Some(Arc::new(env));
+    Ok(Some(rights))
+}
+
+async fn refresh_rights(ctx: &mut ExecCtx<'_>, plan: &CachedPlan, version: &mut u64) -> Result<()> {
+    if let Some(rights) = recheck_rights(ctx.info, plan, version).await? {
+        let mut env = ctx.info.env.clone();
+        env.rights = rights;
+        ctx.replaced_env = Some(Arc::new(env));
+    }
     Ok(())
 }

@@ -42,7 +42,7 @@ mod window;
 mod write;
 
 pub(crate) use context::ExecCtx;
-pub(crate) use cursor::{Cursor, QueryContext};
+pub(crate) use cursor::{Cursor, QueryContext, recheck_rights};
 pub(crate) use pending_keys::DeferredChecks;
 pub(crate) use txn::{StatementTxn, commit};
 pub(crate) use txn_slot::RowBatch;

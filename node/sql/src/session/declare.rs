@@ -12,6 +12,7 @@ use super::cursors::{OpenCursor, undefined_cursor};
 use super::prepare::{check_columns, text_of};
 use super::results::RowSource;
 use super::{CancelFlag, Effect, ExecResult, Execution, RemainingRows, Session};
+use crate::exec::recheck_rights;
 use crate::memory::Account;
 use crate::named::CursorDesc;
 use crate::plan::Prepared;
@@ -78,6 +79,8 @@ impl Session {
                 micros: self.info.env.statement_micros,
             };
             self.add_cursor(desc, 0, rows, rest, request.cancel).await?;
+            let declared = (prepared.plan(), Box::new(self.info.clone()));
+            self.cursors.get(&declare.name.value)?.declared = Some(declared);
         }
         if commits {
             self.finish(request.cancel).await?;
@@ -127,7 +130,8 @@ impl Session {
         query.iter().for_each(|query| query.survive_errors());
         let (desc, savepoints) = (Arc::new(desc), self.txn.as_ref().map(|it| it.savepoints.len()));
         self.info.effects.cursors.add(&desc);
-        let cursor = OpenCursor { desc, rows, query, savepoints, has_failed: false };
+        let cursor =
+            OpenCursor { desc, rows, query, savepoints, has_failed: false, declared: None };
         self.cursors.0.insert(cursor.desc.name.clone(), cursor);
         Ok(())
     }
@@ -141,6 +145,10 @@ impl Session {
         let (name, cancel) = (fetch.cursor.as_str(), request.cancel);
         let tagged = |tag| ExecResult { tag, ..ExecResult::default() };
         let cursor = self.cursors.get(name)?;
+        if let Some((plan, info)) = &cursor.declared {
+            let mut version = info.env.rights.catalog().map_or(0, |it| it.version());
+            recheck_rights(info, plan, &mut version).await?;
+        }
         if fetch.moves && repeats_row(fetch.direction) {
             let count = u8::from(cursor.rows.is_on_row());
             return Ok(Execution::Complete(tagged(format!("MOVE {count}"))));

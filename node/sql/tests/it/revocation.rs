@@ -57,6 +57,37 @@ fn a_commit_keeps_its_changes_beside_a_concurrent_revocation() {
 }
 
 #[test]
+fn a_revoked_admin_cannot_commit_its_rights_back() {
+    for change in ["GRANT admin TO bob", "GRANT SYSTEM ALL TO alice", "GRANT ALL ON t TO public"] {
+        for revocation in ["REVOKE admin FROM alice", "DROP USER alice"] {
+            let (cluster, mut root) = cluster();
+            must(&mut root, "GRANT admin TO alice");
+            let mut alice = cluster.login(1, "alice", "");
+            must(&mut alice, &format!("SET autocommit_before_ddl = off; BEGIN; {change}"));
+            must(&mut root, revocation);
+            assert_eq!(code(&mut alice, "COMMIT"), "40001", "{change}, then {revocation}");
+        }
+    }
+}
+
+#[test]
+fn a_cursor_that_has_read_its_rows_stops_too() {
+    for change in ["REVOKE readers FROM alice", "ALTER POLICY p ON t USING (false)"] {
+        let (cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (true)",
+        );
+        let mut alice = cluster.login(1, "alice", "");
+        must(&mut alice, "DECLARE c SCROLL CURSOR WITH HOLD FOR TABLE t");
+        must(&mut root, "GRANT SELECT ON t TO bob");
+        assert_eq!(must(&mut alice, "FETCH FIRST c"), ["1"]);
+        must(&mut root, change);
+        assert_eq!(code(&mut alice, "FETCH FIRST c"), "42501", "{change}");
+    }
+}
+
+#[test]
 fn a_cursor_stops_at_a_revocation() {
     let (cluster, mut root) = cluster();
     must(&mut root, "CREATE SEQUENCE s; GRANT ALL ON s TO readers");
