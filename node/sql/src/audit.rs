@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, layout};
 use crdb_proto::kv::Event;
 use crdb_value::names::quote_ident;
-use crdb_value::{Json, Result, SqlError};
+use crdb_value::{Json, Result, SqlState};
 use prost::Message as _;
 
 use crate::audit_log::AuditStream;
@@ -57,8 +57,8 @@ impl AuditEvent {
         self
     }
 
-    pub(crate) fn with_error(self, error: &SqlError) -> Self {
-        self.with("SQLSTATE", error.code.as_str())
+    pub(crate) fn with_code(self, code: SqlState) -> Self {
+        self.with("SQLSTATE", code.as_str())
     }
 
     fn fields(&self, nanos: u64) -> BTreeMap<String, Json> {

@@ -11,7 +11,7 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::advisory::AdvisoryLocks;
-use crate::catalog::{CatalogData, Rights, Snapshot, VirtualDesc};
+use crate::catalog::{CatalogData, Object, Rights, Snapshot, VirtualDesc};
 use crate::expr::Env;
 use crate::memory::SessionMemory;
 use crate::named::{CursorList, NamedStatements};
@@ -60,6 +60,11 @@ impl SessionEffects {
     /// Records that the statement is about to publish a change that it cannot take back.
     pub(crate) fn mark_published(&self) {
         *self.published.lock() = Some(PublishedChange::Final);
+    }
+
+    /// Adds a table to the audit record of the running schema change.
+    pub(crate) fn note_table(&self, catalog: &CatalogData, id: u64) {
+        self.changed_objects.lock().extend(catalog.full_object_name(Object::Relation(id)));
     }
 
     pub(crate) fn mark_irreversible(&self) {

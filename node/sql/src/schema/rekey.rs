@@ -90,6 +90,7 @@ impl SqlNode {
                 let table = snapshot.table(name.schema, &name.name);
                 let table = table.ok_or_else(|| undefined_table(&name.shown))?;
                 let table = table.check(&info.rights_at(snapshot), access)?;
+                info.effects.note_table(snapshot, table.id);
                 if table.state != DescState::Public {
                     return Ok(Decision::Wait);
                 }

@@ -1,6 +1,7 @@
 //! The audit events of a session's statements.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdb_sqlfront::ast::{AccessStatement, GrantTarget, RoleSpec, Statement};
@@ -12,7 +13,9 @@ use crate::activity::format_id;
 use crate::audit::{Actor, AuditEvent};
 use crate::catalog::acl::{Audited, Held, Mask, SELECT};
 use crate::catalog::{CatalogData, Object};
+use crate::context::SessionEffects;
 use crate::expr::Env;
+use crate::node::SqlNode;
 use crate::plan::PlanTables;
 
 /// The audit state of a session.
@@ -36,6 +39,44 @@ impl SessionAudit {
 
     pub(super) fn has_recorded(&self) -> bool {
         self.has_recorded.load(Ordering::Relaxed)
+    }
+}
+
+/// The record of a running schema change. If the change is interrupted, dropping this writes it.
+pub(super) struct DdlEvent {
+    event: Option<AuditEvent>,
+    /// Whether the statement records its success by itself.
+    has_own_event: bool,
+    node: Arc<SqlNode>,
+    effects: Arc<SessionEffects>,
+}
+
+impl DdlEvent {
+    fn take(&mut self) -> Option<AuditEvent> {
+        let objects = std::mem::take(&mut *self.effects.changed_objects.lock());
+        Some(self.event.take()?.with_list("Objects", objects))
+    }
+
+    /// Records the outcome, which within a transaction waits for the commit. A failed change is
+    /// recorded too, because it may have taken effect in part.
+    pub(super) fn finish(mut self, error: Option<&SqlError>) {
+        let Some(event) = self.take() else { return };
+        let txn = self.effects.schema.lock().upgrade();
+        match (error, txn) {
+            (Some(error), _) if error.code == SqlState::INSUFFICIENT_PRIVILEGE => {}
+            (Some(error), _) => event.with_code(error.code).log(&self.node),
+            (None, _) if self.has_own_event => {}
+            (None, Some(txn)) => txn.state.lock().edit().ddl_events.push(event),
+            (None, None) => event.log(&self.node),
+        }
+    }
+}
+
+impl Drop for DdlEvent {
+    fn drop(&mut self) {
+        if let Some(event) = self.take() {
+            event.with_code(SqlState::COMPLETION_UNKNOWN).log(&self.node);
+        }
     }
 }
 
@@ -102,29 +143,24 @@ impl Session {
         event.with_list("Privileges", privileges.into_iter().chain(all))
     }
 
-    /// Records a schema change, which within a transaction waits for the commit. A failed one is
-    /// recorded too, because it may have taken effect in part.
-    pub(super) fn audit_ddl(&self, tag: &str, statement: &Statement, error: Option<&SqlError>) {
-        let mut objects = std::mem::take(&mut *self.info.effects.changed_objects.lock());
-        let has_own_event = matches!(
-            statement,
-            Statement::Access(_)
-                | Statement::SetClusterSetting { .. }
-                | Statement::ConfigureZone(_)
-        );
-        if error.map_or(has_own_event, |it| it.code == SqlState::INSUFFICIENT_PRIVILEGE) {
-            return;
-        }
-        objects.extend(match statement {
+    /// Starts the record of a schema change.
+    pub(super) fn begin_ddl_event(&self, tag: &str, statement: &Statement) -> DdlEvent {
+        let mut objects = self.info.effects.changed_objects.lock();
+        *objects = BTreeSet::from_iter(match statement {
             Statement::CreateDatabase(it) => Some(quote_ident(&it.name.value)),
             Statement::DropDatabase(it) => Some(quote_ident(&it.name.value)),
             _ => None,
         });
-        let event = self.running_event("ddl").with("Tag", tag).with_list("Objects", objects);
-        match (error, self.info.schema_txn()) {
-            (Some(error), _) => event.with_error(error).log(&self.info.node),
-            (None, Some(txn)) => txn.state.lock().edit().ddl_events.push(event),
-            (None, None) => event.log(&self.info.node),
+        let has_own_event = match statement {
+            Statement::Access(it) => !matches!(**it, AccessStatement::DropOwned { .. }),
+            Statement::SetClusterSetting { .. } | Statement::ConfigureZone(_) => true,
+            _ => false,
+        };
+        DdlEvent {
+            event: Some(self.running_event("ddl").with("Tag", tag)),
+            has_own_event,
+            node: Arc::clone(&self.info.node),
+            effects: Arc::clone(&self.info.effects),
         }
     }
 
@@ -136,7 +172,7 @@ impl Session {
     }
 
     pub(super) fn audit_denial(&self, kind: &'static str, error: &SqlError) {
-        let (event, fields) = (self.running_event(kind).with_error(error), error.fields());
+        let (event, fields) = (self.running_event(kind).with_code(error.code), error.fields());
         let event =
             event.with("ErrorText", &error.message).with_list("Objects", fields.denied_object);
         event.with_list("Privileges", fields.missing_privileges).log(&self.info.node);
@@ -168,7 +204,11 @@ impl Session {
             accesses.iter().filter_map(|(id, _)| planned.full_object_name(Object::Relation(*id)));
         let privileges = accesses.iter().fold(0, |all, (_, it)| all | it);
         let privileges = Held { privileges, grantable: 0 }.listed().map(|(it, _)| it.name());
-        let event = self.running_event("table_access").with_list("Objects", objects);
+        let kinds = accesses.iter().map(|(_, it)| if *it == SELECT { "READ" } else { "WRITE" });
+        let event = self
+            .running_event("table_access")
+            .with_list("Access", kinds)
+            .with_list("Objects", objects);
         event.with_list("Privileges", privileges).log(&self.info.node);
         self.audit.recorded = (statement, accesses);
     }

@@ -29,6 +29,7 @@ impl Session {
         let catalog = self.begin_statement().await?.data();
         let (rights, cascade) = (&self.info.env.rights, truncate.behavior == DropBehavior::Cascade);
         let tables = truncated_tables(&catalog, rights, &names, cascade)?;
+        tables.iter().for_each(|it| self.info.effects.note_table(&catalog, it.id));
         let restarted = tables.iter().filter(|_| truncate.restart_identity);
         for sequence in restarted.flat_map(|it| catalog.owned_sequences(it)) {
             rights.check(&[Need::Owner(Object::Relation(sequence.id))])?;

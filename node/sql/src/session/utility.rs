@@ -57,8 +57,9 @@ impl Session {
         Box::pin(self.authorize(statement)).await?;
         if let Some(what) = schema_change(statement) {
             self.before_schema_change(what, statement, cancel).await?;
+            let event = self.begin_ddl_event(what, statement);
             let changed = Box::pin(self.run_utility(parsed, params, cancel)).await;
-            self.audit_ddl(what, statement, changed.as_ref().err());
+            event.finish(changed.as_ref().err());
             return self.end_schema_change(changed);
         }
         self.run_utility(parsed, params, cancel).await

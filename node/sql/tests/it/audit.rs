@@ -49,7 +49,7 @@ fn changes_and_refusals_name_their_roles_objects_and_privileges() {
         EventType: ddl, Objects: [defaultdb.public.t, defaultdb.public.u], Tag: ALTER TABLE, User: root
         EventType: ddl, Objects: [d], Tag: CREATE DATABASE, User: root
         EventType: ddl, Objects: [d], Tag: DROP DATABASE, User: root
-        EventType: ddl, Tag: TRUNCATE, User: root
+        EventType: ddl, Objects: [defaultdb.public.u], Tag: TRUNCATE, User: root
         EventType: ddl, Objects: [defaultdb.public.u], Tag: CREATE INDEX, User: root
         Action: REVOKE, EventType: change_database_privilege, Objects: [defaultdb], Privileges: [CONNECT], Roles: [public], User: root
         EventType: ddl, Objects: [defaultdb.public.kept], Tag: CREATE TABLE, User: root
@@ -58,6 +58,22 @@ fn changes_and_refusals_name_their_roles_objects_and_privileges() {
         ErrorText: permission denied for table u, EventType: statement_denied, Objects: [defaultdb.public.u], Privileges: [DELETE], SQLSTATE: 42501, User: bob
         ErrorText: must be owner of table u, EventType: statement_denied, Objects: [defaultdb.public.u], Privileges: [OWNER], SQLSTATE: 42501, User: bob
         ErrorText: permission denied to manage roles, EventType: statement_denied, Privileges: [CREATEROLE], SQLSTATE: 42501, User: bob
+    "#]].assert_eq(&records(&cluster));
+}
+
+#[test]
+fn drops_by_owner_and_interrupted_changes_are_recorded() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "CREATE TABLE b (); ALTER TABLE b OWNER TO bob");
+    drop(records(&cluster));
+    must(&mut cluster.login(1, "bob", ""), "DROP OWNED BY bob");
+    let mut reader = cluster.session(1);
+    must(&mut reader, "BEGIN; TABLE t");
+    must(&mut root, "SET statement_timeout = '1s'");
+    assert_ne!(code(&mut root, "DROP TABLE t"), "ok");
+    expect![[r#"
+        EventType: ddl, Objects: [defaultdb.public.b], Tag: DROP OWNED, User: bob
+        EventType: ddl, Objects: [defaultdb.public.t], SQLSTATE: 40003, Tag: DROP TABLE, User: root
     "#]].assert_eq(&records(&cluster));
 }
 
@@ -95,10 +111,10 @@ fn the_accesses_of_chosen_tables_and_roles_are_recorded() {
     must(&mut cluster.login(1, "bob", ""), "SET ROLE readers; TABLE t");
     must(&mut root, "TABLE v; DELETE FROM t; ALTER TABLE child AUDIT SET OFF; TABLE v");
     expect![[r#"
-        EventType: table_access, Objects: [defaultdb.public.child], Privileges: [INSERT], User: alice
-        EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: bob
-        EventType: table_access, Objects: [defaultdb.public.child], Privileges: [SELECT], User: root
-        EventType: table_access, Objects: [defaultdb.public.child], User: root
+        Access: [WRITE], EventType: table_access, Objects: [defaultdb.public.child], Privileges: [INSERT], User: alice
+        Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: bob
+        Access: [READ], EventType: table_access, Objects: [defaultdb.public.child], Privileges: [SELECT], User: root
+        Access: [WRITE], EventType: table_access, Objects: [defaultdb.public.child], User: root
         EventType: change_audit_setting, Objects: [defaultdb.public.child], User: root
     "#]].assert_eq(&records(&cluster));
 }
