@@ -686,7 +686,7 @@ spec:
                     nullable: true
                     type: string
                   podTemplate:
-                    description: Labels, annotations and a pod spec that are merged into the generated pod template. Fields that would grant more privileges (host paths, service accounts, Secrets, privileged mode) are rejected.
+                    description: Labels, annotations and a pod spec that are merged into the generated pod template. Fields that would grant more privileges (host paths, service accounts, Secrets, privileged mode) are rejected. The operator's chart limits priority classes, tolerations, schedulers and annotations.
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -1296,6 +1296,14 @@ spec:
                     minimum: 60.0
                     nullable: true
                     type: integer
+                  clusterBinding:
+                    description: The use of the cluster's name in certificates.
+                    enum:
+                    - Required
+                    - Optional
+                    - Disabled
+                    nullable: true
+                    type: string
                   extraDNSNames:
                     description: More DNS names for the node certificate, such as that of an external load balancer.
                     items:
@@ -1324,7 +1332,7 @@ spec:
                         nullable: true
                         type: string
                       kind:
-                        description: Kind of the issuer, such as ClusterIssuer. If omitted, Issuer.
+                        description: Kind of the issuer, such as ClusterIssuer. If omitted, Issuer. The operator's chart must allow each issuer of another kind or group.
                         maxLength: 63
                         minLength: 1
                         nullable: true
@@ -2306,6 +2314,10 @@ spec:
                       type: object
                     maxItems: 32
                     type: array
+                  clusterName:
+                    description: The URI that names this cluster in a certificate's subject alternative names. Absent if certificates are issued without it.
+                    nullable: true
+                    type: string
                   mode:
                     description: The mode that the operator follows.
                     enum:
