@@ -55,6 +55,14 @@ const QUERIES: &[&str] = &[
     "SELECT raw_config_sql LIKE '%gc.ttlseconds = 1234%' \
      FROM [SHOW ZONE CONFIGURATION FOR TABLE shop.pair]",
     "SELECT * FROM [SHOW EXTERNAL CONNECTIONS]",
+    "SELECT * FROM crdb_internal.external_connection_grants",
+    "SELECT * FROM crdb_internal.audit_settings",
+    "SELECT policyname, roles, qual, with_check FROM shop.pg_catalog.pg_policies",
+    "SELECT relname, relrowsecurity, reloptions FROM shop.pg_catalog.pg_class \
+     WHERE relname IN ('orders', 'viewed') ORDER BY 1",
+    "SELECT attname, attacl FROM shop.pg_catalog.pg_attribute WHERE attacl IS NOT NULL",
+    "SELECT rolconnlimit, rolbypassrls, setconfig \
+     FROM pg_roles JOIN pg_db_role_setting ON setrole = oid",
     "SELECT label, next_run, recurrence, owner FROM [SHOW SCHEDULES]",
     "SHOW CLUSTER SETTING server.time_until_store_dead",
     "SHOW CLUSTER SETTING cluster.managed_settings",

@@ -78,6 +78,17 @@ COMMENT ON TABLE app.altered IS 'A comment';
 RESET database;
 SET CLUSTER SETTING cluster.managed_settings = 'server.time_until_store_dead';
 CREATE EXTERNAL CONNECTION store AS 'file:///frozen';
+GRANT USAGE ON EXTERNAL CONNECTION store TO clerks;
+GRANT BACKUP ON DATABASE shop TO clerks;
+GRANT pg_monitor TO clerks;
+ALTER ROLE clerk BYPASSRLS CONNECTION LIMIT 7;
+ALTER ROLE clerk IN DATABASE shop SET search_path = app;
+ALTER ROLE clerk AUDIT SET WRITE;
+ALTER TABLE shop.orders AUDIT SET READ WRITE;
+GRANT UPDATE (note) ON shop.orders TO clerks;
+ALTER TABLE shop.orders ENABLE ROW LEVEL SECURITY;
+CREATE POLICY small ON shop.orders TO clerks USING (total < 5) WITH CHECK (buyer IN (SELECT id FROM shop.users));
+ALTER VIEW shop.app.viewed SET (security_barrier, security_invoker);
 CREATE SCHEDULE nightly FOR BACKUP DATABASE shop INTO 'external://store' RECURRING '@daily'
     WITH SCHEDULE OPTIONS first_run = '2100-01-01 00:00:00+00', retention = '14 days';
 CREATE TABLE shop.abandoned (id INT PRIMARY KEY, v STRING);

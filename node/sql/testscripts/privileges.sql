@@ -36,8 +36,6 @@ GRANT UPDATE, DELETE, TRUNCATE ON parent TO bob
 
 GRANT USAGE ON parent TO bob
 
-GRANT SELECT (k) ON parent TO bob
-
 GRANT SELECT ON parent TO public WITH GRANT OPTION
 
 GRANT SELECT ON parent TO nosuch

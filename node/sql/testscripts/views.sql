@@ -194,7 +194,7 @@ UPDATE v SET a = 1
 
 CREATE OR REPLACE VIEW old_sets AS SELECT twice::int AS id FROM sets
 
-CREATE VIEW bad WITH (security_barrier) AS SELECT 1
+CREATE VIEW bad WITH (check_option = local) AS SELECT 1
 
 CREATE VIEW bad AS SELECT * FROM t WITH CHECK OPTION
 

@@ -102,7 +102,7 @@ const CONDITIONALS: Section = Section {
 };
 
 const BLOCKING_FUNCTIONS: Section = Section {
-    title: "Sequences, advisory locks, sizes and sleeping",
+    title: "Sequences, advisory locks, sizes, sleeping and backends",
     sources: &[("analyze/call.rs", "blocking_function")],
     rows: &[
         ("nextval currval", "regclass", "int8"),
@@ -128,6 +128,8 @@ const BLOCKING_FUNCTIONS: Section = Section {
         ),
         ("pg_database_size", "name", "int8"),
         ("pg_sleep", "float8", "void"),
+        ("pg_cancel_backend", "int8", "bool"),
+        ("pg_terminate_backend", "int8 [, int8]", "bool"),
     ],
 };
 
