@@ -57,7 +57,17 @@ ALTER ROLE CURRENT_USER IN DATABASE d RESET idle_session_timeout
 
 GRANT team TO alice
 
+ALTER ROLE alice SET app.tenant = 7
+
 \connect alice d
+
+DISCARD ALL
+
+SET app.tenant = 8
+
+RESET app.tenant
+
+SHOW app.tenant
 
 SELECT current_user, current_setting('idle_session_timeout')
 

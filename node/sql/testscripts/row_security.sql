@@ -102,6 +102,16 @@ RESET ROLE
 
 DROP POLICY again ON docs
 
+-- The text of a policy keeps its meaning when an alias has the table's name.
+
+CREATE TABLE kept (n INT8)
+
+CREATE POLICY member ON kept USING (EXISTS (SELECT FROM docs d WHERE d.n = kept.n))
+
+ALTER TABLE kept RENAME TO d
+
+SELECT qual FROM pg_policies WHERE tablename = 'd'
+
 -- Views.
 
 CREATE VIEW barrier WITH (security_barrier) AS SELECT id, body FROM docs WHERE author || '' = current_user

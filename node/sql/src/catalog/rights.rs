@@ -399,7 +399,13 @@ impl Rights {
         let (RunAs::Owner { view, role }, Some(catalog)) = (run_as, self.catalog()) else {
             return Cow::Borrowed(self);
         };
-        Cow::Owned(Self::of(catalog, catalog.table_by_id(view).map_or(role, |it| it.acl.owner())))
+        // The view may have changed since a cursor began, or since the time that a query reads.
+        match catalog.table_by_id(view) {
+            Some(it) if it.view.as_ref().is_some_and(|it| it.runs_as_invoker) => {
+                Cow::Borrowed(self)
+            }
+            current => Cow::Owned(Self::of(catalog, current.map_or(role, |it| it.acl.owner()))),
+        }
     }
 
     /// Returns the policies of a table that apply to it.

@@ -154,6 +154,36 @@ impl Visitor for Abbreviator {
     }
 }
 
+/// Renames the items of FROM that have a name, and the qualifiers that refer to them.
+struct AliasRenamer<'a> {
+    from: &'a str,
+    to: &'a str,
+}
+
+impl Visitor for AliasRenamer<'_> {
+    fn expr(&mut self, e: &mut ast::Expr) {
+        if let ast::Expr::Column(column) = e
+            && let [qualifier, _] = column.parts.as_mut_slice()
+            && qualifier.value == self.from
+        {
+            *qualifier = quoted(self.to);
+        }
+    }
+
+    fn table(&mut self, item: &mut ast::TableExpr) {
+        let (alias, own_name) = match item {
+            ast::TableExpr::Table(it) => (&mut it.alias, Some(it.name.last())),
+            ast::TableExpr::Function(it) => (&mut it.alias, Some(it.call.name.last())),
+            ast::TableExpr::Subquery { alias, .. } => (alias, None),
+            ast::TableExpr::Show(_) | ast::TableExpr::Join(_) => return,
+        };
+        if alias.as_ref().map(|it| &it.name).or(own_name).is_some_and(|it| it.value == self.from) {
+            let columns = alias.take().map(|it| it.columns).unwrap_or_default();
+            *alias = Some(ast::TableAlias { name: quoted(self.to), columns });
+        }
+    }
+}
+
 /// Adds the names in a clause that may refer to output columns.
 fn bare_names<'a>(keys: impl IntoIterator<Item = &'a ast::Expr>, names: &mut BTreeSet<String>) {
     for key in keys {
@@ -280,8 +310,13 @@ impl CatalogData {
         dialect: Dialect,
     ) -> Result<String> {
         // A subquery could capture a name without a qualifier.
-        let qualifier = stored.query.matches("SELECT").nth(1).map(|_| table.name.as_str());
+        let qualifier = stored.query.matches("SELECT").nth(1).map(|_| POLICY_ROW);
         let mut query = self.stored_query(stored, None, Some((table, qualifier)))?;
+        // It could also have an alias that is the table's name.
+        let mut free = (1..).map(|number| format!("{}_{number}", table.name));
+        let free = free.find(|it| !stored.query.contains(it.as_str())).unwrap_or_default();
+        query.visit(&mut AliasRenamer { from: &table.name, to: &free });
+        query.visit(&mut AliasRenamer { from: POLICY_ROW, to: &table.name });
         query.visit(&mut Abbreviator(dialect));
         selected(query).map(|it| format!("({it})"))
     }

@@ -194,6 +194,7 @@ pub(crate) struct Vars {
     initial: BTreeMap<&'static str, String>,
     /// User-defined variables, which have a dot in their name and accept any value.
     custom: BTreeMap<String, String>,
+    initial_custom: BTreeMap<String, String>,
 }
 
 fn find(name: &str) -> Result<&'static Variable> {
@@ -415,13 +416,15 @@ impl Vars {
 
     /// Makes the current values the ones that RESET restores.
     pub(crate) fn save_as_reset_values(&mut self) {
-        self.initial = self.values.clone();
+        (self.initial, self.initial_custom) = (self.values.clone(), self.custom.clone());
     }
 
     /// Resets a variable. Returns the name and value if the change must be reported to the client.
     pub(crate) fn reset(&mut self, name: &str) -> Result<Option<(String, String)>> {
         if name.contains('.') {
             self.custom.remove(name);
+            self.custom
+                .extend(self.initial_custom.get(name).map(|it| (name.to_owned(), it.clone())));
             return Ok(None);
         }
         let variable = find(name)?;
@@ -442,7 +445,7 @@ impl Vars {
 
     /// Resets all variables, and returns the changes to report.
     pub(crate) fn reset_all(&mut self) -> Vec<(String, String)> {
-        self.custom.clear();
+        self.custom.clone_from(&self.initial_custom);
         let is_kept =
             |v: &Variable| v.kind == VarKind::Fixed || ["database", "role"].contains(&v.name);
         let changeable = variables().filter(|v| !is_kept(v));

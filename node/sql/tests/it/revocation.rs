@@ -133,6 +133,17 @@ fn the_past_of_a_changed_definition_needs_the_rights_of_that_time() {
 }
 
 #[test]
+fn security_invoker_also_holds_for_the_past_of_a_view() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "CREATE VIEW v AS TABLE t; GRANT SELECT ON v TO bob");
+    cluster.advance(Duration::from_millis(10));
+    let time = must(&mut root, "SELECT cluster_logical_timestamp()").concat();
+    must(&mut root, "ALTER VIEW v SET (security_invoker)");
+    let query = format!("SELECT * FROM v AS OF SYSTEM TIME {time}");
+    assert_eq!(code(&mut cluster.login(1, "bob", ""), &query), "42501");
+}
+
+#[test]
 fn a_new_user_of_the_same_name_inherits_no_session_statement_or_job() {
     let (cluster, mut root) = cluster();
     must(&mut root, "GRANT CREATE ON SCHEMA public TO bob");
@@ -167,7 +178,7 @@ fn backend(cluster: &Cluster, gateway: usize, user: &str, number: u64) -> (Sessi
     let session_id = (gateway as u64 + 1) << crdb_sql::PID_SESSION_BITS | number;
     let args =
         SessionArgs { user: user.to_owned(), authenticated: true, session_id, ..<_>::default() };
-    (Session::new(Arc::clone(&cluster.nodes[gateway]), args).unwrap(), session_id)
+    (Session::new(Arc::clone(cluster.nodes.get(gateway).unwrap()), args).unwrap(), session_id)
 }
 
 #[test]
