@@ -39,6 +39,13 @@ impl RotatingFile {
 
 impl Write for RotatingFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
+        // Somebody may have removed or renamed the file. If its directory is gone too, the old one
+        // is all that is left.
+        if !self.path.exists()
+            && let Ok(new) = Self::open(self.path.clone())
+        {
+            *self = new;
+        }
         if self.bytes > FILE_BYTES_MAX {
             self.rotate()?;
         }
@@ -55,6 +62,15 @@ impl Write for RotatingFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_removed_file_is_created_again() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut file = RotatingFile::open(dir.path().join("crdb.log")).unwrap();
+        fs::remove_file(&file.path).unwrap();
+        file.write_all(b"x").unwrap();
+        assert_eq!(fs::read(&file.path).unwrap(), b"x");
+    }
 
     #[test]
     fn a_large_file_is_rotated() {

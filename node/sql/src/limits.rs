@@ -347,6 +347,9 @@ crdb_settings::limits! {
         pub statement_plan_bytes: usize = 2000, min 0;
         /// The interval at which the plan of a fingerprint is sampled again.
         pub statement_plan_interval: Duration = Duration::from_secs(10), min Duration::ZERO;
+        /// The number of times that a login counts its user's sessions while younger logins, which
+        /// are about to fail, put it over the connection limit.
+        pub connection_limit_checks: usize = 20, min 2;
         /// The length in characters to which a statement is truncated in its audit event.
         pub audit_text_chars: usize = 16 << 10, min 16 << 10;
         /// The maximum length of a statement text whose plan is cached. Longer texts rarely repeat,

@@ -53,7 +53,7 @@ impl Binding {
                 });
             } else if line.starts_with(CLUSTER_KEY)
                 // A misspelt key must not leave the cluster open.
-                || (line.starts_with("crdb") && line.contains(CLUSTER_SCHEME))
+                || (line.to_ascii_lowercase().starts_with("crdb") && line.contains(CLUSTER_SCHEME))
             {
                 let name = line.strip_prefix(CLUSTER_KEY).map(str::trim).filter(|it| is_name(it));
                 let name = name.ok_or_else(|| invalid("write crdb-cluster: crdb://DOMAIN/NAME"))?;

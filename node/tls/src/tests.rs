@@ -272,6 +272,7 @@ fn a_malformed_binding_is_an_error() {
     for text in [
         "crdb-cluster:",
         "crdb-cluster: shop",
+        "CRDB-Cluster: crdb://example.com/shop",
         "crdb-cluster: crdb://a b",
         "crdb-cluster crdb://a",
         "crdb-unnamed: all",

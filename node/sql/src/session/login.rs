@@ -1,6 +1,7 @@
 //! The start of a session: its database, its user's connection limit, and the defaults of its
 //! variables.
 
+use bytes::Bytes;
 use crdb_proto::admin::Liveness;
 use crdb_sqlfront::ast::SetValue;
 use crdb_value::{Result, SqlError, SqlState};
@@ -56,15 +57,30 @@ impl Session {
         Box::pin(self.check_connection_limit(snapshot)).await
     }
 
-    /// Counts the user's sessions on the live nodes that respond. This one is listed already, so of
-    /// two concurrent logins at least one sees the other.
+    /// Fails if the user has too many sessions. This one is listed already, so of two concurrent
+    /// logins at least one sees the other. The older one then waits for the younger to fail.
     async fn check_connection_limit(&self, catalog: &CatalogData) -> Result<()> {
         let (node, user) = (&self.info.node, self.registration.client().user_id);
-        let role = catalog.roles.by_id(user);
-        let Some(limit) = role.and_then(|it| it.connection_limit) else { return Ok(()) };
-        if catalog.roles.is_admin(user) {
-            return Ok(());
+        let limit = catalog.roles.by_id(user).and_then(|it| it.connection_limit);
+        let Some(limit) = limit.filter(|_| !catalog.roles.is_admin(user)) else { return Ok(()) };
+        let own = self.registration.id().to_be_bytes();
+        for _ in 0..node.limits.connection_limit_checks {
+            let ids = self.session_ids(user).await;
+            if ids.len() as u64 <= u64::from(limit) {
+                return Ok(());
+            }
+            if ids.iter().filter(|it| it[..] < own[..]).count() as u64 >= u64::from(limit) {
+                break;
+            }
+            node.timer.sleep(node.limits.liveness_poll_interval).await;
         }
+        let message = format!("too many connections for role \"{}\"", self.info.env.user);
+        Err(SqlError::new(SqlState("53300"), message))
+    }
+
+    /// Lists the sessions of a user on the live nodes that respond.
+    async fn session_ids(&self, user: u64) -> Vec<Bytes> {
+        let node = &self.info.node;
         let mut sessions = node.sessions();
         if let Some(peers) = node.peers() {
             let live = peers.status().into_iter().filter(|it| it.liveness() == Liveness::Live);
@@ -73,12 +89,11 @@ impl Session {
             let listed = join_all(others.map(|it| peers.sessions(it))).await;
             sessions.extend(listed.into_iter().flatten().flatten());
         }
-        let own = sessions.iter().filter(|it| it.user_id == user && !it.internal).count();
-        if own as u64 <= u64::from(limit) {
-            return Ok(());
-        }
-        let message = format!("too many connections for role \"{}\"", self.info.env.user);
-        Err(SqlError::new(SqlState("53300"), message))
+        sessions
+            .into_iter()
+            .filter(|it| it.user_id == user && !it.internal)
+            .map(|it| it.id)
+            .collect()
     }
 
     /// Applies the defaults from the most general to the most specific.

@@ -74,7 +74,27 @@ fn drops_by_owner_and_interrupted_changes_are_recorded() {
     expect![[r#"
         EventType: ddl, Objects: [defaultdb.public.b], Tag: DROP OWNED, User: bob
         EventType: ddl, Objects: [defaultdb.public.t], SQLSTATE: 40003, Tag: DROP TABLE, User: root
-    "#]].assert_eq(&records(&cluster));
+    "#]]
+    .assert_eq(&records(&cluster));
+}
+
+#[test]
+fn restores_keep_audit_settings() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "ALTER TABLE t AUDIT SET READ; ALTER ROLE root AUDIT SET WRITE; BACKUP INTO 'memory://b'",
+    );
+    must(&mut root, "RESTORE TABLE t FROM LATEST IN 'memory://b' WITH new_table_name = 'u'");
+    let audited = "SELECT name FROM crdb_internal.audit_settings ORDER BY 1";
+    assert_eq!(must(&mut root, audited), ["defaultdb.public.t", "defaultdb.public.u", "root"]);
+    must(
+        &mut root,
+        "DROP TABLE t, u; DROP USER alice, bob, readers; ALTER ROLE root AUDIT SET OFF",
+    );
+    must(&mut root, "RESTORE FROM LATEST IN 'memory://b'");
+    assert_eq!(must(&mut root, audited), ["defaultdb.public.t", "root"]);
+    drop(cluster);
 }
 
 #[test]

@@ -94,6 +94,11 @@ fn role_setting(cursor: &mut Cursor<'_>, role: Option<RoleSpec>) -> Result<State
     }
     let database = cursor.eat_words(&["IN", "DATABASE"]).then(|| cursor.ident()).transpose()?;
     let (name, value, pos) = default_change(cursor)?;
+    // As an unknown variable, it would bring the password into the audit log.
+    if name.as_deref() == Some("password") {
+        let message = "write ALTER ROLE name PASSWORD 'text', without SET";
+        return Err(ParseError::new(ParseErrorKind::Syntax, message, pos));
+    }
     Ok(match (role, database) {
         (None, Some(database)) => {
             Statement::SetDatabaseDefault(SetDatabaseDefault { database, name, value, pos })

@@ -132,7 +132,11 @@ fn grant_defaults(target: &CatalogData, object: &mut Descriptor, user: RoleId) {
     let Some(database) = target.database_by_id(place.0) else { return };
     let acl = |kind| database.access.new_acl(place, kind, user);
     match object {
-        Descriptor::Table(it) => Arc::make_mut(it).acl = acl(ObjectKind::Table),
+        Descriptor::Table(it) => {
+            let (table, mut acl) = (Arc::make_mut(it), acl(ObjectKind::Table));
+            acl.audited = table.acl.audited;
+            table.acl = acl;
+        }
         Descriptor::Sequence(it) => {
             *it = Arc::new((**it).clone().with_acl(&acl(ObjectKind::Sequence)));
         }

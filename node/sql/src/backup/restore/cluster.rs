@@ -70,7 +70,7 @@ pub(super) fn merge_record(restored: &KeyValue, own: &[u8]) -> Option<Bytes> {
 /// privileges of the backup, except for a membership that would close a cycle.
 pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<RoleDesc>> {
     let mut roles = existing.clone();
-    let restored = || restored.iter().copied().filter(|it| it.id != ROOT_ROLE);
+    let restored = || restored.iter().copied();
     for role in restored() {
         roles.insert(Arc::new(match existing.by_id(role.id) {
             None => RoleDesc { member_of: Default::default(), ..role.clone() },
