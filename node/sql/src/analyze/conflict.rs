@@ -7,8 +7,8 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::Analyzer;
 use super::raw::lower;
-use super::scope::{Clause, Place, Scope, table_scope};
-use super::write::{rename_scope, target};
+use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
+use super::write::target;
 use crate::catalog::TableDesc;
 use crate::catalog::elements::IndexState;
 use crate::expr::Expr;

@@ -12,8 +12,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::Analyzer;
 use super::raw::{Raw, lower};
-use super::scope::{Clause, Place, Scope, table_scope};
-use super::write::rename_scope;
+use super::scope::{Clause, Place, Scope, rename_scope, table_scope};
 use crate::catalog::policy::{Policy, PolicyCommand};
 use crate::catalog::{POLICY_ROW, RunAs, TableDesc, ViewDesc};
 use crate::plan::{Plan, PolicyCheck, use_columns};

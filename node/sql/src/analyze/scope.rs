@@ -221,3 +221,12 @@ fn scope_of(table: &Arc<TableDesc>, place: &Place) -> Scope {
     });
     Scope::of(columns.collect())
 }
+
+pub(super) fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
+    if let Some(alias) = alias {
+        for column in &mut scope.columns {
+            column.table = Some(alias.value.clone());
+            column.schema = None;
+        }
+    }
+}

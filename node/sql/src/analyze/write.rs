@@ -12,7 +12,7 @@ use super::index::parse_stored;
 use super::raw::{Raw, Typed, lower};
 use super::row_security::PolicyUse;
 use super::rules::Changes;
-use super::scope::{Clause, Relation, Scope, table_scope};
+use super::scope::{Clause, Relation, Scope, rename_scope, table_scope};
 use crate::catalog::acl::{INSERT, UPDATE};
 use crate::catalog::{ColumnDesc, IdentityKind, RunAs, TableDesc};
 use crate::expr::Expr;
@@ -468,13 +468,4 @@ fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()
         targets.truncate(found);
     }
     Ok(())
-}
-
-pub(super) fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
-    if let Some(alias) = alias {
-        for column in &mut scope.columns {
-            column.table = Some(alias.value.clone());
-            column.schema = None;
-        }
-    }
 }

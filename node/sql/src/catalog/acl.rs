@@ -12,7 +12,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
 use super::column_acl::ColumnAcl;
-use super::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
+use super::role::{Audited, PUBLIC_ROLE, ROOT_ROLE, RoleId};
 
 /// A set of object privileges or of system privileges, one bit each. The bits are stored.
 pub(crate) type Mask = u32;
@@ -182,21 +182,6 @@ pub struct Acl {
     /// The accesses to a table or view that are recorded. Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "5")]
     pub(crate) audited: Option<Audited>,
-}
-
-/// The accesses that the audit log records. Written from `Version::V0_2` on.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub(crate) struct Audited {
-    #[prost(bool, tag = "1")]
-    pub(crate) reads: bool,
-    #[prost(bool, tag = "2")]
-    pub(crate) writes: bool,
-}
-
-impl Audited {
-    pub(crate) fn union(self, other: Self) -> Self {
-        Self { reads: self.reads || other.reads, writes: self.writes || other.writes }
-    }
 }
 
 impl Acl {

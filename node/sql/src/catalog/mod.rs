@@ -64,6 +64,7 @@ pub(crate) mod shown;
 mod shown_default;
 mod snapshot;
 mod stored;
+mod table_policies;
 mod user_types;
 mod version;
 pub(crate) mod view;

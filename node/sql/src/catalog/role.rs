@@ -12,8 +12,6 @@ use crdb_value::system_names::{PUBLIC, ROOT_OID};
 use crdb_value::{Result, SqlError, SqlState};
 use prost::Message;
 
-use super::acl::Audited;
-
 /// The descriptor id of a role. Ids are never reused.
 pub(crate) type RoleId = u64;
 
@@ -100,6 +98,21 @@ pub struct RoleDesc {
     /// The accesses of its members that are recorded. Written from `Version::V0_2` on.
     #[prost(message, optional, tag = "17")]
     pub(crate) audited: Option<Audited>,
+}
+
+/// The accesses that the audit log records. Written from `Version::V0_2` on.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub(crate) struct Audited {
+    #[prost(bool, tag = "1")]
+    pub(crate) reads: bool,
+    #[prost(bool, tag = "2")]
+    pub(crate) writes: bool,
+}
+
+impl Audited {
+    pub(crate) fn union(self, other: Self) -> Self {
+        Self { reads: self.reads || other.reads, writes: self.writes || other.writes }
+    }
 }
 
 /// The defaults of session variables, by name. Written from `Version::V0_2` on.

@@ -136,8 +136,8 @@ async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
     Ok(())
 }
 
-/// Checks the needs of a running plan again if the catalog is newer than `version`, and then returns
-/// the new rights. `info` is the session as it was when the plan began.
+/// Checks the needs of a running plan again if the catalog is newer than `version`, and then
+/// returns the new rights. `info` is the session as it was when the plan began.
 pub(crate) async fn recheck_rights(
     info: &SessionInfo,
     plan: &CachedPlan,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 
 use crdb_sqlfront::ast::{AccessStatement, GrantTarget, RoleSpec, Statement};
 use crdb_value::names::quote_ident;
@@ -11,36 +11,12 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::{CancelFlag, Session};
 use crate::activity::format_id;
 use crate::audit::{Actor, AuditEvent};
-use crate::catalog::acl::{Audited, Held, Mask, SELECT};
+use crate::catalog::acl::{Held, Mask, SELECT};
+use crate::catalog::role::Audited;
 use crate::catalog::{CatalogData, Object};
 use crate::context::SessionEffects;
-use crate::expr::Env;
 use crate::node::SqlNode;
 use crate::plan::PlanTables;
-
-/// The audit state of a session.
-#[derive(Default)]
-pub(super) struct SessionAudit {
-    /// The accesses that are recorded for the session's user or role, on any relation.
-    of_roles: Audited,
-    /// The last statement with a recorded access, and its accesses. A retry adds no record.
-    recorded: (Option<u128>, BTreeSet<(u64, Mask)>),
-    /// Whether an event was made since the session last saw room in the audit log.
-    has_recorded: AtomicBool,
-}
-
-impl SessionAudit {
-    /// Reads the settings of the user's roles. SET ROLE adds those of another, and ends none.
-    pub(super) fn follow_roles(&mut self, catalog: &CatalogData, env: &Env) {
-        let own = env.identity.role().into_iter().flat_map(|it| catalog.roles.inherited(it));
-        let roles = own.chain(env.rights.inherited()).filter_map(|id| catalog.roles.by_id(id));
-        self.of_roles = roles.filter_map(|it| it.audited).fold(Audited::default(), Audited::union);
-    }
-
-    pub(super) fn has_recorded(&self) -> bool {
-        self.has_recorded.load(Ordering::Relaxed)
-    }
-}
 
 /// The record of a running schema change. If the change is interrupted, dropping this writes it.
 pub(super) struct DdlEvent {
@@ -178,8 +154,8 @@ impl Session {
         event.with_list("Privileges", fields.missing_privileges).log(&self.info.node);
     }
 
-    /// Records the audited accesses of a plan before it runs. `planned` is the plan's catalog, which
-    /// may be a past one.
+    /// Records the audited accesses of a plan before it runs. `planned` is the plan's catalog,
+    /// which may be a past one.
     pub(super) fn audit_accesses(&mut self, planned: &CatalogData, tables: &PlanTables) {
         let current = self.rights_catalog.as_deref().unwrap_or(planned);
         let table = |id| current.table_by_id(id).or_else(|| planned.table_by_id(id));

@@ -14,6 +14,7 @@ mod alter_schedule;
 mod api;
 mod as_of;
 mod audit;
+mod audit_state;
 mod backup;
 mod backup_columns;
 mod cancel;
@@ -125,7 +126,7 @@ pub struct Session {
     has_commit_actions: bool,
     /// The catalog version that the session's rights come from.
     rights_catalog: Option<Arc<CatalogData>>,
-    audit: audit::SessionAudit,
+    audit: audit_state::SessionAudit,
 }
 
 impl Session {
@@ -187,7 +188,7 @@ impl Session {
             may_have_temporary: false,
             has_commit_actions: false,
             rights_catalog: None,
-            audit: audit::SessionAudit::default(),
+            audit: audit_state::SessionAudit::default(),
         };
         session.apply_variables()?;
         for (name, value) in &args.settings {

@@ -6,9 +6,8 @@ use crdb_value::{Datum, Result, Row, SqlType as S};
 use super::descriptions::settings;
 use super::pg_catalog::table;
 use super::virtual_table::{Rows, VirtualTable, int, oid, text, yes_or_no};
-use crate::catalog::acl::Audited;
 use crate::catalog::role::{
-    DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleDesc, Roles, is_predefined,
+    Audited, DATABASE_OWNER, DATABASE_OWNER_OID, PUBLIC_ROLE, RoleDesc, Roles, is_predefined,
     lists_database_owner, role_oid,
 };
 use crate::context::SessionInfo;
@@ -45,7 +44,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
     table(1260, "pg_authid", ROLES.split_at(ROLES.len() - 1).0, |info| {
         let mut rows = per_role(info, |roles, role| {
             // Programs that copy roles from this table do not expect those that they never used.
-            if is_predefined(role.id) && !roles.all().any(|it| it.member_of.contains_key(&role.id)) {
+            if is_predefined(role.id) && !roles.all().any(|it| it.member_of.contains_key(&role.id))
+            {
                 return Vec::new();
             }
             let verifier = role.verifier.as_deref().map_or(Datum::Null, text);

@@ -7,8 +7,8 @@ use super::list::list;
 use super::{
     Assignment, AssignmentTarget, BeginMode, CancelIds, ConflictTarget, ControlJobs, DataStatement,
     Delete, Explain, Ident, Insert, InsertSource, IsolationLevel, JobCommand, OnConflict,
-    Overriding, SelectItem, SetDatabaseDefault, SetScope, SetValue, Statement, TransactionModes,
-    Update, With,
+    Overriding, SelectItem, SetDatabaseDefault, SetScope, Statement, TransactionModes, Update,
+    With,
 };
 
 impl Display for Statement {
@@ -141,15 +141,6 @@ impl Display for DataStatement {
             Self::Insert(insert) => insert.fmt(f),
             Self::Update(update) => update.fmt(f),
             Self::Delete(delete) => delete.fmt(f),
-        }
-    }
-}
-
-impl Display for SetValue {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            SetValue::Default => f.write_str("DEFAULT"),
-            SetValue::Values(values) => list(f, values),
         }
     }
 }

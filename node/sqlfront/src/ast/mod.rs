@@ -43,6 +43,7 @@ mod privilege;
 mod query;
 mod schemas;
 mod sequence;
+mod set_value;
 mod show;
 mod statement;
 mod table_source;
@@ -102,11 +103,12 @@ pub use query::{
 };
 pub use schemas::{CreateSchema, DropSchema, MovedKind, RenameDatabase, RenameSchema, SetSchema};
 pub use sequence::{AlterSequence, CreateSequence, DropSequence, Identity, SequenceOptions};
+pub use set_value::SetValue;
 pub use show::{Activity, RangesTarget, ShowStatement};
 pub use statement::{
     BeginMode, ControlJobs, CreateDatabase, CreateTable, DiscardTarget, DropDatabase, DropTable,
-    Explain, IsolationLevel, JobCommand, Maintenance, SetDatabaseDefault, SetScope, SetValue,
-    Statement, TransactionModes, Truncate,
+    Explain, IsolationLevel, JobCommand, Maintenance, SetDatabaseDefault, SetScope, Statement,
+    TransactionModes, Truncate,
 };
 pub use table_source::{AsQuery, LikeClause, LikeOption};
 pub use target::{TableOrIndex, ZoneTarget};

@@ -6,8 +6,8 @@ use super::{
     ColumnDef, ConfigureZone, Copy, CreateIndex, CreateSchema, CreateSequence, DataStatement,
     Delete, DropBehavior, DropIndex, DropSchema, DropSequence, Expr, Ident, Insert, LikeClause,
     ObjectName, OnCommit, PartitionBy, Persistence, Pos, Query, Relocate, RenameDatabase,
-    RenameSchema, Repartition, RoleSpec, Scatter, SetConstraints, SetSchema, Show, SplitAt,
-    TableConstraint, UnsplitAt, Unsupported, Update,
+    RenameSchema, Repartition, RoleSpec, Scatter, SetConstraints, SetSchema, SetValue, Show,
+    SplitAt, TableConstraint, UnsplitAt, Unsupported, Update,
 };
 
 /// One statement.
@@ -334,15 +334,6 @@ pub enum SetScope {
     Session,
     /// For the transaction.
     Local,
-}
-
-/// The value of a SET.
-#[derive(Clone, Debug)]
-pub enum SetValue {
-    /// `DEFAULT`.
-    Default,
-    /// One or more values; bare words have become string literals.
-    Values(Vec<Expr>),
 }
 
 /// The session state that DISCARD drops.

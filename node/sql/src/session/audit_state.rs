@@ -1,0 +1,33 @@
+//! The state of a session that decides which of its accesses are audited.
+
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::catalog::CatalogData;
+use crate::catalog::acl::Mask;
+use crate::catalog::role::Audited;
+use crate::expr::Env;
+
+/// The audit state of a session.
+#[derive(Default)]
+pub(super) struct SessionAudit {
+    /// The accesses that are recorded for the session's user or role, on any relation.
+    pub(super) of_roles: Audited,
+    /// The last statement with a recorded access, and its accesses. A retry adds no record.
+    pub(super) recorded: (Option<u128>, BTreeSet<(u64, Mask)>),
+    /// Whether an event was made since the session last saw room in the audit log.
+    pub(super) has_recorded: AtomicBool,
+}
+
+impl SessionAudit {
+    /// Reads the settings of the user's roles. SET ROLE adds those of another, and ends none.
+    pub(super) fn follow_roles(&mut self, catalog: &CatalogData, env: &Env) {
+        let own = env.identity.role().into_iter().flat_map(|it| catalog.roles.inherited(it));
+        let roles = own.chain(env.rights.inherited()).filter_map(|id| catalog.roles.by_id(id));
+        self.of_roles = roles.filter_map(|it| it.audited).fold(Audited::default(), Audited::union);
+    }
+
+    pub(super) fn has_recorded(&self) -> bool {
+        self.has_recorded.load(Ordering::Relaxed)
+    }
+}
