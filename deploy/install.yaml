@@ -2268,7 +2268,8 @@ spec:
                     description: Labels, annotations and a pod spec that are merged
                       into the generated pod template. Fields that would grant more
                       privileges (host paths, service accounts, Secrets, privileged
-                      mode) are rejected.
+                      mode) are rejected. The operator's chart limits priority classes,
+                      tolerations, schedulers and annotations.
                     nullable: true
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
@@ -2983,6 +2984,14 @@ spec:
                     minimum: 60
                     nullable: true
                     type: integer
+                  clusterBinding:
+                    description: The use of the cluster's name in certificates.
+                    enum:
+                    - Required
+                    - Optional
+                    - Disabled
+                    nullable: true
+                    type: string
                   extraDNSNames:
                     description: More DNS names for the node certificate, such as
                       that of an external load balancer.
@@ -3014,7 +3023,8 @@ spec:
                         type: string
                       kind:
                         description: Kind of the issuer, such as ClusterIssuer. If
-                          omitted, Issuer.
+                          omitted, Issuer. The operator's chart must allow each issuer
+                          of another kind or group.
                         maxLength: 63
                         minLength: 1
                         nullable: true
@@ -4141,6 +4151,12 @@ spec:
                       type: object
                     maxItems: 32
                     type: array
+                  clusterName:
+                    description: The URI that names this cluster in a certificate's
+                      subject alternative names. Absent if certificates are issued
+                      without it.
+                    nullable: true
+                    type: string
                   mode:
                     description: The mode that the operator follows.
                     enum:
@@ -5481,6 +5497,16 @@ spec:
           env:
             - name: CRDB_OPERATOR_IMAGE_REGISTRY
               value: ""
+            - name: CRDB_OPERATOR_ALLOWED_ANNOTATIONS
+              value: "*"
+            - name: CRDB_OPERATOR_ALLOWED_ISSUERS
+              value: ""
+            - name: CRDB_OPERATOR_ALLOWED_PRIORITY_CLASSES
+              value: "*"
+            - name: CRDB_OPERATOR_ALLOWED_SCHEDULERS
+              value: "*"
+            - name: CRDB_OPERATOR_ALLOWED_TOLERATIONS
+              value: "*"
             - name: POD_NAME
               valueFrom:
                 fieldRef:
@@ -5611,6 +5637,43 @@ spec:
       reason: Forbidden
 ---
 # Source: crdb-operator/templates/admission.yaml
+# A new CA cuts off every client that has a copy of the old one.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: crdb-operator-protect-cas
+  labels:
+    helm.sh/chart: crdb-operator-0.2.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  failurePolicy: Fail
+  matchConditions:
+    - name: secrets-of-cas
+      expression: >-
+        oldObject.metadata.name == oldObject.metadata.?labels[?'crdb.dev/cluster'].orValue('') + '-tls-ca'
+  matchConstraints:
+    objectSelector:
+      matchLabels: {app.kubernetes.io/managed-by: crdb-operator}
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [secrets]
+        operations: [DELETE]
+  validations:
+    - expression: >-
+        request.userInfo.username == 'system:serviceaccount:crdb-operator:crdb-operator' ||
+        namespaceObject.?status.?phase.orValue('') == 'Terminating' ||
+        oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      messageExpression: >-
+        'Secret ' + oldObject.metadata.name + ' holds the CA of a cluster: ' +
+        'label it crdb.dev/release=true before deleting it'
+      reason: Forbidden
+---
+# Source: crdb-operator/templates/admission.yaml
 # Deleting a namespace would stop the pods of a protected cluster and then hang. The API server
 # evaluates this policy once for each cluster in the namespace.
 apiVersion: admissionregistration.k8s.io/v1
@@ -5707,6 +5770,23 @@ metadata:
     app.kubernetes.io/part-of: crdb
 spec:
   policyName: crdb-operator-protect-volumes
+  # All namespaces are watched.
+  validationActions: [Deny]
+---
+# Source: crdb-operator/templates/admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: crdb-operator-protect-cas
+  labels:
+    helm.sh/chart: crdb-operator-0.2.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.2.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  policyName: crdb-operator-protect-cas
   # All namespaces are watched.
   validationActions: [Deny]
 ---
