@@ -197,6 +197,10 @@ def run_world(rng, world, counts):
                 counts[f"skipped: {name}"] += 1
                 return
         code, found = outcome(sessions[user][1], sql)
+        if expected == (0, []) and code == "42501" and re.search(r"[bv]\d y ", sql):
+            # PostgreSQL 15 does not check the tables of a view that its planner has proven unneeded.
+            counts["skipped: unneeded view"] += 1
+            return
         log.append(f"/* {user or 'admin'} {expected_code or 'ok'} */ {sql}")
         # A statement with two faults may report either.
         is_equal = found == expected if code is None else expected_code and code[:2] in ("22", "23", "3F", "42")
