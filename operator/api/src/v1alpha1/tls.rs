@@ -47,8 +47,8 @@ pub struct Tls {
     pub plaintext_clients: Option<PlaintextClients>,
     /// Required, Optional or Disabled: whether certificates must have the URI name in
     /// status.tls.clusterName. Optional also accepts those without a name, and Disabled issues none
-    /// with it. If omitted, the name becomes required once no certificate without it is in use,
-    /// unless the operator has generated the CA.
+    /// with it. If omitted, root and nodes need it after a grace time, and other users once none
+    /// lacks it, unless the operator has generated the CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_binding: Option<ClusterBinding>,
     /// More DNS names for the node certificate, such as that of an external load balancer.

@@ -25,6 +25,7 @@ use crdb_api::v1alpha1::{
     Membership, OperationType, Profile, RemovalStatus, RemovalVerdict, VolumePolicy,
 };
 
+use super::gate;
 use crate::observed::{MemberView, NodeResponse, Observed};
 use crate::plan::{DecommissionCause, Plan, PlannedDecommission, Step};
 use crate::validate::Desired;
@@ -110,9 +111,17 @@ fn is_moving_replicas(observed: &Observed, decommission: &PlannedDecommission) -
     }
     let progress = decommission.node_id.and_then(|id| observed.progress.get(&id));
     progress.is_none_or(|progress| {
-        let waits = is_manual(decommission) || decommission.cause == DecommissionCause::Database;
+        let waits = is_manual(decommission)
+            || decommission.cause == DecommissionCause::Database
+            || awaited_link(observed, decommission).is_some();
         progress.stalled_since.is_none() && (progress.replicas > 0 || !waits)
     })
+}
+
+/// Returns the repair of a broken link between other nodes, for which a live node may have to stay.
+fn awaited_link(observed: &Observed, decommission: &PlannedDecommission) -> Option<String> {
+    let is_live = node(observed, decommission.node_id?)?.liveness == Liveness::Live;
+    gate::broken_link(observed, Some(&decommission.slot)).filter(|_| is_live)
 }
 
 fn is_manual(decommission: &PlannedDecommission) -> bool {
@@ -351,6 +360,10 @@ impl DecommissionPlanner<'_> {
                 let text = "it has no replicas left; to finish, set finalize to Automatic in its \
                             entry of spec.decommission";
                 return (State::AwaitingFinalize, text.to_owned(), None);
+            }
+            if let Some(event) = awaited_link(self.observed, decommission) {
+                let text = format!("it has no replicas left, but may be a relay until {event}");
+                return (State::Stalled, text, None);
             }
             let step = Step::Finalize { slot: decommission.slot.clone(), node_id };
             return (State::MovingReplicas, "it has no replicas left".to_owned(), Some(step));
