@@ -56,7 +56,11 @@ CREATE TABLE mine.child (p INT8 DEFAULT setval('public.seq', 5) REFERENCES publi
 
 INSERT INTO mine.child VALUES (1)
 
+CREATE VIEW mine.hashes AS SELECT setval('mine.box', length(rolpassword)) FROM pg_authid
+
 \connect root
+
+TABLE mine.hashes
 
 TABLE mine.report
 

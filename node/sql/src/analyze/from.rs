@@ -145,7 +145,9 @@ impl Analyzer<'_> {
                 relation_scope(sequence_relation(sequence), Some(sequence.name.clone()))
             }
             NamedRelation::Virtual(table) => {
-                self.needs.extend(virtual_needs(self.info, self.snapshot, &table));
+                for need in virtual_needs(self.info, self.snapshot, &table) {
+                    self.needs.add_shared(self.run_as, need);
+                }
                 let place = (name.pos(), (table.database.clone(), table.schema));
                 self.bind(|it| it.virtual_tables.extend([place]));
                 let hidden = table.has_tableoid().then_some(&TABLEOID);

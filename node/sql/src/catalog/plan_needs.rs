@@ -36,6 +36,8 @@ pub(crate) type AppliedPolicies = Option<Vec<u32>>;
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlanNeeds {
     of_user: BTreeSet<Need>,
+    /// The needs that the owners of views must meet too.
+    of_owners: BTreeSet<(RunAs, Need)>,
     relations: BTreeMap<(RunAs, u64, Mask), Columns>,
     /// The policies that the plan enforces, for each table with row-level security.
     policies: BTreeMap<(RunAs, u64), AppliedPolicies>,
@@ -57,6 +59,14 @@ impl PlanNeeds {
     /// Adds needs of the current user.
     pub(crate) fn extend(&mut self, needs: impl IntoIterator<Item = Need>) {
         self.of_user.extend(needs);
+    }
+
+    /// Adds a need of both the current user and the role that runs the text.
+    pub(crate) fn add_shared(&mut self, run_as: RunAs, need: Need) {
+        self.of_user.insert(need);
+        if matches!(run_as, RunAs::Owner { .. }) {
+            self.of_owners.insert((run_as, need));
+        }
     }
 
     /// Adds the need for a privilege on a relation, or on each of its `columns`.
@@ -125,11 +135,18 @@ impl PlanNeeds {
         Ok(())
     }
 
+    fn check_owners(&self, rights: &Rights) -> Result<()> {
+        self.of_owners
+            .iter()
+            .try_for_each(|(run_as, need)| rights.running_as(*run_as).check(&[*need]))
+    }
+
     fn check_relations(&self, rights: &Rights, is_checked: impl Fn(u64) -> bool) -> Result<()> {
         if !rights.is_admin() {
             rights.check(&[])?;
             self.of_user.iter().try_for_each(|need| rights.check(&[*need]))?;
         }
+        self.check_owners(rights)?;
         for (&(run_as, relation, privilege), columns) in &self.relations {
             if is_checked(relation) {
                 let hinted = self.hinted.get(&(run_as, relation)).filter(|_| privilege == SELECT);
@@ -158,6 +175,7 @@ impl PlanNeeds {
         }
         let then =
             if rights.is_admin() { rights.clone() } else { Rights::of(past, rights.role()?) };
+        self.check_owners(rights)?;
         let has_changed = |id| match (past.table_by_id(id), now.table_by_id(id)) {
             (Some(old), Some(new)) => shows_more(old, new),
             (old, _) => old.is_some(),
