@@ -46,6 +46,11 @@ impl fmt::Debug for Key {
     }
 }
 
+/// Returns the free bytes of the file system that has `path`, if that exists.
+pub fn free_bytes(path: &Path) -> Option<u64> {
+    rustix::fs::statvfs(path).ok().map(|disk| disk.f_bavail * disk.f_frsize)
+}
+
 /// The directory of artifacts.
 #[derive(Clone, Debug)]
 pub struct Cache {

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_kind::cache::Cache;
+use crdb_kind::cache::{Cache, free_bytes};
 use crdb_kind::{Cmd, Progress, Timeout};
 
 use crate::native::Libraries;
@@ -15,6 +15,9 @@ const INTERACTIVE_TIMEOUT: Timeout = Timeout::Idle(Duration::from_secs(3600));
 /// The prefixes of variables that `cargo run` sets for xtask itself. Some build scripts watch
 /// them, so passing them on would rebuild those dependencies in every other checkout.
 const OWN_VARIABLES: [&str; 2] = ["CARGO_MANIFEST_", "CARGO_PKG_"];
+
+/// The free space that the tests need: for a kind cluster, its images, and the stores' reserve.
+const TEST_SPACE_BYTES: u64 = 20 << 30;
 
 /// The package and feature selection of every test build. One selection means one build of each
 /// crate. The test clock does nothing unless a test sets its variable.
@@ -80,6 +83,22 @@ impl Workspace {
     /// Returns the directory of a profile's binaries.
     pub(crate) fn bin_dir(&self, profile: Profile) -> PathBuf {
         self.target.join(profile.dir())
+    }
+
+    /// Deletes cargo's incremental compilation data if the disk is too full for the tests. It grows
+    /// with each checkout, and losing it makes no crate stale.
+    pub(crate) fn reclaim_space(&self) {
+        let dir = self.bin_dir(Profile::Dev).join("incremental");
+        if let Some(free) = free_bytes(&dir).filter(|it| *it < TEST_SPACE_BYTES) {
+            self.progress.note(format_args!(
+                "{} GiB are free: deleting {}",
+                free >> 30,
+                dir.display()
+            ));
+            if let Err(error) = std::fs::remove_dir_all(&dir) {
+                self.progress.note(format_args!("warning: {error}"));
+            }
+        }
     }
 
     /// Returns a cargo command with the arguments in `line`.

@@ -85,6 +85,7 @@ pub(crate) fn run(workspace: &Workspace, options: &Options) -> Result<()> {
     } else {
         machine::ready_to_build(progress)?;
     }
+    workspace.reclaim_space();
     let seed = options.seed.unwrap_or_else(|| seed_of_commit(workspace));
     // Downloads and package installations wait for the network while the compilers use the cores.
     let (built, envs) = std::thread::scope(|scope| {
@@ -156,6 +157,8 @@ impl Schedule<'_> {
             runs.extend(join(check));
             runs
         });
+        // No compiler runs from here on.
+        self.workspace.reclaim_space();
         let keep = self.options.keep;
         let cluster = std::thread::scope(|scope| {
             let background = scope.spawn(|| run_lane(&[Tier::Sim], self.envs.len() > 1));
