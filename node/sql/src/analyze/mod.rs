@@ -61,7 +61,7 @@ use crdb_settings::Dialect;
 use crdb_sqlfront::ast;
 use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use create_view::{new_condition, new_view};
-pub(crate) use early_needs::early_needs;
+pub(crate) use early_needs::check_early_needs;
 pub(crate) use enums::{
     find_enum, named_enums, undefined_type, with_renamed_labels, with_renamed_types,
 };

@@ -11,7 +11,7 @@ use super::run::read_only_error;
 use super::txn::{is_retryable, no_transaction};
 use super::utility::schema_change;
 use super::{CancelFlag, ExecResult, Notice, Session};
-use crate::analyze::early_needs;
+use crate::analyze::check_early_needs;
 use crate::kv::retry_error;
 use crate::schema_txn::{Loan, LockWaitPolicy, SchemaTxn};
 
@@ -64,7 +64,7 @@ impl Session {
         }
         let is_explicit = open.explicit;
         if let Some(catalog) = &self.rights_catalog {
-            self.info.env.rights.check(&early_needs(&self.info, catalog, statement))?;
+            check_early_needs(&self.info, catalog, statement)?;
         }
         if !is_explicit {
             return self.commit(cancel).await.map(drop);

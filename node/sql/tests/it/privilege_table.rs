@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crdb_sql::{CancelFlag, Session, SqlError};
+use crdb_sql::{CancelFlag, Session, SqlError, TransactionStatus};
 use crdb_sqlfront::ast::{Show, Statement};
 
 use crate::harness::{Cluster, block_on, rows, run};
@@ -71,6 +71,16 @@ async fn attempt(session: &mut Session, script: &str) -> Result<(), SqlError> {
     Ok(())
 }
 
+/// Whether a refused statement commits the open transaction. Those on privileges may, and those
+/// whose query is refused.
+async fn refusal_commits(session: &mut Session, sql: &str) -> bool {
+    if sql.contains(';') || sql.contains(" AS ") || matches!(parse(sql), Statement::Access(_)) {
+        return false;
+    }
+    drop(attempt(session, &format!("BEGIN; {sql}")).await);
+    session.status() == TransactionStatus::Idle
+}
+
 /// Runs a script as `user` in a new cluster, and returns `ok`, `-` for 42501, or another code.
 fn cell(user: &str, grants: &str, script: &str) -> String {
     let cluster = Cluster::new(1).upgraded();
@@ -87,9 +97,13 @@ fn cell(user: &str, grants: &str, script: &str) -> String {
                 "$job",
                 &rows(&mut owner, "SELECT min(job_id) FROM [SHOW JOBS]").await.concat(),
             );
-        match attempt(&mut cluster.login(0, user, "d"), &script).await {
+        let mut session = cluster.login(0, user, "d");
+        match attempt(&mut session, &script).await {
             Ok(()) => "ok".to_owned(),
-            Err(error) if error.code.0 == "42501" => "-".to_owned(),
+            Err(error) if error.code.0 == "42501" => {
+                if refusal_commits(&mut session, &script).await { "commits" } else { "-" }
+                    .to_owned()
+            }
             Err(error) => error.code.to_string(),
         }
     })
