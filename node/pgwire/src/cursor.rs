@@ -81,14 +81,18 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             let message = format!("portal \"{name}\" cannot be run");
             return Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message).into());
         };
-        let PendingRows { buffered, rest, .. } = match state {
-            PortalState::Bound if reads => self.run_prepared(&prepared, &params, false).await?.1,
-            PortalState::Suspended(part) if reads => part.1,
-            _ => PendingRows::from_rows(Vec::new()),
+        let (PendingRows { buffered, rest, .. }, rights) = match state {
+            PortalState::Bound if reads => {
+                (self.run_prepared(&prepared, &params, false).await?.1, None)
+            }
+            PortalState::Suspended(part) if reads => (part.1, Some(part.2)),
+            _ => (PendingRows::from_rows(Vec::new()), None),
         };
+        let rights = rights.unwrap_or_else(|| self.session.result_rights(&prepared));
         let width = prepared.columns.as_deref().map_or(0, <[_]>::len);
         let binary_columns = (0..width).map(|at| formats.is_binary(at)).collect();
-        let portal = PortalRows { prepared, binary_columns, sent, rows: buffered.collect(), rest };
+        let portal =
+            PortalRows { prepared, binary_columns, sent, rows: buffered.collect(), rest, rights };
         self.interrupts.flag.reset();
         let flag = self.interrupts.flag.clone();
         self.interrupts.run(self.session.adopt_portal(name, portal, &flag)).await

@@ -159,10 +159,14 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             self.portals.insert(name.to_owned(), portal);
             return Ok(());
         };
-        let (result, rows) = match std::mem::replace(&mut portal.state, PortalState::Done) {
+        let mut rights = None;
+        let (result, mut rows) = match std::mem::replace(&mut portal.state, PortalState::Done) {
             PortalState::Suspended(part) => {
                 self.interrupts.flag.reset();
-                *part
+                let (result, rows, needed) = *part;
+                let resume = self.session.resume_portal(&prepared, rights.insert(needed));
+                self.interrupts.run(Box::pin(resume)).await?;
+                (result, rows)
             }
             PortalState::Done if prepared.columns.is_none() => {
                 let message = format!("portal \"{name}\" cannot be run again");
@@ -182,36 +186,38 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             }
             PortalState::Bound => self.run_prepared(&prepared, &portal.params, last).await?,
         };
-        portal.state = self.send_part(result, rows, max_rows, &mut portal).await?;
+        if self.send_part(&result, &mut rows, max_rows, &mut portal).await? {
+            let rights = rights.unwrap_or_else(|| self.session.result_rights(&prepared));
+            portal.state = PortalState::Suspended(Box::new((result, rows, rights)));
+        }
         self.portals.insert(name.to_owned(), portal);
         Ok(())
     }
 
-    /// Sends at most `max_rows` rows, or all if that is 0.
+    /// Sends at most `max_rows` rows, or all if that is 0. Returns whether the portal is suspended.
     async fn send_part(
         &mut self,
-        result: ExecResult,
-        mut rows: PendingRows,
+        result: &ExecResult,
+        rows: &mut PendingRows,
         max_rows: usize,
         portal: &mut Portal,
-    ) -> WorkerResult<PortalState> {
+    ) -> WorkerResult<bool> {
         let Some(columns) = &result.columns else {
             self.output.command_complete(&result.tag);
-            return Ok(PortalState::Done);
+            return Ok(false);
         };
         let max = if max_rows == 0 { usize::MAX } else { max_rows };
-        let sent =
-            self.send(&mut rows, &RowEncoding::DataRow(columns, &portal.formats), max).await?;
+        let sent = self.send(rows, &RowEncoding::DataRow(columns, &portal.formats), max).await?;
         portal.sent += sent as u64;
         // A portal that returned exactly `max_rows` rows is suspended, even if none are left.
         if !rows.is_exhausted() || sent == max_rows && max_rows > 0 {
             rows.pause();
             self.output.portal_suspended();
-            return Ok(PortalState::Suspended(Box::new((result, rows))));
+            return Ok(true);
         }
         // As in PostgreSQL, the tag of a SELECT fetched in parts counts only the last part.
-        self.output.command_complete(&tag(&result, sent));
-        Ok(PortalState::Done)
+        self.output.command_complete(&tag(result, sent));
+        Ok(false)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdb_sql::{Datum, ExecResult, Prepared};
+use crdb_sql::{Datum, ExecResult, Prepared, ResultRights};
 
 use crate::output::Formats;
 use crate::rows::PendingRows;
@@ -29,7 +29,7 @@ pub(crate) struct Portal {
 #[derive(Debug)]
 pub(crate) enum PortalState {
     Bound,
-    /// The statement's result, and the rows that are still to be sent.
-    Suspended(Box<(ExecResult, PendingRows)>),
+    /// The statement's result, the rows that are still to be sent, and the privileges for them.
+    Suspended(Box<(ExecResult, PendingRows, ResultRights)>),
     Done,
 }

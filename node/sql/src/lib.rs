@@ -118,7 +118,7 @@ pub use ranges::inventory::{Inventory, InventoryObject, ObjectKind};
 pub use schema::{ConformanceReport, Login, ZoneAuthor, ZoneReport};
 pub use session::{
     CopyGuard, CopyIn, CopyLines, CopyOut, Effect, ExecResult, Execution, Notice, PortalRows,
-    RemainingRows, Session, SessionArgs, Severity, TransactionStatus,
+    RemainingRows, ResultRights, Session, SessionArgs, Severity, TransactionStatus,
 };
 pub use statement_stats::Latencies;
 pub use temp::{MemoryTempStorage, TempBlock, TempStorage, TempUsage};

@@ -6,6 +6,7 @@ mod login;
 mod migration;
 mod passwords;
 mod refusals;
+mod revocation;
 mod shell;
 
 use std::fmt::Debug;

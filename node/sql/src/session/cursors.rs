@@ -17,11 +17,10 @@ use crdb_value::{Result, Row, SqlError, SqlState};
 
 use super::cursor_rows::{CursorRows, Movement, Step};
 use super::open_result::SharedResult;
+use super::result_rights::ResultRights;
 use super::{CancelFlag, Session};
-use crate::context::SessionInfo;
 use crate::memory::row_memory;
 use crate::named::CursorDesc;
-use crate::plan::CachedPlan;
 use crate::yield_budget::YieldBudget;
 
 /// An open cursor.
@@ -35,8 +34,8 @@ pub(super) struct OpenCursor {
     pub(super) savepoints: Option<usize>,
     /// Whether a movement has failed or was interrupted, so that the position is lost.
     pub(super) has_failed: bool,
-    /// The plan of a DECLARE with the session at that time, whose rights each FETCH checks.
-    pub(super) declared: Option<(Arc<CachedPlan>, Box<SessionInfo>)>,
+    /// The privileges that each FETCH checks.
+    pub(super) rights: ResultRights,
 }
 
 /// The cursors of a session, by name.

@@ -10,9 +10,9 @@ use super::api::Request;
 use super::cursor_rows::{CursorRows, repeats_row};
 use super::cursors::{OpenCursor, undefined_cursor};
 use super::prepare::{check_columns, text_of};
+use super::result_rights::ResultRights;
 use super::results::RowSource;
 use super::{CancelFlag, Effect, ExecResult, Execution, RemainingRows, Session};
-use crate::exec::recheck_rights;
 use crate::memory::Account;
 use crate::named::CursorDesc;
 use crate::plan::Prepared;
@@ -31,6 +31,8 @@ pub struct PortalRows {
     pub rows: Vec<Row>,
     /// The rows after those.
     pub rest: Option<RemainingRows>,
+    /// The privileges that the rows need.
+    pub rights: ResultRights,
 }
 
 impl Session {
@@ -78,9 +80,8 @@ impl Session {
                 is_scrollable: declare.scroll,
                 micros: self.info.env.statement_micros,
             };
-            self.add_cursor(desc, 0, rows, rest, request.cancel).await?;
-            let declared = (prepared.plan(), Box::new(self.info.clone()));
-            self.cursors.get(&declare.name.value)?.declared = Some(declared);
+            let rights = self.result_rights(&prepared);
+            self.add_cursor((desc, rights), 0, rows, rest, request.cancel).await?;
         }
         if commits {
             self.finish(request.cancel).await?;
@@ -106,7 +107,7 @@ impl Session {
     /// Opens a cursor over `first` and `rest`, which follow `passed` rows.
     async fn add_cursor(
         &mut self,
-        desc: CursorDesc,
+        (desc, rights): (CursorDesc, ResultRights),
         passed: u64,
         first: Vec<Row>,
         rest: Option<RemainingRows>,
@@ -130,8 +131,7 @@ impl Session {
         query.iter().for_each(|query| query.survive_errors());
         let (desc, savepoints) = (Arc::new(desc), self.txn.as_ref().map(|it| it.savepoints.len()));
         self.info.effects.cursors.add(&desc);
-        let cursor =
-            OpenCursor { desc, rows, query, savepoints, has_failed: false, declared: None };
+        let cursor = OpenCursor { desc, rows, query, savepoints, has_failed: false, rights };
         self.cursors.0.insert(cursor.desc.name.clone(), cursor);
         Ok(())
     }
@@ -145,10 +145,7 @@ impl Session {
         let (name, cancel) = (fetch.cursor.as_str(), request.cancel);
         let tagged = |tag| ExecResult { tag, ..ExecResult::default() };
         let cursor = self.cursors.get(name)?;
-        if let Some((plan, info)) = &cursor.declared {
-            let mut version = info.env.rights.catalog().map_or(0, |it| it.version());
-            recheck_rights(info, plan, &mut version).await?;
-        }
+        cursor.rights.check().await?;
         if fetch.moves && repeats_row(fetch.direction) {
             let count = u8::from(cursor.rows.is_on_row());
             return Ok(Execution::Complete(tagged(format!("MOVE {count}"))));
@@ -207,6 +204,35 @@ impl Session {
         self.cursors.0.remove(name);
     }
 
+    /// Returns the privileges that the result of a statement needs, right after it has run.
+    #[must_use]
+    pub fn result_rights(&self, prepared: &Prepared) -> ResultRights {
+        let target = match &prepared.parsed.statement {
+            Statement::Execute(it) => self.statement(it.name.as_str(), false).ok().flatten(),
+            _ => None,
+        };
+        let prepared = target.as_deref().unwrap_or(prepared);
+        let cursor = match &prepared.parsed.statement {
+            Statement::Fetch(it) => self.cursors.0.get(it.cursor.as_str()),
+            _ => None,
+        };
+        cursor.map_or_else(|| ResultRights::new(prepared, &self.info), |it| it.rights.clone())
+    }
+
+    /// Checks that the client may read more rows of a suspended portal. An error fails the
+    /// transaction.
+    pub async fn resume_portal(
+        &mut self,
+        prepared: &Prepared,
+        rights: &ResultRights,
+    ) -> Result<()> {
+        let Err(error) = rights.check().await else { return Ok(()) };
+        let _listed = self.register_statement(text_of(prepared), false);
+        self.audit_refusal(&error);
+        self.fail().await;
+        Err(error)
+    }
+
     /// Turns a portal into a cursor of the current transaction, so that FETCH, MOVE and CLOSE can
     /// name it.
     pub async fn adopt_portal(
@@ -219,7 +245,7 @@ impl Session {
         if self.txn.is_none() {
             self.open(self.defaults, false);
         }
-        let PortalRows { prepared, binary_columns, sent, rows, rest } = portal;
+        let PortalRows { prepared, binary_columns, sent, rows, rest, rights } = portal;
         let desc = CursorDesc {
             name: name.to_owned(),
             statement: prepared.parsed.text.clone(),
@@ -230,7 +256,7 @@ impl Session {
             is_scrollable: false,
             micros: self.now_micros(),
         };
-        self.add_cursor(desc, sent, rows, rest, cancel).await
+        self.add_cursor((desc, rights), sent, rows, rest, cancel).await
     }
 }
 
