@@ -198,7 +198,7 @@ impl StatementText {
     }
 
     /// Returns the text, truncated to `most` bytes including a trailing ellipsis.
-    fn truncated(&self, most: usize) -> String {
+    pub(crate) fn truncated(&self, most: usize) -> String {
         let text = self.full_text();
         if text.len() <= most {
             return text.to_owned();

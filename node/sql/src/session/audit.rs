@@ -71,8 +71,14 @@ impl Session {
     }
 
     fn running_event(&self, kind: &'static str) -> AuditEvent {
-        let text = self.registration.statement_text(self.info.node.limits.audit_text_chars);
-        self.audit_event(kind, &text)
+        let most = self.info.node.limits.audit_text_chars;
+        let event = self.audit_event(kind, &self.registration.statement_text(most));
+        match &self.audit.executed {
+            Some((id, text)) if self.registration.statement_id() == Some(*id) => {
+                event.with("PreparedStatement", text.truncated(most))
+            }
+            _ => event,
+        }
     }
 
     /// Waits until the audit log has room for the records of a further statement.

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::activity::StatementText;
 use crate::catalog::CatalogData;
 use crate::catalog::acl::Mask;
 use crate::catalog::role::Audited;
@@ -15,6 +16,8 @@ pub(super) struct SessionAudit {
     pub(super) of_roles: Audited,
     /// The last statement with a recorded access, and its accesses. A retry adds no record.
     pub(super) recorded: (Option<u128>, BTreeSet<(u64, Mask)>),
+    /// The id of the last EXECUTE, and the text of the statement that it ran.
+    pub(super) executed: Option<(u128, StatementText)>,
     /// Whether an event was made since the session last saw room in the audit log.
     pub(super) has_recorded: AtomicBool,
 }

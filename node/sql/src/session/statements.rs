@@ -11,7 +11,7 @@ use crdb_value::{Datum, Result, SqlError, SqlType, TypeSpec};
 use parking_lot::Mutex;
 
 use super::api::Request;
-use super::prepare::check_columns;
+use super::prepare::{check_columns, text_of};
 use super::{ExecResult, Session};
 use crate::analyze::{constant, parameter_types};
 use crate::context::Params;
@@ -122,6 +122,7 @@ impl Session {
             .filter(|it| execute_of(&it.parsed.statement).is_none())
             .map(|it| self.with_current_columns(it))
             .ok_or_else(|| SqlError::unsupported("EXECUTE of an empty statement or an EXECUTE"))?;
+        self.audit.executed = self.registration.statement_id().map(|id| (id, text_of(&target)));
         let params = Params { types: &request.prepared.param_types, values: request.params };
         let values = self.arguments(execute, &target.param_types, params).await?;
         if let Statement::Explain(ast::Explain { analyze, options, .. }) =

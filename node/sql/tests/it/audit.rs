@@ -138,3 +138,15 @@ fn the_accesses_of_chosen_tables_and_roles_are_recorded() {
         EventType: change_audit_setting, Objects: [defaultdb.public.child], User: root
     "#]].assert_eq(&records(&cluster));
 }
+
+#[test]
+fn the_record_of_an_execute_has_the_prepared_statement() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t AUDIT SET READ; PREPARE p AS SELECT k FROM t WHERE k = $1");
+    drop(records(&cluster));
+    must(&mut root, "EXECUTE p (1); TABLE t");
+    expect![[r#"
+        Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], PreparedStatement: PREPARE p AS SELECT k FROM t WHERE k = $1, Privileges: [SELECT], User: root
+        Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: root
+    "#]].assert_eq(&records(&cluster));
+}
