@@ -90,10 +90,11 @@ fn restores_keep_audit_settings() {
     assert_eq!(must(&mut root, audited), ["defaultdb.public.t", "defaultdb.public.u", "root"]);
     must(
         &mut root,
-        "DROP TABLE t, u; DROP USER alice, bob, readers; ALTER ROLE root AUDIT SET OFF",
+        "DROP TABLE t, u; DROP USER alice, bob, readers; ALTER ROLE root AUDIT SET READ",
     );
     must(&mut root, "RESTORE FROM LATEST IN 'memory://b'");
     assert_eq!(must(&mut root, audited), ["defaultdb.public.t", "root"]);
+    assert_eq!(must(&mut root, "TABLE crdb_internal.audit_settings")[0], "role root t t");
     drop(cluster);
 }
 

@@ -78,7 +78,7 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
                 create_db: own.create_db || role.create_db,
                 create_role: own.create_role || role.create_role,
                 bypasses_row_security: own.bypasses_row_security || role.bypasses_row_security,
-                audited: own.audited.or(role.audited),
+                audited: own.audited.into_iter().chain(role.audited).reduce(|a, b| a.union(b)),
                 connection_limit: own.connection_limit.or(role.connection_limit),
                 defaults: role.defaults.clone().into_iter().chain(own.defaults.clone()).collect(),
                 system: own.system | role.system,
