@@ -115,6 +115,23 @@ impl ViewDesc {
         self.references.iter().filter(|it| it.kind() == ReferenceKind::Relation).map(|it| it.id)
     }
 
+    /// Whether the query could resolve a name differently once a column of a relation in FROM is
+    /// called `name`. `column` is `None` for a new one.
+    pub(crate) fn is_affected_by_name(
+        &self,
+        relation: u64,
+        column: Option<u32>,
+        name: &str,
+    ) -> bool {
+        let in_from = |it: &&Reference| it.id == relation && it.kind() == ReferenceKind::Relation;
+        self.references.iter().filter(in_from).any(|reference| {
+            match reference.columns.iter().find(|it| Some(it.id) == column) {
+                Some(bound) if bound.is_read || bound.name == name => bound.name != name,
+                _ => self.names.iter().any(|it| it == name),
+            }
+        })
+    }
+
     /// Returns the options that are on.
     pub(crate) fn options(&self) -> ViewOptions {
         ViewOptions {

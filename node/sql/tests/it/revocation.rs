@@ -174,6 +174,26 @@ fn the_error_of_a_job_needs_select_on_its_table() {
     );
 }
 
+#[test]
+fn no_hidden_column_changes_the_meaning_of_a_policy() {
+    let (_cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE members (k INT NOT VISIBLE, other INT NOT VISIBLE); CREATE TABLE plain (n INT);
+         CREATE POLICY p ON t USING (k IN (SELECT k FROM members));
+         CREATE VIEW v AS SELECT (SELECT max(k + rowid) FROM plain) FROM t",
+    );
+    for (change, expected) in [
+        ("members RENAME k TO id", "0A000"),
+        ("plain ADD k INT NOT VISIBLE", "0A000"),
+        ("plain ADD IF NOT EXISTS rowid INT", "0A000"),
+        ("members RENAME other TO another", "ok"),
+        ("plain ADD k INT", "ok"),
+    ] {
+        assert_eq!(code(&mut root, &format!("ALTER TABLE {change}")), expected, "{change}");
+    }
+}
+
 fn backend(cluster: &Cluster, gateway: usize, user: &str, number: u64) -> (Session, u64) {
     let session_id = (gateway as u64 + 1) << crdb_sql::PID_SESSION_BITS | number;
     let args =

@@ -30,7 +30,34 @@ impl Drafter<'_> {
             return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
         }
         let free = TableDesc::free_row_id_name(&self.draft.target.columns);
-        self.draft.target.rename_column(at, &free);
+        self.rename_at(at, &free)
+    }
+
+    fn rename_at(&mut self, at: usize, name: &str) -> Result<()> {
+        let column = self.column(at)?;
+        if column.hidden {
+            self.check_hidden_name(Some(column.id), name)?;
+        }
+        self.draft.target.rename_column(at, name);
+        Ok(())
+    }
+
+    /// Fails if a new name for a hidden column could change the meaning of a view or a policy. They
+    /// keep their names by column lists, which leave hidden columns out.
+    fn check_hidden_name(&self, column: Option<u32>, name: &str) -> Result<()> {
+        let table = self.table.id;
+        for user in self.catalog.users_of(table) {
+            let conditions = user.policies().iter().flat_map(|it| it.conditions());
+            let mut texts = user.view.iter().chain(conditions);
+            if texts.any(|it| it.is_affected_by_name(table, column, name)) {
+                let user = user.described();
+                let feature = format!(
+                    "naming a hidden column \"{name}\" while a query of {user} uses that column or name"
+                );
+                let hint = "Drop the view or policy first, and create it again afterwards.";
+                return Err(SqlError::unsupported(feature).with_hint(hint));
+            }
+        }
         Ok(())
     }
 
@@ -47,7 +74,11 @@ impl Drafter<'_> {
         if_not_exists: bool,
     ) -> Result<Vec<ast::TableConstraint>> {
         if let Err(error) = self.claim_name(&def.name.value) {
-            return self.skip(error, if_not_exists).map(|()| Vec::new());
+            let is_optional = if_not_exists && error.code == SqlState::DUPLICATE_COLUMN;
+            return self.skip(error, is_optional).map(|()| Vec::new());
+        }
+        if def.hidden {
+            self.check_hidden_name(None, &def.name.value)?;
         }
         let (target, max) = (&self.draft.target, self.info.node.limits.columns);
         if target.last_column_number() >= max {
@@ -169,8 +200,7 @@ impl Drafter<'_> {
         }
         let at = self.find(old)?;
         self.claim_name(&new.value)?;
-        self.draft.target.rename_column(at, &new.value);
-        Ok(())
+        self.rename_at(at, &new.value)
     }
 
     pub(super) fn set_default(&mut self, at: usize, default: Option<&ast::Expr>) -> Result<()> {
