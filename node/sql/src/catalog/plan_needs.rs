@@ -176,10 +176,7 @@ impl PlanNeeds {
         let then =
             if rights.is_admin() { rights.clone() } else { Rights::of(past, rights.role()?) };
         self.check_owners(rights)?;
-        let has_changed = |id| match (past.table_by_id(id), now.table_by_id(id)) {
-            (Some(old), Some(new)) => shows_more(old, new),
-            (old, _) => old.is_some(),
-        };
+        let has_changed = |id| showed_more(past, now, id);
         for (&key @ (run_as, relation, _), columns) in &self.relations {
             let (mut is_old, mut reader) = (has_changed(relation), then.clone());
             if let RunAs::Owner { view, role } = run_as {
@@ -209,6 +206,19 @@ impl PlanNeeds {
 
 fn policies(catalog: &CatalogData, table: u64) -> Option<(bool, &[Policy])> {
     catalog.table_by_id(table).map(|it| (it.has_row_security(), it.policies()))
+}
+
+/// Whether a relation, or one that it reads, may have shown values in the `past` that it now hides.
+fn showed_more(past: &CatalogData, now: &CatalogData, relation: u64) -> bool {
+    let (mut left, mut seen) = (vec![relation], BTreeSet::new());
+    while let Some(id) = left.pop() {
+        let Some(old) = past.table_by_id(id).filter(|_| seen.insert(id)) else { continue };
+        if now.table_by_id(id).is_none_or(|new| shows_more(old, new)) {
+            return true;
+        }
+        left.extend(old.view.iter().flat_map(|it| it.read_relations()));
+    }
+    false
 }
 
 /// Whether the `old` definition of a relation may show values that the `new` one does not.

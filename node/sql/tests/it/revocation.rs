@@ -104,9 +104,12 @@ fn a_cursor_stops_at_a_revocation() {
 fn the_past_of_a_changed_definition_needs_the_rights_of_that_time() {
     let cases = [
         ("CREATE OR REPLACE VIEW h AS SELECT k, 0 AS v FROM secret", "h", "42501"),
-        ("DROP VIEW h; ALTER TABLE secret DROP COLUMN v", "secret", "42501"),
-        ("DROP VIEW h; ALTER TABLE secret ALTER v TYPE TEXT USING ''", "secret", "42501"),
+        ("DROP VIEW above, h; ALTER TABLE secret DROP COLUMN v", "secret", "42501"),
+        ("DROP VIEW above, h; ALTER TABLE secret ALTER v TYPE TEXT USING ''", "secret", "42501"),
         ("TRUNCATE secret", "secret", "42501"),
+        ("TRUNCATE secret", "above", "42501"),
+        ("CREATE OR REPLACE VIEW h AS SELECT k, 0 AS v FROM secret", "above", "42501"),
+        ("ALTER TABLE secret ADD w INT", "above", "ok"),
         ("ALTER TABLE secret ENABLE ROW LEVEL SECURITY", "secret", "42501"),
         ("ALTER TABLE secret ADD w INT", "secret", "ok"),
     ];
@@ -116,7 +119,7 @@ fn the_past_of_a_changed_definition_needs_the_rights_of_that_time() {
             &mut root,
             "CREATE TABLE secret (k INT PRIMARY KEY, v INT); INSERT INTO secret VALUES (1, 2)",
         );
-        must(&mut root, "CREATE VIEW h AS SELECT k, v FROM secret");
+        must(&mut root, "CREATE VIEW h AS SELECT k, v FROM secret; CREATE VIEW above AS TABLE h");
         cluster.advance(Duration::from_millis(10));
         let time = must(&mut root, "SELECT cluster_logical_timestamp()").concat();
         must(&mut root, &format!("{change}; GRANT SELECT ON {relation} TO bob"));
