@@ -236,3 +236,27 @@ fn another_node_finishes_the_change_of_a_dead_one() {
         block_on(check_indexes(&mut session, &format!("after {polls} polls")));
     }
 }
+
+#[test]
+fn a_running_conversion_shows_a_writer_no_value_that_it_cannot_read() {
+    const ALTER: &str = "ALTER TABLE t ALTER s TYPE INT USING s::INT";
+    let limits = (Limits::default(), crdb_kv::Limits::default());
+    let cluster = Cluster::with(2, limits, Cluster::yielding).upgraded();
+    let mut root = cluster.session(0);
+    let set_up = "CREATE TABLE t (k INT PRIMARY KEY, s TEXT, n INT); CREATE USER u;
+        INSERT INTO t VALUES (1, 'secret', 0); GRANT UPDATE (n) ON t TO u";
+    block_on(rows(&mut root, set_up));
+    let (mut writer, is_over) = (cluster.login(1, "u", ""), AtomicBool::new(false));
+    let change = run(&mut root, ALTER).map(|_| is_over.store(true, Ordering::SeqCst));
+    let writes = async {
+        while !is_over.load(Ordering::SeqCst) {
+            match run(&mut writer, "UPDATE t SET n = 1").await {
+                Err(error) if error.code.as_str() == "22P02" => return format!("{error:?}"),
+                _ => yield_now().await,
+            }
+        }
+        panic!("no write has met the conversion");
+    };
+    let ((), error) = block_on(futures::future::join(change, writes));
+    assert!(!error.contains("secret"), "{error}");
+}

@@ -186,7 +186,15 @@ pub(super) fn complete_row(ctx: &ExecCtx<'_>, rules: &TableRules, row: &mut Row)
     compute_columns(ctx, rules, row)?;
     check_constraints(ctx, &rules.table, &rules.checks, row)?;
     let conversion = rules.alteration.as_ref().and_then(|it| it.conversion.as_deref());
-    let converted = RowConversion::apply_if(conversion, row)?;
+    let converted = RowConversion::apply_if(conversion, row).map_err(|error| {
+        // The error may quote a value that the statement has not written.
+        if ctx.info.env.rights.may_read(rules.table.id) {
+            return error;
+        }
+        let name = &rules.table.name;
+        let message = format!("the row cannot be converted for the running ALTER TABLE \"{name}\"");
+        SqlError::new(error.code, message).with_table(name)
+    })?;
     if let Some(AlterationRules { target: Some(target), checks, .. }) = rules.alteration.as_deref()
     {
         check_constraints(ctx, target, checks, &converted)?;
