@@ -7,7 +7,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::ExecCtx;
 use crate::catalog::{Need, Rights, SequenceDesc};
 use crate::context::SessionInfo;
-use crate::plan::BlockingFn;
+use crate::plan::{BlockingFn, SequenceDraw};
 
 fn find(info: &SessionInfo, oid: u32) -> Result<&Arc<SequenceDesc>> {
     let found = info.env.catalog.as_ref().and_then(|catalog| catalog.sequence_by_id(oid.into()));
@@ -91,12 +91,18 @@ pub(super) async fn call(
 }
 
 impl ExecCtx<'_> {
-    /// Allocates the values for `rows` rows that each draw once from all of `sequences`, with one
+    /// Allocates the values for `rows` rows that each make all of `draws`, with one
     /// request for each sequence.
-    pub(super) async fn reserve_values(&self, mut sequences: Vec<u32>, rows: usize) -> Result<()> {
-        if sequences.len() * rows < 2 || self.info.env.txn.read_only {
+    pub(super) async fn reserve_values(&self, draws: Vec<SequenceDraw>, rows: usize) -> Result<()> {
+        if draws.len() * rows < 2 || self.info.env.txn.read_only {
             return Ok(());
         }
+        // The call itself checks the role that it runs as.
+        let rights = &self.replaced_env.as_deref().unwrap_or(&self.info.env).rights;
+        let is_allowed = |it: &&SequenceDraw| {
+            it.is_identity || check_privilege(rights, BlockingFn::NextValue, it.oid.into()).is_ok()
+        };
+        let mut sequences = Vec::from_iter(draws.iter().filter(is_allowed).map(|it| it.oid));
         sequences.sort_unstable();
         for calls in sequences.chunk_by(PartialEq::eq) {
             // The call itself reports a relation that is not a sequence, or an exhausted one.

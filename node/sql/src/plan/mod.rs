@@ -243,13 +243,23 @@ pub(crate) struct ApplyItem {
     pub(crate) when: Option<Expr>,
 }
 
+/// A call of `nextval` on a constant sequence.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct SequenceDraw {
+    pub(crate) oid: u32,
+    /// Whether it fills a column that needs no privilege on the sequence.
+    pub(crate) is_identity: bool,
+}
+
 impl ApplyItem {
     /// Returns the sequence from which the item draws one value for every row, if it does.
-    pub(crate) fn drawn_sequence(&self) -> Option<u32> {
+    pub(crate) fn drawn_sequence(&self) -> Option<SequenceDraw> {
         match (&self.kind, self.operands.as_slice(), &self.when) {
-            (ApplyKind::Call(BlockingFn::NextValue), [Expr::Const(Datum::Oid(oid)), ..], None) => {
-                Some(*oid)
-            }
+            (
+                ApplyKind::Call(BlockingFn::NextValue),
+                [Expr::Const(Datum::Oid(oid)), rest @ ..],
+                None,
+            ) => Some(SequenceDraw { oid: *oid, is_identity: !rest.is_empty() }),
             _ => None,
         }
     }
@@ -368,7 +378,7 @@ pub(crate) struct SlotPlan {
 
 impl SlotPlan {
     /// Lists the sequences from which the slot draws a value, if it is an item of a VALUES list.
-    pub(crate) fn drawn_sequences(&self) -> impl Iterator<Item = u32> {
+    pub(crate) fn drawn_sequences(&self) -> impl Iterator<Item = SequenceDraw> {
         let items = match &*self.plan {
             Plan::Project { input, .. } => match &**input {
                 Plan::Apply { input, items } if matches!(**input, Plan::Values(_)) => {
