@@ -1,5 +1,6 @@
 //! Secure mode: certificates, logins, and the way there from an insecure cluster.
 
+mod audit;
 mod commands;
 mod files;
 mod login;
