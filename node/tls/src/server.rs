@@ -26,7 +26,7 @@ use crate::verifier::{ClientVerifier, ServerVerifier, TrustStore};
 pub struct Server {
     authorities: Vec<CertificateInfo>,
     certificate: CertificateInfo,
-    not_after: SystemTime,
+    ca_not_after: SystemTime,
     key: Arc<CertifiedKey>,
     trust: Arc<TrustStore>,
     end_point: Option<Vec<u8>>,
@@ -80,11 +80,9 @@ impl Server {
         let client = |protocol| Client::with_verifier(verifier.clone(), Some(node), protocol);
         let certificate = CertificateInfo::parse_first(&node.certificate_pem)?;
         let authorities = CertificateInfo::parse_all(ca_bundle)?;
-        let signers = authorities.iter().filter(|ca| chain.iter().any(|it| it.is_signed_by(ca)));
-        let ca_end = signers.map(|ca| ca.not_after).max().unwrap_or(certificate.not_after);
         Ok(Self {
+            ca_not_after: ca_not_after(&chain, &authorities).unwrap_or(certificate.not_after),
             authorities,
-            not_after: certificate.not_after.min(ca_end),
             end_point: server_end_point(&certificate.der),
             certificate,
             rpc: config(&required, &[Protocol::Peer, Protocol::Grpc])?,
@@ -201,7 +199,13 @@ impl Server {
     /// The time at which the node's certificate or its CA expires.
     #[must_use]
     pub fn not_after(&self) -> SystemTime {
-        self.not_after
+        self.ca_not_after.min(self.certificate.not_after)
+    }
+
+    /// The time at which the first CA expires that the node's certificate depends on.
+    #[must_use]
+    pub fn ca_not_after(&self) -> SystemTime {
+        self.ca_not_after
     }
 
     /// The node's certificate.
@@ -215,6 +219,21 @@ impl Server {
     pub fn end_point(&self) -> Option<&[u8]> {
         self.end_point.as_deref()
     }
+}
+
+/// Returns the end of the longest-lived path from the first certificate of `chain` to one of
+/// `authorities`. A path ends when any CA on it expires.
+fn ca_not_after(chain: &[CertificateInfo], authorities: &[CertificateInfo]) -> Option<SystemTime> {
+    let (leaf, rest) = chain.split_first()?;
+    let direct = authorities.iter().filter(|ca| leaf.is_signed_by(ca)).map(|ca| ca.not_after).max();
+    let next = rest.iter().position(|ca| leaf.is_signed_by(ca));
+    let indirect = next.and_then(|at| {
+        // Intermediate CAs may be in any order.
+        let mut rest = rest.to_vec();
+        rest.swap(0, at);
+        Some(ca_not_after(&rest, authorities)?.min(rest.first()?.not_after))
+    });
+    direct.max(indirect)
 }
 
 fn unix_time(time: SystemTime) -> UnixTime {

@@ -230,16 +230,21 @@ impl Credentials {
 
     /// Returns the time at which the certificate, or a CA that it depends on, expires.
     pub fn not_after(&self) -> Option<i64> {
+        Some(self.ca_validity()?.not_after.min(self.certificate()?.validity.not_after))
+    }
+
+    /// Returns the validity of the first CA to expire among those that the certificate depends on.
+    pub fn ca_validity(&self) -> Option<Validity> {
         let certificate = self.certificate()?;
-        // The bundle may have a later copy of the intermediate CA.
-        let chained =
-            certificate.intermediate.as_ref().map_or(i64::MAX, |it| it.validity.not_after);
         let issuers = self.bundle.iter().filter(|ca| certificate.issuers.contains(&ca.fingerprint));
-        let ends = issuers.map(|ca| match certificate.has_signer(ca) {
-            true => ca.validity.not_after,
-            false => ca.validity.not_after.min(chained),
+        // The bundle may have a later copy of the intermediate CA.
+        let paths = issuers.map(|ca| match &certificate.intermediate {
+            Some(chained) if !certificate.has_signer(ca) => {
+                std::cmp::min_by_key(ca.validity, chained.validity, |it| it.not_after)
+            }
+            _ => ca.validity,
         });
-        Some(ends.max()?.min(certificate.validity.not_after))
+        paths.max_by_key(|it| it.not_after)
     }
 
     /// Returns the certificate if it and its CAs have not expired.

@@ -169,10 +169,8 @@ impl<'a> TlsInputs<'a> {
             let Some(certificate) = certificate else { continue };
             let name = holder.common_name();
             in_use.push((format!("the certificate of {name}"), certificate.validity));
-            let bundle = self.secrets.of(holder).into_iter().flat_map(|it| &it.bundle);
-            let issuers = bundle.filter(|ca| certificate.issuers.contains(&ca.fingerprint));
-            let last = issuers.map(|ca| ca.validity).max_by_key(|it| it.not_after);
-            in_use.extend(last.map(|validity| ("the CA".to_owned(), validity)));
+            let ca = self.secrets.of(holder).and_then(|it| it.ca_validity());
+            in_use.extend(ca.map(|validity| ("the CA".to_owned(), validity)));
         }
         for (slot, loaded) in &self.observed.certificates {
             let what = format!("the certificate that {slot} has loaded");

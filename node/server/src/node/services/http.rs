@@ -119,12 +119,9 @@ fn member_metrics(member: &Member, stats: &StoreStats) -> MetricValues {
 
 fn certificates(credentials: &Credentials) -> CertificateMetrics {
     let loaded = credentials.current();
-    let own = loaded.certificate();
-    // The CA that signed the node's certificate or, if an intermediate did, the last to expire.
-    let ca = loaded.authorities().iter().max_by_key(|ca| (own.is_signed_by(ca), ca.not_after));
     CertificateMetrics {
-        node_expiration: unix_seconds(own.not_after),
-        ca_expiration: ca.map_or(0, |ca| unix_seconds(ca.not_after)),
+        node_expiration: unix_seconds(loaded.certificate().not_after),
+        ca_expiration: unix_seconds(loaded.ca_not_after()),
         load_failed: credentials.load_error().is_some(),
     }
 }
