@@ -329,6 +329,9 @@ crdb_settings::limits! {
 
         /// Interval at which the certificate files are read.
         pub certificate_poll: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        /// Time for which a node reports that it has refused a user's intermediate CA.
+        pub certificate_refusal_memory: Duration =
+            Duration::from_secs(600), min Duration::from_secs(60);
         /// Interval at which the certificate of an open RPC connection is verified again. The
         /// connection is closed at the second failure in a row.
         pub certificate_grace: Duration = Duration::from_secs(60), min Duration::from_secs(10);

@@ -15,6 +15,7 @@ pub struct HandshakeError {
     message: String,
     kind: io::ErrorKind,
     not_tls: bool,
+    unlisted_issuer_user: Option<String>,
 }
 
 impl HandshakeError {
@@ -23,6 +24,13 @@ impl HandshakeError {
     #[must_use]
     pub fn is_not_tls(&self) -> bool {
         self.not_tls
+    }
+
+    /// The user whose certificate has this cluster's name, and was refused only for its
+    /// intermediate CA. That happens when the issuer has been renewed with a new key.
+    #[must_use]
+    pub fn unlisted_issuer_user(&self) -> Option<&str> {
+        self.unlisted_issuer_user.as_deref()
     }
 
     /// Explains a TLS error anywhere in the chain of `error`. In TLS 1.3 a client learns only at
@@ -41,7 +49,12 @@ impl HandshakeError {
     }
 
     pub(crate) fn new(message: String) -> Self {
-        Self { message, kind: io::ErrorKind::InvalidData, not_tls: false }
+        Self {
+            message,
+            kind: io::ErrorKind::InvalidData,
+            not_tls: false,
+            unlisted_issuer_user: None,
+        }
     }
 
     /// Explains the failure of a handshake with `other`, which is "server" or "client".
@@ -66,7 +79,13 @@ impl HandshakeError {
             Some(error) => describe(error, other),
             None => format!("the TLS handshake failed: {error}"),
         };
-        Self { message, kind, not_tls }
+        let unlisted_issuer_user = match tls {
+            Some(rustls::Error::InvalidCertificate(CertificateError::Other(OtherError(inner)))) => {
+                inner.downcast_ref::<Refusal>().and_then(|it| it.unlisted_issuer_user.clone())
+            }
+            _ => None,
+        };
+        Self { message, kind, not_tls, unlisted_issuer_user }
     }
 }
 
@@ -78,12 +97,29 @@ impl From<HandshakeError> for io::Error {
 
 /// The reason for refusing a certificate that rustls accepts. It completes a sentence about it.
 #[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Refusal(String);
+#[error("{reason}")]
+struct Refusal {
+    reason: String,
+    unlisted_issuer_user: Option<String>,
+}
+
+impl From<Refusal> for rustls::Error {
+    fn from(refusal: Refusal) -> Self {
+        CertificateError::Other(OtherError(Arc::new(refusal))).into()
+    }
+}
 
 /// Returns the error with which a verifier refuses a certificate for `reason`.
 pub(crate) fn refusal(reason: String) -> rustls::Error {
-    CertificateError::Other(OtherError(Arc::new(Refusal(reason)))).into()
+    Refusal { reason, unlisted_issuer_user: None }.into()
+}
+
+/// Returns the error for a certificate of another intermediate CA. `user` is its common name if it
+/// has this cluster's name.
+pub(crate) fn unlisted_issuer_refusal(user: Option<String>) -> rustls::Error {
+    let reason = "is from an intermediate CA that did not issue this node's certificate; if that \
+                  CA belongs to this cluster, add it to ca.crt";
+    Refusal { reason: reason.to_owned(), unlisted_issuer_user: user }.into()
 }
 
 fn describe(error: &rustls::Error, other: &str) -> String {

@@ -267,6 +267,39 @@ async fn clusters_with_one_issuer_refuse_each_other_by_name() {
     assert!(error.contains("names no cluster"), "{error}");
 }
 
+#[tokio::test]
+async fn a_refusal_names_the_user_of_this_cluster_whose_issuer_is_not_listed() {
+    let (company, ours) = (Company::new(), "crdb://example.com/a");
+    let bundle = format!("crdb-cluster: {ours}\n{}", company.pem);
+    let server = Server::new(&bundle, &chain(&company.intermediate(), Some(ours), "node")).unwrap();
+    for (root, name, expected) in [
+        (&company, ours, Some("app")),
+        (&company, "crdb://example.com/b", None),
+        (&Company::new(), ours, None),
+    ] {
+        let identity = chain(&root.intermediate(), Some(name), "app");
+        let client = Client::new(Verification::None, Some(&identity), Protocol::Grpc).unwrap();
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let both = tokio::join!(client.connect("::1", near), server.accept(far, &[Protocol::Grpc]));
+        assert_eq!(both.1.unwrap_err().unlisted_issuer_user(), expected);
+    }
+}
+
+#[test]
+fn a_certificate_expires_with_its_intermediate_ca() {
+    let (company, key) = (Company::new(), rcgen::KeyPair::generate().unwrap());
+    let [short, long] = [2100, 2350].map(|year| {
+        let mut params = ca_params("team");
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        params.signed_by(&key, &company.issuer).unwrap().pem()
+    });
+    let mut pair = node(&Authority::from_pem(&long, &key.serialize_pem()).unwrap(), 2300);
+    pair.certificate_pem.push_str(&short);
+    let end = |bundle: &str| Server::new(bundle, &pair).unwrap().not_after();
+    assert_eq!(format_time(end(&company.pem)), "2100-01-01 00:00:00 UTC");
+    assert_eq!(end(&format!("{}{long}", company.pem)), year(2300));
+}
+
 #[test]
 fn a_malformed_binding_is_an_error() {
     for text in [

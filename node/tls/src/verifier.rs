@@ -22,7 +22,7 @@ use rustls::{
 use crate::binding::Binding;
 use crate::certificate::{CertificateInfo, format_time};
 use crate::error::Error;
-use crate::handshake_error::refusal;
+use crate::handshake_error::{refusal, unlisted_issuer_refusal};
 
 /// A CA as a trust anchor.
 #[derive(Debug)]
@@ -108,11 +108,10 @@ impl TrustStore {
             && !intermediates.is_empty()
             && verify_path(store(valid().chain(own)), &[]).is_err()
         {
-            return Err(refusal(
-                "is from an intermediate CA that did not issue this node's certificate; if that \
-                 CA belongs to this cluster, add it to ca.crt"
-                    .to_owned(),
-            ));
+            let is_ours = |name: &String| self.binding.clusters.contains(name);
+            let named =
+                CertificateInfo::from_der(leaf).ok().filter(|it| it.clusters.iter().any(is_ours));
+            return Err(unlisted_issuer_refusal(named.map(|it| it.common_name)));
         }
         if self.binding.clusters.is_empty() {
             return Ok(());

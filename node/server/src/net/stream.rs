@@ -74,10 +74,13 @@ impl NetStream {
         allowed: &[Protocol],
     ) -> Result<(Self, Protocol), HandshakeError> {
         let server = credentials.current();
-        let accepted = Box::pin(server.accept(socket, allowed)).await?;
-        let unnamed = accepted.client.as_ref();
-        let unnamed = unnamed.filter(|it| it.clusters.is_empty() && it.is_ordinary_user());
-        let _unnamed = unnamed.map(|it| credentials.unnamed.open(&it.common_name));
+        let accepted = Box::pin(server.accept(socket, allowed)).await;
+        let accepted = accepted.inspect_err(|error| credentials.record_refusal(error))?;
+        let unnamed = accepted.client.as_ref().filter(|it| it.clusters.is_empty() && !it.is_node());
+        let _unnamed = unnamed.map(|it| match it.is_ordinary_user() {
+            true => credentials.unnamed_users.open(&it.common_name),
+            false => credentials.unnamed_root.open(&it.common_name),
+        });
         let chain = accepted.stream.get_ref().1.peer_certificates();
         let session = TlsSession {
             client_chain: chain.unwrap_or_default().into(),

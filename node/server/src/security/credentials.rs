@@ -23,7 +23,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(5);
 pub(crate) struct Credentials {
     pub(crate) config: SecurityConfig,
     pub(crate) limits: Limits,
-    pub(crate) unnamed: UnnamedUse,
+    pub(crate) unnamed_users: UnnamedUse,
+    pub(crate) unnamed_root: UnnamedUse,
     /// The advertised host, for which peers verify the certificate.
     host: String,
     loaded: RwLock<Loaded>,
@@ -36,6 +37,8 @@ pub(crate) struct Credentials {
 struct Loaded {
     files: Files,
     server: Arc<Server>,
+    /// The last user whom these CAs refused only for its intermediate CA, and the time.
+    unlisted_issuer: Option<(String, Duration)>,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -52,7 +55,7 @@ impl Files {
     fn check(self, dir: &CertsDir, host: &str) -> Result<Loaded, Error> {
         let server = Server::new(&self.ca, &self.node).map_err(|it| it.in_file(dir.path()))?;
         server.check(host, system_time()).map_err(|it| it.in_file(&dir.node_paths().0))?;
-        Ok(Loaded { files: self, server: Arc::new(server) })
+        Ok(Loaded { files: self, server: Arc::new(server), unlisted_issuer: None })
     }
 }
 
@@ -65,7 +68,8 @@ impl Credentials {
         Ok(Self {
             config,
             limits,
-            unnamed: UnnamedUse::new(),
+            unnamed_users: UnnamedUse::new(),
+            unnamed_root: UnnamedUse::new(),
             host: host.to_owned(),
             loaded: RwLock::new(loaded),
             generation: AtomicU64::new(0),
@@ -87,6 +91,19 @@ impl Credentials {
     /// The reason why the files as they are now are not in use.
     pub(crate) fn load_error(&self) -> Option<String> {
         self.load_error.lock().clone()
+    }
+
+    /// Remembers a failed handshake if it locks a user of this cluster out.
+    pub(crate) fn record_refusal(&self, error: &HandshakeError) {
+        if let Some(user) = error.unlisted_issuer_user() {
+            self.loaded.write().unlisted_issuer = Some((user.to_owned(), elapsed()));
+        }
+    }
+
+    /// The user whose certificate was recently refused only for its intermediate CA.
+    pub(crate) fn unlisted_issuer_user(&self) -> Option<String> {
+        let (user, at) = self.loaded.read().unlisted_issuer.clone()?;
+        (elapsed() < at + self.limits.certificate_refusal_memory).then_some(user)
     }
 
     /// Whether the node's certificate or its CA has expired, so that no client can verify it.

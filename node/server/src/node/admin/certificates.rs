@@ -25,13 +25,15 @@ pub(super) fn describe(
 }
 
 fn binding(credentials: &Credentials, loaded: &Binding) -> CertificateBinding {
-    let (idle, last_unnamed_user) = credentials.unnamed.idle(elapsed());
+    let (idle, last_unnamed_user) = credentials.unnamed_users.idle(elapsed());
     CertificateBinding {
         clusters: loaded.clusters.iter().cloned().collect(),
         accepts_unnamed_root: loaded.unnamed == Unnamed::All,
         accepts_unnamed_users: loaded.unnamed != Unnamed::Refused,
         unnamed_idle_seconds: idle.as_secs(),
         last_unnamed_user,
+        unlisted_issuer_user: credentials.unlisted_issuer_user().unwrap_or_default(),
+        unnamed_root_idle_seconds: credentials.unnamed_root.idle(elapsed()).0.as_secs(),
     }
 }
 
