@@ -440,6 +440,12 @@ async fn cert_manager_is_missed_and_then_asked() -> Result<()> {
         put(&fixture, secret, cluster.context("no label")?, &ca, &pair).await?;
     }
     valid(&fixture, Some(&ca.certificate().fingerprint)).await?;
+    // The Secrets stay valid, but are not those of the declared issuer.
+    let ready = json!({"type": "Ready", "status": "False", "message": "no such issuer"});
+    let failure = kube::api::Patch::Merge(json!({"status": {"conditions": [ready]}}));
+    certificates.patch("prod-tls-root-issued", &Default::default(), &failure).await?;
+    change_tls(&fixture, json!({"issuerRef": {"name": "misspelt"}})).await?;
+    fixture.wait_for_reason("prod", CERTIFICATES_VALID, "Pending").await?;
     change_tls(&fixture, json!({"mode": "OperatorCA", "issuerRef": null})).await?;
     valid(&fixture, None).await?;
     assert!(certificates.list(&ListParams::default()).await?.items.is_empty());

@@ -71,10 +71,10 @@ impl BindingState<'_> {
             && bundle.iter().all(|ca| ca.common_name == name)
     }
 
-    /// Whether the operator signs, or is about to, with a CA under which nodes refuse any URI.
+    /// Whether certificates come, or are about to, from a CA under which nodes refuse any URI.
     fn is_ca_constrained(&self) -> bool {
         let sources = self.secrets.trust.iter().flat_map(|trust| [&trust.current, &trust.next]);
-        sources.filter_map(|it| it.signer(self.now)).any(|ca| ca.constrains_uris)
+        sources.flat_map(|it| &it.certificates).any(|ca| ca.constrains_uris)
     }
 
     fn is_required(&self) -> bool {

@@ -108,7 +108,8 @@ pub fn requeue_after(policy: &Policy, observed: &Observed, now: i64, limits: &Li
     };
     if pending.iter().any(is_loading) || !pending_users(secrets, now).is_empty() {
         next.min(limits.requeue_active)
-    } else if !pending.is_empty() || secrets.problem().is_some() {
+    } else if !pending.is_empty() || secrets.problem().is_some() || secrets.issuer_failure.is_some()
+    {
         next.min(limits.requeue_waiting)
     } else {
         next

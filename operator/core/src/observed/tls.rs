@@ -331,6 +331,9 @@ pub struct TlsSecrets {
     pub users: Vec<(String, Credentials)>,
     /// The origin of new certificates.
     pub source: Source,
+    /// The reason why cert-manager does not issue what the spec declares. Its earlier certificates
+    /// stay in use.
+    pub issuer_failure: Option<String>,
     /// The reason why these Secrets cannot be written.
     pub unwritable: Option<TlsProblem>,
 }

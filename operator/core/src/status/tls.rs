@@ -221,6 +221,9 @@ impl<'a> TlsInputs<'a> {
         if let Some(problem) = self.secrets.problem() {
             return Some((Reason::Pending, problem.message.clone()));
         }
+        if let Some(failure) = &self.secrets.issuer_failure {
+            return Some((Reason::Pending, failure.clone()));
+        }
         let mut reports = self.observed.certificates.iter();
         if let Some((slot, error)) =
             reports.find_map(|(at, it)| Some((at, it.reload_error.as_ref()?)))

@@ -31,13 +31,13 @@ async fn is_ours(
     }
 }
 
-/// Applies a Certificate. Returns cert-manager's message about it after a colon, if there is one.
+/// Applies a Certificate. Returns cert-manager's reason if it is not ready, or a renewal has failed.
 pub(super) async fn apply(
     client: &Client,
     cluster: &CrdbCluster,
     name: &str,
     spec: Value,
-) -> Result<String, TlsProblem> {
+) -> Result<Option<String>, TlsProblem> {
     let failed = |error: kube::Error| match error {
         kube::Error::Api(status) if status.code == 404 => TlsProblem {
             kind: TlsProblemKind::CertManagerMissing,
@@ -69,8 +69,10 @@ pub(super) async fn apply(
     let params = PatchParams::apply(keys::MANAGER).force();
     let stored = api.patch(name, &params, &Patch::Apply(object)).await.map_err(failed)?;
     let conditions = stored.data.pointer("/status/conditions").and_then(Value::as_array);
-    let messages = conditions.into_iter().flatten().filter_map(|it| it.get("message")?.as_str());
-    Ok(messages.map(|message| format!(": {message}")).next_back().unwrap_or_default())
+    // The condition Issuing is False only after a failure, and absent after a success.
+    let failed = conditions.into_iter().flatten().filter(|it| it["status"] == "False");
+    let messages = Vec::from_iter(failed.map(|it| it["message"].as_str().unwrap_or_default()));
+    Ok((!messages.is_empty()).then(|| messages.join("; ")))
 }
 
 /// Deletes the cluster's Certificates, after a change of the mode.

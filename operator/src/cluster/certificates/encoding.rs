@@ -70,6 +70,12 @@ fn parse(secret: &Secret, key: &str) -> Vec<CertificateInfo> {
     CertificateInfo::parse_all(&entry(secret, key)).unwrap_or_default()
 }
 
+/// Whether a CA in the Secret has name constraints on URIs.
+pub(super) fn constrains_uris(secret: &Secret) -> bool {
+    let mut all = [SECRET_CA, SECRET_CERTIFICATE].into_iter().flat_map(|key| parse(secret, key));
+    all.any(|it| it.constrains_uris)
+}
+
 fn annotation(secret: &Secret, key: &str) -> String {
     secret.annotations().get(key).cloned().unwrap_or_default()
 }

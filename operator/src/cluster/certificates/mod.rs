@@ -156,6 +156,7 @@ impl<'a> Certificates<'a> {
             bundle: bundle.as_ref().map(|secret| decoder.credentials(secret).bundle),
             users: self.users.clone(),
             source: self.source.decode(&decoder, &self.policy, now),
+            issuer_failure: self.source.issuer_failure(),
             unwritable: self.unwritable.clone(),
         }
     }

@@ -13,13 +13,13 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt as _};
 
 use super::cert_manager;
-use super::encoding::{Decoder, bundle_pem, certificate, key_pair};
+use super::encoding::{Decoder, bundle_pem, certificate, constrains_uris, key_pair};
 
 /// The Secrets of the source that the mode names.
 pub(super) enum SourceSecrets {
     Generated,
     Imported(Box<Secret>),
-    External { node: Box<Secret>, root: Box<Secret> },
+    External { node: Box<Secret>, root: Box<Secret>, issuer_failure: Option<String> },
     Unavailable(TlsProblem),
 }
 
@@ -37,8 +37,9 @@ impl SourceSecrets {
     ) -> Result<SourceSecrets, kube::Error> {
         let api = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
         let tls = &policy.tls;
-        let external =
-            |node: Lookup, root: Lookup| Ok(SourceSecrets::External { node: node?, root: root? });
+        let external = |node: Lookup, root: Lookup, issuer_failure| {
+            Ok(SourceSecrets::External { node: node?, root: root?, issuer_failure })
+        };
         let found =
             match (tls.mode, &tls.ca_secret_name, &tls.node_secret_name, &tls.root_secret_name) {
                 (TlsMode::OperatorCA, None, ..) => Ok(SourceSecrets::Generated),
@@ -48,20 +49,31 @@ impl SourceSecrets {
                 (TlsMode::UserProvided, _, Some(node), Some(root)) => external(
                     labelled(&api, policy, node, None).await?,
                     labelled(&api, policy, root, None).await?,
+                    None,
                 ),
-                (TlsMode::CertManager, ..) if tls.issuer_ref.is_some() => external(
-                    issued(client, &api, cluster, policy, Holder::Node).await?,
-                    issued(client, &api, cluster, policy, Holder::Root).await?,
-                ),
+                (TlsMode::CertManager, ..) if tls.issuer_ref.is_some() => {
+                    let (node, of_node) =
+                        issued(client, &api, cluster, policy, Holder::Node).await?;
+                    let (root, of_root) =
+                        issued(client, &api, cluster, policy, Holder::Root).await?;
+                    external(node, root, of_node.or(of_root))
+                }
                 _ => Err(unusable("spec.tls names no source of certificates".to_owned())),
             };
         Ok(found.unwrap_or_else(SourceSecrets::Unavailable))
     }
 
+    pub(super) fn issuer_failure(&self) -> Option<String> {
+        match self {
+            SourceSecrets::External { issuer_failure, .. } => issuer_failure.clone(),
+            _ => None,
+        }
+    }
+
     pub(super) fn all(&self) -> Vec<&Secret> {
         match self {
             SourceSecrets::Imported(ca) => vec![ca],
-            SourceSecrets::External { node, root } => vec![node, root],
+            SourceSecrets::External { node, root, .. } => vec![node, root],
             SourceSecrets::Generated | SourceSecrets::Unavailable(_) => Vec::new(),
         }
     }
@@ -75,7 +87,7 @@ impl SourceSecrets {
         let checked = match self {
             SourceSecrets::Generated => Ok(Source::Generated),
             SourceSecrets::Imported(ca) => imported(ca, now).map_err(|why| blame(ca, why)),
-            SourceSecrets::External { node, root } => offered(node, Holder::Node)
+            SourceSecrets::External { node, root, .. } => offered(node, Holder::Node)
                 .and_then(|node| Ok(Source::External { node, root: offered(root, Holder::Root)? })),
             SourceSecrets::Unavailable(problem) => Err(problem.clone()),
         };
@@ -121,23 +133,36 @@ fn external(
     Ok(Box::new(offered))
 }
 
-/// Applies a holder's Certificate, and reads the Secret that cert-manager fills for it.
+/// Applies a holder's Certificate, and reads the Secret that cert-manager fills for it. Also
+/// returns the reason why that Secret is outdated.
 async fn issued(
     client: &Client,
     api: &Api<Secret>,
     cluster: &CrdbCluster,
     policy: &Policy,
     holder: Holder,
-) -> Result<Lookup, kube::Error> {
+) -> Result<(Lookup, Option<String>), kube::Error> {
     let name = names::issued_certificate(&policy.cluster, holder.common_name());
-    match cert_manager::apply(client, cluster, &name, policy.certificate_spec(holder)).await {
-        Ok(state) => {
-            let message = format!("waiting for cert-manager to issue Certificate {name}{state}");
-            let pending = TlsProblem { kind: TlsProblemKind::Pending, message };
-            labelled(api, policy, &name, Some(pending)).await
-        }
-        Err(problem) => Ok(Err(problem)),
+    let waiting = format!("waiting for cert-manager to issue Certificate {name}");
+    let pending = TlsProblem { kind: TlsProblemKind::Pending, message: waiting.clone() };
+    let mut secret = labelled(api, policy, &name, Some(pending)).await?;
+    let mut spec = policy.certificate_spec(holder);
+    if secret.as_deref().is_ok_and(constrains_uris)
+        && let Some(spec) = spec.as_object_mut()
+    {
+        // Nodes would refuse a certificate with the cluster's name.
+        spec.remove("uris");
     }
+    let failure = match cert_manager::apply(client, cluster, &name, spec).await {
+        Ok(failure) => failure.map(|why| format!("{waiting}: {why}")),
+        Err(problem) => return Ok((Err(problem), None)),
+    };
+    if let (Err(TlsProblem { kind: TlsProblemKind::Pending, message }), Some(failure)) =
+        (&mut secret, &failure)
+    {
+        message.clone_from(failure);
+    }
+    Ok((secret, failure))
 }
 
 /// Reads a Secret if it has the cluster's label. `pending` replaces the problem of a missing one.
