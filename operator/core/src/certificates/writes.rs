@@ -62,6 +62,9 @@ pub fn next_write(
     });
     let binding = BindingState { policy, secrets, observed, now };
     let state = State { policy, secrets, trust: &trust, binding, now, limits };
+    if awaits_adoption(secrets, observed, now) {
+        return state.distribute();
+    }
     state
         .list_intermediate()
         .map(Write::Trust)
@@ -74,6 +77,15 @@ pub fn next_write(
                 && pending_users(secrets, now).is_empty();
             state.advance().filter(|_| is_loaded).map(Write::Trust)
         })
+}
+
+/// Whether the Secrets are those of volumes that no slot has adopted, and can start their nodes.
+/// The spec may yet be refused, and no node would hold a rotation back.
+fn awaits_adoption(secrets: &TlsSecrets, observed: &Observed, now: i64) -> bool {
+    observed.slots.is_empty()
+        && observed.volumes.values().any(|it| it.may_hold_member())
+        && secrets.trust.is_some()
+        && Holder::ALL.into_iter().all(|it| secrets.of(it).and_then(|it| it.usable(now)).is_some())
 }
 
 struct State<'a> {
