@@ -1297,7 +1297,7 @@ spec:
                     nullable: true
                     type: integer
                   clusterBinding:
-                    description: The use of the cluster's name in certificates.
+                    description: Whether certificates must have the URI name in status.tls.clusterName. Optional also accepts those without a name, and Disabled issues none with it. If omitted, the name is required once no client lacks it, unless the operator has generated the CA.
                     enum:
                     - Required
                     - Optional

@@ -27,6 +27,10 @@ impl NodeAdmin {
         Ok(LoadedCertificates {
             binding: reported.map(binding),
             unnamed_idle_seconds: reported.map_or(0, |it| it.unnamed_idle_seconds),
+            unnamed_root_idle_seconds: reported.map_or(0, |it| it.unnamed_root_idle_seconds),
+            unlisted_issuer_user: reported
+                .map(|it| it.unlisted_issuer_user.clone())
+                .filter(|it| !it.is_empty()),
             last_unnamed_user: reported.map(|it| it.last_unnamed_user.clone()).unwrap_or_default(),
             node: found.node.map(own),
             authorities: found.authorities.into_iter().map(|ca| ca.fingerprint).collect(),

@@ -45,10 +45,7 @@ pub struct Tls {
     /// behaviour. A change restarts the nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plaintext_clients: Option<PlaintextClients>,
-    /// Required, Optional or Disabled: whether certificates must have the URI name in
-    /// status.tls.clusterName. Optional also accepts those without a name, and Disabled issues none
-    /// with it. If omitted, root and nodes need it after a grace time, and other users once none
-    /// lacks it, unless the operator has generated the CA.
+    /// Whether certificates must have the cluster's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_binding: Option<ClusterBinding>,
     /// More DNS names for the node certificate, such as that of an external load balancer.
@@ -186,7 +183,9 @@ pub enum PlaintextClients {
     Refuse,
 }
 
-/// The use of the cluster's name in certificates.
+/// Whether certificates must have the URI name in status.tls.clusterName. Optional also accepts
+/// those without a name, and Disabled issues none with it. If omitted, the name is required once no
+/// client lacks it, unless the operator has generated the CA.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ClusterBinding {
     /// Certificates without the name are refused, even if clients still use them.

@@ -3,7 +3,8 @@
 //! A cluster that has run without names reaches them in steps, each without a restart:
 //!
 //! ```text
-//! All      nodes and root get named certificates   until all nodes have them, plus the grace time
+//! All      nodes and root get named certificates   until all nodes have them, and no unnamed root
+//!                                                  has connected for the grace time
 //! Users    unnamed root and node are refused       until no unnamed one was used for that long
 //! Refused  only the cluster's name is accepted
 //! ```
@@ -112,7 +113,8 @@ impl BindingState<'_> {
     /// Returns the stored binding, widened so that it accepts every certificate that it must.
     fn widened(&self) -> Binding {
         let mut binding = match self.stored() {
-            None if !self.keeps_unnamed() => {
+            // A cluster that has lost its Secrets before the last step starts the steps again.
+            None if !self.keeps_unnamed() && !self.policy.was_unbound => {
                 Binding { unnamed: Unnamed::Refused, ..Binding::default() }
             }
             stored => stored.cloned().unwrap_or_default(),
@@ -156,6 +158,13 @@ impl BindingState<'_> {
         recent.max_by_key(|it| it.last_unnamed_user.clone())
     }
 
+    /// Whether a node may still have a client that is root without a name.
+    fn has_unnamed_root(&self) -> bool {
+        let grace = u64::from(self.policy.binding_grace());
+        self.widened().unnamed == Unnamed::All
+            && self.reports().into_iter().any(|it| it.unnamed_root_idle_seconds < grace)
+    }
+
     /// Returns the binding that the Secrets of the nodes and of root should have now.
     pub(super) fn wanted(&self) -> Binding {
         let widened = self.widened();
@@ -164,7 +173,12 @@ impl BindingState<'_> {
             return widened;
         }
         let mut narrowed = self.target();
-        if !self.is_required() && self.busiest().is_some() {
+        if self.is_required() {
+            return narrowed;
+        }
+        if self.has_unnamed_root() {
+            narrowed.unnamed = Unnamed::All;
+        } else if self.busiest().is_some() {
             narrowed.unnamed = narrowed.unnamed.max(widened.unnamed.min(Unnamed::Users));
         }
         narrowed
@@ -220,11 +234,24 @@ impl BindingState<'_> {
         if let Some(obstacle) = self.obstacle() {
             return Some(obstacle);
         }
+        let mut others = self.certificates().into_iter().filter(|it| !it.clusters.contains(name));
+        if let Some((it, other)) = others.find_map(|it| Some((it, self.policy.name_in(it)?))) {
+            return Some(format!(
+                "the certificate of {} has the name {other}, which nodes accept too until that \
+                 certificate is replaced",
+                it.common_name
+            ));
+        }
         let user = self.busiest().map(|it| it.last_unnamed_user.as_str()).unwrap_or_default();
         Some(match self.grace_end() {
             Some(end) if self.now < end => {
                 format!("clients have until {} to load certificates that name it", time_of(end).0)
             }
+            Some(_) if self.is_loaded() && self.has_unnamed_root() => format!(
+                "within the last {} s, a node has started or root has used a certificate that \
+                 names no cluster. Replace such certificates, or set tls.clusterBinding to Required",
+                self.policy.binding_grace()
+            ),
             Some(_) if self.is_loaded() && !user.is_empty() => format!(
                 "the user {user:?} still connects with a certificate that names no cluster. \
                  Replace it, or set tls.clusterBinding to Required"

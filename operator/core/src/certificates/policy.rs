@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
+use crdb_api::conditions::{self, State};
 use crdb_api::names;
 use crdb_api::v1alpha1::{ClusterBinding, CrdbCluster, Tls, TlsMode};
 use serde_json::{Value, json};
@@ -29,6 +30,8 @@ pub struct Policy {
     pub peer_hosts: BTreeSet<String>,
     /// All DNS names and IP addresses of the node certificate.
     pub node_hosts: BTreeSet<String>,
+    /// Whether the last status says that the nodes accept certificates without the cluster's name.
+    pub was_unbound: bool,
 }
 
 impl Policy {
@@ -67,7 +70,10 @@ impl Policy {
         node_hosts.extend(addresses.map(|address| address.to_string()));
         let domain = observed.trust_domain.as_deref().unwrap_or(DEFAULT_TRUST_DOMAIN);
         let cluster_name = format!("crdb://{domain}/{namespace}/{name}");
-        Some(Policy { cluster: name, cluster_name, tls, peer_hosts, node_hosts })
+        let before = cluster.status.as_ref().map_or(&[][..], |it| &it.conditions);
+        let was_unbound = conditions::find(before, conditions::CERTIFICATES_BOUND)
+            .is_some_and(|it| it.status == State::False.as_str());
+        Some(Policy { cluster: name, cluster_name, tls, peer_hosts, node_hosts, was_unbound })
     }
 
     /// Returns the common name of the CAs that the operator generates for a cluster.

@@ -370,6 +370,10 @@ pub struct LoadedCertificates {
     pub unnamed_idle_seconds: u64,
     /// The user who last opened such a connection, or an empty string.
     pub last_unnamed_user: String,
+    /// The time since root last had such a connection, or since the node started.
+    pub unnamed_root_idle_seconds: u64,
+    /// The user whose certificate it has recently refused only for its intermediate CA.
+    pub unlisted_issuer_user: Option<String>,
     /// The number of SQL sessions that are not authenticated.
     pub plaintext_sessions: u64,
     /// The reason why the node refuses the files that it has now.

@@ -236,6 +236,14 @@ impl<'a> TlsInputs<'a> {
             let text = format!("{what} expires at {end} and has not been replaced");
             return Some((Reason::CertificateExpiring, text));
         }
+        let mut reports = self.observed.certificates.values();
+        if let Some(user) = reports.find_map(|it| it.unlisted_issuer_user.as_ref()) {
+            let text = format!(
+                "the certificate of {user:?} was refused, because its intermediate CA is not that \
+                 of the nodes. If the issuer has a new key, renew whichever certificates are older"
+            );
+            return Some((Reason::CertificateUnusable, text));
+        }
         if status.peers != PeerSecurity::Tls {
             return Some((Reason::Migrating, self.migration()));
         }

@@ -9,7 +9,7 @@ use crate::Limits;
 use crate::certificates::{BindingState, Policy, check_external, check_imported, next_write};
 use crate::observed::{
     Binding, Certificate, Credentials, Holder, KeyPair, LoadedCertificates, Observed, SlotView,
-    Source, TlsSecrets, Unnamed, Validity, fingerprints,
+    Source, TlsSecrets, Unnamed, Validity, VolumeView, fingerprints,
 };
 
 const NAME: &str = "crdb://cluster.local/db/prod";
@@ -175,12 +175,30 @@ fn an_existing_cluster_refuses_unnamed_root_first_and_users_once_they_have_moved
 }
 
 #[test]
+fn an_unnamed_root_certificate_stays_valid_while_it_is_in_use() {
+    let mut fixture = Fixture::unnamed();
+    fixture.write();
+    fixture.load();
+    fixture.report().unnamed_root_idle_seconds = 0;
+    fixture.write();
+    fixture.now += 10 * GRACE;
+    assert_eq!(fixture.write(), Unnamed::All);
+    assert!(fixture.shortfall().contains("root has used"), "{}", fixture.shortfall());
+    fixture.load();
+    assert_eq!(fixture.write(), Unnamed::Refused);
+    fixture.load();
+    fixture.report().unnamed_root_idle_seconds = 0;
+    assert_eq!(fixture.write(), Unnamed::Refused, "a restart of a node opens nothing");
+}
+
+#[test]
 fn the_spec_can_require_names_or_do_without_them() {
     let mut fixture = Fixture::unnamed();
     fixture.cluster.spec.tls.cluster_binding = Some(ClusterBinding::Required);
     fixture.write();
     fixture.load();
     fixture.report().unnamed_idle_seconds = 0;
+    fixture.report().unnamed_root_idle_seconds = 0;
     assert_eq!(fixture.write(), Unnamed::All);
     fixture.now += GRACE;
     assert_eq!(fixture.write(), Unnamed::Refused);
@@ -235,6 +253,7 @@ fn a_new_trust_domain_is_accepted_before_it_is_used() {
     let (new, accepted) = ("crdb://eu.example/db/prod", |it: &Fixture| it.node().binding.clone());
     fixture.write();
     assert_eq!((fixture.names(), accepted(&fixture).clusters.len()), (vec![NAME], 2));
+    assert!(fixture.shortfall().contains(NAME), "{}", fixture.shortfall());
     fixture.load();
     fixture.write();
     assert_eq!((fixture.names(), accepted(&fixture).clusters.len()), (vec![new], 2));
@@ -284,4 +303,47 @@ fn a_change_of_the_intermediate_ca_is_a_rotation() {
     assert_eq!(state(&fixture), "b of [a b company]");
     fixture.settle();
     assert_eq!(state(&fixture), "b of [b company]");
+}
+
+#[test]
+fn a_certificate_depends_on_its_intermediate_ca() {
+    let (mut fixture, short) = (Fixture::new(), Validity { not_before: 0, not_after: 60 });
+    let through = |it: &mut Certificate| {
+        let issuers = it.issuers.clone();
+        it.intermediate =
+            Some(Box::new(Certificate { issuers, ..authority("a", short).certificate }));
+        it.issuers.insert("a".to_owned());
+    };
+    fixture.offer(through).unwrap();
+    fixture.write();
+    assert_eq!(fixture.node().ca_validity(), Some(short));
+}
+
+#[test]
+fn lost_secrets_skip_no_step_and_undo_no_binding() {
+    for (bound, expected) in [("False", Unnamed::All), ("True", Unnamed::Refused)] {
+        let mut fixture = Fixture::unnamed();
+        let condition = json!({
+            "type": "CertificatesBound", "status": bound, "reason": "", "message": "",
+            "lastTransitionTime": "2030-01-01T00:00:00Z",
+        });
+        let status = fixture.cluster.status.get_or_insert_default();
+        status.conditions.push(serde_json::from_value(condition).unwrap());
+        (fixture.secrets().node, fixture.secrets().root) = (None, None);
+        assert_eq!(fixture.write(), expected);
+    }
+}
+
+#[test]
+fn no_rotation_starts_before_volumes_are_adopted() {
+    let mut fixture = Fixture::new();
+    fixture.write();
+    let (slots, before) = (std::mem::take(&mut fixture.observed.slots), fixture.node().clone());
+    fixture.observed.volumes.insert(slot(1), VolumeView::default());
+    fixture.offer(|_| ()).unwrap();
+    fixture.settle();
+    assert_eq!(*fixture.node(), before);
+    fixture.observed.slots = slots;
+    fixture.write();
+    assert_eq!(fixture.node().bundle.len(), 2);
 }

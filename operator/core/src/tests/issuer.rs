@@ -29,6 +29,7 @@ pub(super) fn loaded(secret: &Credentials) -> LoadedCertificates {
         authorities: fingerprints(&secret.bundle),
         binding: Some(secret.binding.clone()),
         unnamed_idle_seconds: u64::MAX,
+        unnamed_root_idle_seconds: u64::MAX,
         ..LoadedCertificates::default()
     }
 }
