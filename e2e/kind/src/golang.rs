@@ -78,6 +78,13 @@ pub const GCS_SERVER: GoModule = GoModule {
     binaries: &[("crdb/gcs-server", "gcs-server")],
 };
 
+/// cert-manager's controllers for Certificates and CA issuers.
+pub const CERT_MANAGER: GoModule = GoModule {
+    name: "cert-manager",
+    sources: sources!("cert-manager/go.mod", "cert-manager/main.go"),
+    binaries: &[("crdb/cert-manager", "cert-manager")],
+};
+
 /// The kind command line.
 pub const KIND: GoModule = GoModule {
     name: "kind",

@@ -18,6 +18,7 @@
 mod backup;
 mod balancer;
 mod balancer_soak;
+mod cert_manager;
 mod console;
 mod day_two;
 mod decommission;

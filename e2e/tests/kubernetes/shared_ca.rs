@@ -1,7 +1,7 @@
 //! Clusters whose certificates come from one company root CA refuse each other.
 //!
-//! The test stands in for cert-manager with CA issuers: it installs the kind Certificate, signs
-//! what the operator asks for, and writes the chain to `tls.crt` and only the root to `ca.crt`.
+//! A soak runs cert-manager. The other test stands in for it: it installs the kind Certificate,
+//! signs what the operator asks for, and writes the chain to `tls.crt` and the root to `ca.crt`.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use crdb_api::{conditions, keys, names};
@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use crate::cert_manager::{CertManager, declare_issuer};
 use crate::fixture::{
     InNamespace as _, Namespace, apply, eventually, get, kubectl, runtime, settled, step, until,
     with_diagnostics,
@@ -145,6 +146,52 @@ fn check(namespace: &str, company: &RootCa, clients: &[KeyPair], accepts: bool) 
 #[test]
 fn clusters_under_one_root_or_one_issuer_refuse_each_other() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabase)?;
+    install_certificate_kind("default")?;
+    let result = refuse_each_other(sign, |_, _, _| Ok(()));
+    result.and(kubectl("delete crd --wait=false --ignore-not-found")?.arg(CRD).run())
+}
+
+#[test]
+#[ignore = "builds cert-manager: cargo xtask soak cert-manager"]
+fn cert_manager_binds_clusters_and_changes_their_issuer() -> Result<()> {
+    let _turn = installation::acquire(Access::Exclusive)?;
+    let _running = step("start cert-manager", CertManager::start)?;
+    refuse_each_other(
+        |namespace, root, ca| declare_issuer(namespace, "team", root, ca),
+        change_issuer,
+    )
+}
+
+/// Names an Issuer that does not exist, and then creates it with the CA `new`, whose client the
+/// cluster has just refused.
+fn change_issuer(namespace: &str, company: &RootCa, new: &Authority) -> Result<()> {
+    wait_for_validity(namespace, "CertificateUnusable")?;
+    let old = identities(namespace)?;
+    let patch = json!({"spec": {"tls": {"issuerRef": {"name": "new"}, "caOverlapSeconds": 0}}});
+    kubectl("patch crdbcluster prod --type=merge --patch")?.arg(patch).within(namespace).run()?;
+    wait_for_validity(namespace, "Pending")?;
+    check(namespace, company, &old, true)?;
+    declare_issuer(namespace, "new", company, new)?;
+    wait_for_validity(namespace, "Valid")?;
+    check(namespace, company, &identities(namespace)?, true)?;
+    check(namespace, company, &old, false)
+}
+
+/// Waits until the condition CertificatesValid has a reason.
+fn wait_for_validity(namespace: &str, reason: &str) -> Result<()> {
+    let found = until(namespace, "prod", reason, |status| {
+        let valid = conditions::find(&status.conditions, conditions::CERTIFICATES_VALID);
+        valid.is_some_and(|it| it.reason == reason)
+    });
+    found.map(drop)
+}
+
+/// An action on the cluster of a namespace, with an intermediate CA of the company.
+type IssuerAction = fn(&str, &RootCa, &Authority) -> Result<()>;
+
+/// Checks three clusters that get their certificates through `issue`. At the end, `afterwards` gets
+/// one of them, and the issuer of another.
+fn refuse_each_other(issue: IssuerAction, afterwards: IssuerAction) -> Result<()> {
     let company = RootCa::generate()?;
     let (shared, sibling) = (company.intermediate("team")?, company.intermediate("other team")?);
     let clusters = [
@@ -154,12 +201,11 @@ fn clusters_under_one_root_or_one_issuer_refuse_each_other() -> Result<()> {
     ];
     let all = clusters.each_ref().map(|(namespace, _)| namespace.name());
     let [first, ..] = all;
-    let result = with_diagnostics(first, || {
-        install_certificate_kind(first)?;
+    with_diagnostics(first, || {
         step("three clusters are bound", || {
             all.into_iter().try_for_each(declare)?;
             for (namespace, issuer) in &clusters {
-                sign(namespace.name(), &company, issuer)?;
+                issue(namespace.name(), &company, issuer)?;
             }
             for namespace in all {
                 settled(namespace, "prod")?;
@@ -181,8 +227,7 @@ fn clusters_under_one_root_or_one_issuer_refuse_each_other() -> Result<()> {
         check(first, &company, &[issue_chain(&shared, Some(&name), &root)?], true)?;
         let wrong =
             [issue_chain(&shared, None, &root)?, issue_chain(&sibling, Some(&name), &root)?];
-        check(first, &company, &wrong, false)
-    });
-    drop(clusters);
-    result.and(kubectl("delete crd --wait=false --ignore-not-found")?.arg(CRD).run())
+        check(first, &company, &wrong, false)?;
+        afterwards(first, &company, &sibling)
+    })
 }

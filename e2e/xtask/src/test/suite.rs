@@ -27,7 +27,7 @@ const fn on_kind(name: &'static str, image: Option<SoakImage>, about: &'static s
 }
 
 /// All suites.
-pub(crate) const SUITES: [Suite; 14] = [
+pub(crate) const SUITES: [Suite; 15] = [
     suite("apps", &[Tier::Clients], "Applications, and schema changes beside PostgreSQL"),
     suite("clients", &[Tier::Clients], "The drivers that take long to install"),
     suite("console", &[Tier::Clients], "Screenshots, and the pages of a large cluster"),
@@ -37,6 +37,7 @@ pub(crate) const SUITES: [Suite; 14] = [
     suite("nodes", &[Tier::Process], "200 planned stops, a sort of 4 GiB, and the load generator"),
     suite("operator", &[Tier::Unit, Tier::Operator], "A crash at every point, and idle clusters"),
     on_kind("tls", None, "TLS migration, renewal and CA rotation on kind"),
+    on_kind("cert-manager", None, "Clusters under one root CA, with a real cert-manager on kind"),
     on_kind("balancers", None, "Planned events behind each load balancer on kind"),
     on_kind("gray-on-kind", None, "A broken link and a slow pod behind the Service on kind"),
     on_kind("day-two", Some(SoakImage::Release), "Upgrades, rollbacks, stops and resizes on kind"),
