@@ -550,12 +550,15 @@ pub(crate) fn set_routing_header(
     header.gateway_node_id = gateway.get();
 }
 
-/// Builds a probe: a read of the first key of `batch`, which only the leaseholder serves.
+/// Builds a probe: a read just after the first key of `batch`, which only the leaseholder serves.
+/// On that key itself it could wait for an intent of the very transaction that waits for the probe.
 fn probe(batch: &BatchRequest, range: &CachedRange) -> BatchRequest {
     let key = BatchSpan::of(batch).map_or_else(
         |_| range.descriptor.start_key.clone(),
         |span| bytes::Bytes::copy_from_slice(span.start),
     );
+    let after = bytes::Bytes::from(crdb_keys::encoding::next_key(&key));
+    let key = if after < range.descriptor.end_key { after } else { key };
     let get =
         Request { kind: Some(request::Kind::Get(GetRequest { key, ..GetRequest::default() })) };
     let mut probe = BatchRequest { header: None, requests: vec![get] };

@@ -53,6 +53,8 @@ enum Behaviour {
     Works(u32, bool),
     /// Waits for the lock on this key until the batch's lock timeout.
     Locked(&'static [u8]),
+    /// Serves all batches, except that a read of this key never ends.
+    HasIntent(&'static [u8]),
 }
 
 struct Script {
@@ -96,6 +98,10 @@ impl Transport for Script {
             let kind = match behaviour {
                 Behaviour::Moved(descriptor) if scans(&batch) => return Ok(found(&descriptor)),
                 Behaviour::Meta(descriptor) if scans(&batch) => return Ok(found(&descriptor)),
+                Behaviour::HasIntent(key) => match &batch.requests[0].kind {
+                    Some(request::Kind::Get(get)) if get.key == key => std::future::pending().await,
+                    _ => return Ok(served()),
+                },
                 Behaviour::Meta(_) => return Ok(served()),
                 Behaviour::Moved(_) => error::Kind::RangeMismatch(RangeMismatch::default()),
                 Behaviour::Unknown => return Ok(failed(None)),
@@ -327,6 +333,14 @@ async fn a_silent_write_is_ambiguous_once_another_node_serves_the_range() {
     assert_eq!(script.writes_sent_to(), [1]);
     sender.send(put("b")).await.unwrap();
     assert_eq!(script.writes_sent_to(), [1, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_probe_does_not_wait_for_an_intent_on_the_written_key() {
+    let (script, sender) =
+        cluster([Behaviour::Silent, Behaviour::HasIntent(b"b"), Behaviour::Refuses]);
+    sender.send(put("b")).await.unwrap_err();
+    assert!(script.elapsed() <= Duration::from_millis(700), "{:?}", script.elapsed());
 }
 
 #[tokio::test(start_paused = true)]
