@@ -52,6 +52,8 @@ crdb_settings::limits! {
         pub locked_writes: usize = 512, min 1;
         /// Attempts to query the transaction record for the outcome of an ambiguous commit.
         pub outcome_queries: usize = 3, min 3;
+        /// Attempts of a cleanup batch whose responses are lost.
+        pub cleanup_attempts: usize = 3, min 3;
         /// Requests in one batch that resolves intents, reverts them or releases locks.
         pub cleanup_requests: usize = 500, min 1;
         /// Bytes of keys in one cleanup batch, give or take one request.

@@ -9,24 +9,25 @@
 //! Invariants:
 //! 1. No intent is resolved as committed before the COMMITTED record is durable. While the record
 //!    is STAGING, a missing intent means that the transaction did not commit.
-//! 2. The record of an aborted transaction is kept if a request that could recreate it may still be
-//!    in flight.
+//! 2. A record is kept if a request that could recreate it may still be in flight.
 //! 3. After a cancelled request, its leaseholders are told that the transaction has ended. The
 //!    request keeps running there for a moment, and would otherwise leave locks or intents behind.
 //! 4. Nothing is cleaned up after an ambiguous commit. A request that finds its intents recovers
 //!    the outcome.
 //!
-//! A failed step ends the cleanup. Requests that find the leftovers consult the record, and garbage
-//! collection removes the rest hours later.
+//! The steps are idempotent, so one whose response is lost is repeated. Any other failure ends the
+//! cleanup. Requests that find the leftovers consult the record, and garbage collection removes the
+//! rest hours later.
 
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::{
-    BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, Request, TxnMeta, request,
+    BatchHeader, BatchRequest, BatchResponse, EndTxnAction, EndTxnRequest, Request, TxnMeta,
+    request,
 };
 use futures::channel::oneshot;
-use futures::future::join;
+use futures::future::{BoxFuture, join};
 use prost::Message as _;
 
 use super::client::TxnClient;
@@ -37,7 +38,7 @@ use super::metrics::add;
 use super::outcome::{CommitInfo, CommitKind};
 use super::releases::PendingReleases;
 use crate::resolution::{FinalizedTxn, chunks};
-use crate::{PlantedTxnBug, SendError};
+use crate::{PlantedTxnBug, SendError, Sender};
 
 /// The cleanup job of one finished transaction.
 struct Cleanup {
@@ -151,6 +152,29 @@ impl Drop for Txn {
     }
 }
 
+/// A sender of idempotent batches, which sends one again if its response is lost.
+struct Resender {
+    client: TxnClient,
+    /// Whether an earlier copy of a batch may still be in flight, see invariant 2.
+    has_lost: AtomicBool,
+}
+
+impl Sender for Resender {
+    fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
+        Box::pin(async move {
+            for _ in 1..self.client.limits().cleanup_attempts {
+                match self.client.sender().send(batch.clone()).await {
+                    Err(SendError::Ambiguous { .. }) => {
+                        self.has_lost.store(true, Ordering::Relaxed)
+                    }
+                    outcome => return outcome,
+                }
+            }
+            self.client.sender().send(batch).await
+        })
+    }
+}
+
 impl Cleanup {
     async fn run(mut self) {
         if let Err(error) = self.run_steps().await {
@@ -164,7 +188,7 @@ impl Cleanup {
         let planted = self.client.has(PlantedTxnBug::ForgetIntents);
         let anchor = &self.meta.anchor;
         let ended = FinalizedTxn { id, anchor, commit: self.commit, limits, planted };
-        let sender = &**self.client.sender();
+        let sender = &Resender { client: self.client.clone(), has_lost: AtomicBool::new(false) };
         let mut spans = self.footprint.intent_spans(&limits);
         let first = Vec::from_iter(spans.extract_if(.., |it| {
             let span = Span::or_point(&it.start, &it.end);
@@ -176,7 +200,7 @@ impl Cleanup {
         let finalize = async {
             let _guard = tracked;
             if self.recorded {
-                self.end().await?;
+                self.end(sender).await?;
             }
             ended.resolve(sender, &first).await
         };
@@ -197,14 +221,14 @@ impl Cleanup {
         if self.commit.is_some() {
             release().await?;
         }
-        if self.recorded && !self.keep_record {
+        if self.recorded && !self.keep_record && !sender.has_lost.load(Ordering::Relaxed) {
             ended.remove_record(sender, resolved).await?;
         }
         Ok(())
     }
 
     /// Finalizes the record as COMMITTED or ABORTED.
-    async fn end(&self) -> Result<(), SendError> {
+    async fn end(&self, sender: &dyn Sender) -> Result<(), SendError> {
         let action = match self.commit {
             Some(_) => EndTxnAction::EndCommit,
             None => EndTxnAction::EndAbort,
@@ -222,7 +246,7 @@ impl Cleanup {
         let header = BatchHeader { txn: Some(txn), ..BatchHeader::default() };
         let requests = vec![Request { kind: Some(request::Kind::EndTxn(end)) }];
         let batch = BatchRequest { header: Some(header), requests };
-        self.client.sender().send(batch).await.map(|_| ())
+        sender.send(batch).await.map(|_| ())
     }
 
     async fn send_all(&self, requests: Vec<Request>) -> Result<(), SendError> {

@@ -520,3 +520,39 @@ async fn a_lost_write_restarts_its_transaction() {
     txn.rollback().await;
     assert_eq!(world.read("a").await, None);
 }
+
+/// A sender that loses the first batch that resolves intents.
+struct LosesResolution(LocalSender, Mutex<bool>);
+
+impl Sender for LosesResolution {
+    fn send(
+        &self,
+        batch: BatchRequest,
+    ) -> BoxFuture<'_, Result<crdb_proto::kv::BatchResponse, SendError>> {
+        let resolves = matches!(batch.requests[0].kind, Some(request::Kind::ResolveIntent(_)));
+        if resolves && !std::mem::replace(&mut *self.1.lock(), true) {
+            return Box::pin(async { Err(SendError::Ambiguous { message: "lost".to_owned() }) });
+        }
+        self.0.send(batch)
+    }
+}
+
+#[tokio::test]
+async fn a_rollback_frees_its_keys_although_a_batch_of_it_is_lost() {
+    let (_wall, local, other) = cluster();
+    let client = TxnClient::new(TxnClientConfig {
+        sender: Arc::new(LosesResolution(local.clone(), Mutex::new(false))),
+        clock: local.clock().clone(),
+        node_id: NodeId(1),
+        seed: 8,
+        limits: crate::Limits::default(),
+    });
+    let mut txn = client.begin(TxnOptions::default());
+    txn.put(key("a"), "new".into()).unwrap();
+    txn.flush().await.unwrap();
+    txn.rollback().await;
+    // The clock stands still, so a leftover intent would never expire.
+    let mut writer = other.begin(TxnOptions::default());
+    writer.put(key("a"), "newer".into()).unwrap();
+    tokio::time::timeout(Timeout::Short.duration(), writer.commit()).await.unwrap().unwrap();
+}
