@@ -239,11 +239,15 @@ impl ClusterView {
             let record = node.record.as_ref();
             let stats = node.stats.clone().unwrap_or_default();
             let bytes = stats.sums.map_or(0, |sums| sums.key_bytes.saturating_add(sums.val_bytes));
+            let stall = stats.slowness.filter(|it| it.cause() == admin::SlowCause::DiskStall);
+            let stall = stall.map(|it| Duration::from_millis(it.own_millis.into()));
             Some(StoreInfo {
                 store_id: StoreId(id.get()),
                 node_id: *id,
                 locality: descriptor.locality.iter().map(tier).collect(),
                 status: match node.health(now, mono, dead_after) {
+                    // The node's heartbeats need only the disks of others.
+                    _ if stall.is_some_and(|it| it >= dead_after) => StoreStatus::Dead,
                     Health::Live => StoreStatus::Live,
                     Health::Suspect => StoreStatus::Suspect,
                     Health::Dead => StoreStatus::Dead,
@@ -461,6 +465,19 @@ mod tests {
         assert!(view.update_descriptor(descriptor("s", 2, "new:1")));
         assert!(!view.update_descriptor(descriptor("other", 9, "thief:1")));
         assert_eq!(view.peer_address(NodeId(2)).unwrap().address, "new:1");
+    }
+
+    #[test]
+    fn a_store_whose_disk_stays_stalled_is_dead() {
+        let status = |own_millis| {
+            let (view, cause) = (ClusterView::default(), admin::SlowCause::DiskStall.into());
+            view.update_descriptor(descriptor("s", 1, "a:1"));
+            view.record_contact(NodeId(2), Duration::ZERO);
+            let slowness = Some(admin::Slowness { cause, own_millis, ..<_>::default() });
+            view.update_stats(StoreStats { node_id: 2, slowness, ..StoreStats::default() });
+            view.stores(Timestamp::default(), Duration::ZERO)[0].status
+        };
+        assert_eq!([5_000, 3_600_000].map(status), [StoreStatus::Live, StoreStatus::Dead]);
     }
 
     #[test]
