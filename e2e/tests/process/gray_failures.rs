@@ -1,7 +1,10 @@
 //! A broken link and a slow node. The benchmark `gray-failures` measures the times.
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_proto::admin::{DecommissionPreflightRequest, NodeStatus, SlowCause, WhatIfRequest};
+use crdb_proto::admin::{
+    DecommissionPreflightRequest, DrainRequest, NodeStatus, SlowCause, UndrainRequest,
+    WhatIfRequest,
+};
 use crdb_testkit::Timeout;
 use crdb_workload::cluster::{Cluster, ClusterOptions};
 use crdb_workload::gray::GrayFault;
@@ -94,6 +97,15 @@ async fn check_relay_must_stay(cluster: &Cluster) -> Result<()> {
     let checked = admin.decommission_preflight(request).await?.into_inner();
     let mut blockers = checked.nodes.iter().flat_map(|it| &it.blockers);
     ensure!(blockers.any(|it| it.reason.contains("could relay")), "{checked:?}");
+    let mut relay = third.admin().await?;
+    let warns = async || {
+        let request = DrainRequest { ttl_seconds: 600, keep_clients: true, ..<_>::default() };
+        let drained = relay.drain(request).await?.into_inner();
+        ensure!(drained.warnings.iter().any(|it| it.contains("relay")), "{drained:?}");
+        Ok(())
+    };
+    Timeout::Medium.poll("the drain warns").until_async(warns).await?;
+    relay.undrain(UndrainRequest::default()).await?;
     Ok(())
 }
 

@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdb_keys::NodeId;
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::faults::faulty_links;
+use crdb_proto::kv::{RangeDescriptor, ReplicaType};
+
+use crate::quorum::has_quorum;
 
 /// The broken links of a cluster, and the nodes that can relay for each.
 #[derive(Debug, Default)]
@@ -44,8 +47,22 @@ impl Connectivity {
         Self { relays: broken.iter().map(relays).collect() }
     }
 
+    /// Whether a voter of `range` could reach a quorum, with only the nodes that are up.
+    pub(crate) fn has_quorum(
+        &self,
+        range: &RangeDescriptor,
+        is_up: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let votes = |kind| !matches!(kind, ReplicaType::Learner | ReplicaType::NonVoter);
+        let voters = range.replicas.iter().filter(|it| votes(it.r#type()));
+        voters
+            .map(|it| NodeId(it.node_id))
+            .filter(|it| is_up(*it))
+            .any(|leader| has_quorum(range, |it| is_up(it) && self.connects([leader, it], &is_up)))
+    }
+
     /// Whether two nodes have a working link, or a relay that is up.
-    pub(crate) fn connects(&self, ends: [NodeId; 2], is_up: impl Fn(NodeId) -> bool) -> bool {
+    fn connects(&self, ends: [NodeId; 2], is_up: impl Fn(NodeId) -> bool) -> bool {
         let relays = self.relays.get(&link(ends[0], ends[1]));
         relays.is_none_or(|relays| relays.iter().any(|it| is_up(*it)))
     }

@@ -206,6 +206,9 @@ impl<'a> ClusterSnapshot<'a> {
         if sure * 2 <= wanted {
             let state = match unsure.iter().any(|store| store.status != StoreStatus::Live) {
                 true => "are not responding",
+                false if unsure.iter().any(|store| store.slow) => {
+                    "are draining or have a stalling disk"
+                }
                 false => "are draining",
             };
             return RangeOutcome::Blocked(format!(

@@ -32,6 +32,8 @@ pub(crate) struct Survey {
     pub(crate) ranges: Vec<SurveyedRange>,
     /// The nodes that are up.
     pub(crate) up: BTreeSet<NodeId>,
+    /// Those among them whose disks stall, so that no quorum can rely on them.
+    pub(crate) stalled: BTreeSet<NodeId>,
     /// The sorted keys at which the nodes were asked to divide the sizes of ranges.
     pub(crate) cuts: Vec<Key>,
     pub(crate) connectivity: Connectivity,
@@ -64,7 +66,7 @@ impl Survey {
                 range.reports.push((node, report));
             }
         }
-        Self { ranges, up, cuts, connectivity: Connectivity::default() }
+        Self { ranges, up, cuts, ..Self::default() }
     }
 
     /// Whether the reports of leaseholders cover all keys, so that hints would add nothing.
@@ -93,8 +95,9 @@ impl Survey {
     }
 
     fn is_unavailable(&self, range: &SurveyedRange) -> bool {
-        let is_leaderless =
-            !range.reports.is_empty() && range.reports.iter().all(|(_, it)| it.unavailable);
+        let mut reports =
+            range.reports.iter().filter(|(it, _)| !self.stalled.contains(it)).peekable();
+        let is_leaderless = reports.peek().is_some() && reports.all(|(_, it)| it.unavailable);
         is_leaderless || !has_quorum(&range.descriptor, |node| self.up.contains(&node))
     }
 

@@ -208,3 +208,10 @@ fn what_if_counts_the_quorums_that_need_a_relay() {
     };
     assert_eq!([1, 3].map(effect), ["loses spare", "loses quorum"]);
 }
+
+#[test]
+fn what_if_counts_a_stalled_disk_as_down() {
+    let survey = Survey { stalled: nodes(&[2]), ..survey(ALL, &[]) };
+    let answer = what_if::predict(&survey, &nodes(&[3]), vec![table(101)], &[]);
+    assert_eq!((answer.rows()[0][3].as_str(), &answer.down_nodes[..]), ("loses quorum", &[2][..]));
+}

@@ -9,7 +9,6 @@ use crdb_proto::what_if::node_list;
 use crdb_sql::{InventoryObject, ObjectKind};
 
 use super::{Survey, SurveyedRange, counted};
-use crate::quorum::has_quorum;
 
 /// Resolves the nodes and localities of a request among the cluster's members.
 pub(crate) fn select(
@@ -48,15 +47,16 @@ fn unknown_locality(locality: &str, members: &[NodeDescriptor]) -> String {
     }
 }
 
-/// Predicts the failure of `failed`, in addition to the nodes that are down. `hidden` are the spans
-/// of the tables that the caller may not see.
+/// Predicts the failure of `failed`, in addition to the nodes that are down or stalled. `hidden`
+/// are the spans of the tables that the caller may not see.
 pub(crate) fn predict(
     survey: &Survey,
     failed: &BTreeSet<NodeId>,
     objects: Vec<InventoryObject>,
     hidden: &[Span],
 ) -> WhatIfResponse {
-    let up = &survey.up - failed;
+    let working = &survey.up - &survey.stalled;
+    let up = &working - failed;
     let impact_on = |spans: &[Span]| impact(survey, survey.within(spans), &up);
     let is_affected = |impact: &RangeImpact| impact.unavailable + impact.without_spare > 0;
     let tables = objects.into_iter().filter(|object| object.kind == ObjectKind::Table);
@@ -81,12 +81,12 @@ pub(crate) fn predict(
     // The leader counts a voter that lags like one that is down.
     let lagging = survey.ranges.iter().filter(|range| {
         range.leader().is_some_and(|leader| leader.under_replicated)
-            && range.voters().all(|node| survey.up.contains(&node))
+            && range.voters().all(|node| working.contains(&node))
     });
     WhatIfResponse {
         summary: outcome.summary(&ids(failed)),
         nodes: ids(failed),
-        down_nodes: ids(&(&(&voters - &survey.up) - failed)),
+        down_nodes: ids(&(&(&voters - &working) - failed)),
         cluster_unavailable: outcome.system.unavailable > 0,
         impact: Some(outcome.all),
         tables,
@@ -105,10 +105,7 @@ fn impact<'a>(
     for range in ranges {
         let survives = |also: Option<NodeId>| {
             let is_up = |node| up.contains(&node) && Some(node) != also;
-            range.voters().filter(|it| is_up(*it)).any(|leader| {
-                let follows = |it| is_up(it) && survey.connectivity.connects([leader, it], is_up);
-                has_quorum(&range.descriptor, follows)
-            })
+            survey.connectivity.has_quorum(&range.descriptor, is_up)
         };
         impact.ranges += 1;
         if !survives(None) || survey.is_unavailable(range) {

@@ -13,13 +13,13 @@ use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use super::errors::invalid;
+use super::survey::connectivity;
 use crate::clock::elapsed;
 use crate::decommission::counts_for_quorum;
 use crate::node::drain_state::DrainOrder;
 use crate::node::member::Member;
 use crate::node::process::Process;
 use crate::peer::{AddressBook as _, admin_call};
-use crate::quorum::has_quorum;
 use crate::status_detail::{INVALID_ARGUMENT, UNKNOWN_NODE, status};
 
 /// Returns the address to which a call for `node` must be forwarded, or `None` if it is for this
@@ -74,8 +74,8 @@ pub(super) async fn drain(member: &Member, request: DrainRequest) -> Result<Drai
     Ok(DrainResponse { leases, clients, complete, warnings })
 }
 
-/// Returns a warning if ranges lose their quorum when this node stops. It is not an error, because
-/// shutting down a whole cluster drains every node in turn.
+/// Returns warnings if ranges lose their quorum, or links their relay, when this node stops. They
+/// are not errors, because shutting down a whole cluster drains every node in turn.
 async fn quorum_warnings(member: &Member) -> Vec<String> {
     // A node that forwarded the call waits only for `call_timeout`.
     let stores = member.gossip_client.probe_stores(member.process.limits().call_timeout / 2).await;
@@ -83,15 +83,22 @@ async fn quorum_warnings(member: &Member) -> Vec<String> {
     let stays_up = |node: NodeId| {
         node != own && stores.iter().any(|it| it.node_id == node && counts_for_quorum(it))
     };
+    let connectivity = connectivity(member);
+    let cut = connectivity.cut_by(&[own].into()).into_iter();
+    let mut warnings = Vec::from_iter(cut.map(|[one, other]| {
+        format!("{one} and {other} cannot reach each other while {own} is stopped: their link is broken, and it is their only relay")
+    }));
     let mut ranges = member.store.ranges();
-    ranges.retain(|range| !has_quorum(&range.descriptor, stays_up));
-    let Some(first) = ranges.first() else { return Vec::new() };
+    ranges.retain(|range| !connectivity.has_quorum(&range.descriptor, stays_up));
+    let Some(first) = ranges.first() else { return warnings };
     let first = first.descriptor.range_id;
     let which = match ranges.len() {
         1 => format!("range r{first} is"),
         count => format!("{count} ranges, such as r{first}, are"),
     };
-    vec![format!("{which} unavailable while {own} is stopped: too few other voters are up")]
+    warnings
+        .push(format!("{which} unavailable while {own} is stopped: too few other voters are up"));
+    warnings
 }
 
 /// Serves `Undrain`: withdraws the drain order of this node, `own`, or forwards the call.

@@ -87,7 +87,9 @@ async fn take(member: &Member, cuts: Vec<Key>, previous: Option<&TimedSurvey>) -
         hints.extend(earlier.map(|range| range.descriptor.clone()));
     }
     let connectivity = connectivity(member);
-    let survey = Survey { connectivity, ..Survey::new(reports, &hints, up, query.cuts) };
+    let stats = member.process.view.stats();
+    let stalled = stats.iter().filter(|it| it.ails).map(|it| NodeId(it.node_id)).collect();
+    let survey = Survey { connectivity, stalled, ..Survey::new(reports, &hints, up, query.cuts) };
     TimedSurvey { survey, began, silent_nodes }
 }
 
