@@ -142,6 +142,7 @@ impl Session {
             into_db: arguments.option(given, "into_db")?,
             skip_missing_foreign_keys: given.has("skip_missing_foreign_keys"),
             skip_missing_sequences: given.has("skip_missing_sequences"),
+            skip_missing_policies: given.has("skip_missing_policies"),
             skip_missing_views: given.has("skip_missing_views"),
             skip_localities_check: given.has("skip_localities_check"),
             skip_zone_configs: given.has("skip_zone_configs"),

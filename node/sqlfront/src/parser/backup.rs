@@ -34,6 +34,7 @@ const RESTORE_OPTIONS: KnownOptions = KnownOptions {
         "grants",
         "skip_localities_check",
         "skip_missing_foreign_keys",
+        "skip_missing_policies",
         "skip_missing_sequences",
         "skip_missing_views",
         "skip_zone_configs",

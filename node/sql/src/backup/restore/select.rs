@@ -16,7 +16,7 @@ use crate::backup::spans::SpanSet;
 use crate::backup::targets::with_searched_schema;
 use crate::catalog::definition::foreign_key;
 use crate::catalog::role::PUBLIC_ROLE;
-use crate::catalog::{CatalogData, Descriptor, SearchPath, TableDesc};
+use crate::catalog::{CatalogData, Descriptor, SearchPath, TableDesc, ViewDesc};
 
 type Objects = BTreeMap<u64, Descriptor>;
 
@@ -219,6 +219,31 @@ fn leave_out(
         .with_hint(format!("Restore both together, or use the option {option}.")))
 }
 
+/// Replaces by `false` the conditions of policies that use a missing object, and returns the
+/// notices. Without a restrictive policy, the table would show more rows.
+fn close_broken_policies(
+    source: &CatalogData,
+    table: &mut TableDesc,
+    is_missing: impl Fn(&u64) -> bool,
+    options: &RestoreOptions,
+) -> Result<Vec<String>> {
+    let (mut policies, mut notices) = (table.policies().to_vec(), Vec::new());
+    for policy in &mut policies {
+        let of = policy.described(table);
+        for (clause, stored) in [("USING", &mut policy.using), ("WITH CHECK", &mut policy.check)] {
+            let Some(stored) = stored else { continue };
+            let Some(needed) = stored.used_objects().find(&is_missing) else { continue };
+            let option = ("skip_missing_policies", options.skip_missing_policies);
+            let notice = leave_out(source, &format!("a condition of {of}"), needed, option)?;
+            let text = source.policy_text(table, stored, stored.dialect())?;
+            notices.push(format!("{notice}; it is now false, and was {clause} {text}"));
+            *stored = ViewDesc { query: "SELECT false".to_owned(), ..ViewDesc::default() };
+        }
+    }
+    table.edit_row_security(|it| it.policies = policies);
+    Ok(notices)
+}
+
 impl Selection {
     /// Removes the views that use a relation which is not chosen, directly or not.
     fn drop_broken_views(&mut self, source: &CatalogData, options: &RestoreOptions) -> Result<()> {
@@ -254,13 +279,7 @@ impl Selection {
             let Descriptor::Table(table) = object else { continue };
             let (of, table) = (table.described(), Arc::make_mut(table));
             let is_missing = |id: &u64| !chosen.contains(id) && source.enum_by_id(*id).is_none();
-            for policy in table.policies() {
-                // No option leaves a policy out, because the table would then show other rows.
-                if let Some(needed) = policy.used_objects().find(is_missing) {
-                    let refused = leave_out(source, &policy.described(table), needed, ("", false));
-                    refused.map_err(|error| error.with_hint("Restore both together."))?;
-                }
-            }
+            self.notices.extend(close_broken_policies(source, table, is_missing, options)?);
             let broken =
                 table.elements.foreign_keys.extract_if(.., |it| !chosen.contains(&it.parent));
             for key in broken.collect::<Vec<_>>() {

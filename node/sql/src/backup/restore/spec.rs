@@ -57,6 +57,8 @@ pub struct RestoreOptions {
     pub skip_missing_sequences: bool,
     /// Whether to leave out the views that use relations which are not restored.
     pub skip_missing_views: bool,
+    /// Whether to replace by `false` the conditions of policies that use such relations.
+    pub skip_missing_policies: bool,
     /// Whether to accept constraints that no node of this cluster satisfies.
     pub skip_localities_check: bool,
     /// Whether to leave out all zone configurations.
