@@ -52,6 +52,14 @@ pub(super) fn restored_connection(stored: &[u8], ids: &IdMap) -> Result<Bytes> {
     Ok(encode_stored(&connection))
 }
 
+/// Returns a connection of the target with the users of a `restored` one too, if it gains any.
+pub(super) fn merged_connection(own: &[u8], restored: &[u8]) -> Result<Option<Bytes>> {
+    let (mut merged, mut added) = (decode(own)?, decode(restored)?.users);
+    added.retain(|it| !merged.users.contains(it));
+    merged.users.extend(&added);
+    Ok((!added.is_empty()).then(|| encode_stored(&merged)))
+}
+
 /// Leaves out the URI.
 impl std::fmt::Debug for Connection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -226,6 +226,7 @@ fn reduce(system: &mut [KeyVersion], scope: &BackupScope, revisions: &[Revision]
     let roles = revisions.iter().filter(|it| matches!(it.descriptor, Descriptor::Role(_)));
     let roles: BTreeSet<Key> = roles.map(|it| layout::descriptor_key(it.id)).collect();
     let schedules = layout::schedule_span();
+    let databases = if let BackupScope::Databases(ids) = scope { ids.as_slice() } else { &[] };
     for KeyVersion { key, value, .. } in system {
         let Some(value) = value else { continue };
         if schedules.contains_key(key) {
@@ -237,7 +238,7 @@ fn reduce(system: &mut [KeyVersion], scope: &BackupScope, revisions: &[Revision]
         {
             // The right to read some tables must not reveal password verifiers. Old nodes ignore
             // the roles in such a backup.
-            *value = role.name_only().encode_descriptor();
+            *value = role.within(databases).encode_descriptor();
         }
     }
     Ok(())

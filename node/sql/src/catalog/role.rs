@@ -138,6 +138,13 @@ impl RoleDesc {
     pub(crate) fn name_only(&self) -> Self {
         Self { id: self.id, name: self.name.clone(), ..Self::default() }
     }
+
+    /// Like [`Self::name_only`], with its defaults of session variables in `databases`.
+    pub(crate) fn within(&self, databases: &[u64]) -> Self {
+        let defaults =
+            databases.iter().filter_map(|id| Some((*id, self.defaults.get(id)?.clone())));
+        Self { defaults: defaults.collect(), ..self.name_only() }
+    }
 }
 
 /// Leaves out the verifier.

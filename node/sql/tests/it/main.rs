@@ -39,6 +39,7 @@ mod recovered_catalog;
 mod reference;
 mod rekey_race;
 mod restore;
+mod restored_access;
 mod results;
 mod retention;
 mod revocation;

@@ -78,7 +78,7 @@ pub(super) fn assign(
         assigner.add(object, existing);
     }
     if spec.options.grants {
-        assigner.adopt_roles(assigner.written.iter().flat_map(Descriptor::roles).collect())?;
+        assigner.adopt_grantees()?;
     } else if !keeps_grants {
         // A policy that lost a role could hide fewer rows from it.
         let tables = assigner
@@ -164,6 +164,22 @@ impl<'a> Assigner<'a> {
             }
             _ => None,
         }
+    }
+
+    /// Adopts the roles that have grants on the written objects, or defaults in their databases.
+    fn adopt_grantees(&mut self) -> Result<()> {
+        let mut named = BTreeSet::from_iter(self.written.iter().flat_map(Descriptor::roles));
+        let databases = self.written.iter().filter(|it| matches!(it, Descriptor::Database(_)));
+        let databases = Vec::from_iter(databases.map(Descriptor::id));
+        for object in self.source.descriptors() {
+            let Descriptor::Role(role) = object else { continue };
+            let role = role.within(&databases);
+            if !role.defaults.is_empty() {
+                named.insert(role.id);
+                self.written.push(Descriptor::Role(role.into()));
+            }
+        }
+        self.adopt_roles(named)
     }
 
     /// Maps the roles that the written objects name to those of the same names in the target.

@@ -11,10 +11,10 @@ use crdb_settings::Kind;
 use crdb_sqlfront::ast::GrantAction;
 use crdb_value::Result;
 
-use crate::backup::connection::restored_connection;
+use crate::backup::connection::{merged_connection, restored_connection};
 use crate::backup::schedule::restored_schedule;
 use crate::catalog::acl::{DefaultGrant, ObjectKind};
-use crate::catalog::role::{PUBLIC_ROLE, ROOT_ROLE, Roles};
+use crate::catalog::role::{PUBLIC_ROLE, ROOT_ROLE, Roles, VariableDefaults};
 use crate::catalog::{Acl, DatabaseDesc, IdMap, RoleDesc};
 
 /// The prefixes of the settings that describe a deployment or decide who can log in.
@@ -59,7 +59,14 @@ pub(super) fn cluster_records(
 }
 
 /// Returns the value to write for a record that the target has too, or `None` if its own stays.
-pub(super) fn merge_record(restored: &KeyValue, own: &[u8]) -> Option<Bytes> {
+pub(super) fn merge_record(restored: &KeyValue, own: &[u8]) -> Result<Option<Bytes>> {
+    match layout::connection_span().contains_key(&restored.key) {
+        true => merged_connection(own, &restored.value),
+        false => Ok(merge_setting(restored, own)),
+    }
+}
+
+fn merge_setting(restored: &KeyValue, own: &[u8]) -> Option<Bytes> {
     let name = restored.key.strip_prefix(&*layout::setting_span().start)?;
     crdb_settings::find(&String::from_utf8_lossy(name)).filter(|it| it.kind == Kind::Names)?;
     let both = [own, &restored.value].map(String::from_utf8_lossy).join(",");
@@ -80,7 +87,7 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
                 bypasses_row_security: own.bypasses_row_security || role.bypasses_row_security,
                 audited: own.audited.into_iter().chain(role.audited).reduce(|a, b| a.union(b)),
                 connection_limit: own.connection_limit.or(role.connection_limit),
-                defaults: role.defaults.clone().into_iter().chain(own.defaults.clone()).collect(),
+                defaults: merge_defaults(own, role),
                 system: own.system | role.system,
                 system_grantable: own.system_grantable | role.system_grantable,
                 // The operator must know of the restored grants to revoke them.
@@ -101,6 +108,14 @@ pub(super) fn merge_roles(existing: &Roles, restored: &[&RoleDesc]) -> Vec<Arc<R
     }
     let merged = restored().filter_map(|it| roles.by_id(it.id));
     merged.filter(|it| existing.by_id(it.id) != Some(it)).cloned().collect()
+}
+
+fn merge_defaults(own: &RoleDesc, restored: &RoleDesc) -> BTreeMap<u64, VariableDefaults> {
+    let mut merged = restored.defaults.clone();
+    for (database, defaults) in &own.defaults {
+        merged.entry(*database).or_default().values.extend(defaults.values.clone());
+    }
+    merged
 }
 
 /// Returns a database of the backup with the defaults and the grants of the `existing` one.

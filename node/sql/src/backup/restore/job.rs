@@ -255,7 +255,7 @@ impl SqlNode {
             let mut batch = Batch::new();
             batch.get(record.key.clone());
             let value = match sql(self.kv.send(batch, None, None).await)?.value(0)? {
-                Some(own) => merge_record(record, &own),
+                Some(own) => merge_record(record, &own)?,
                 None => Some(record.value.clone()),
             };
             records.extend(value.map(|value| (record.key.clone(), value)));

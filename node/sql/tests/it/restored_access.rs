@@ -1,0 +1,54 @@
+//! Policies, privileges and the settings of roles after a restore.
+
+use crate::access::{cluster, code, must};
+use crate::harness::{block_on, run};
+
+#[test]
+fn a_policy_without_its_other_table_passes_no_row_until_it_is_repaired() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE TABLE m AS SELECT 1 AS k; GRANT SELECT ON m TO alice;
+         ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY everybody ON t USING (true);
+         CREATE POLICY p ON t AS RESTRICTIVE USING (k IN (SELECT k FROM m));
+         BACKUP TABLE t INTO 'memory://b'; DROP TABLE t",
+    );
+    let restore = "RESTORE TABLE t FROM LATEST IN 'memory://b' WITH grants";
+    assert_eq!(code(&mut root, restore), "2BP01");
+    let restored = block_on(run(&mut root, &format!("{restore}, skip_missing_policies"))).unwrap();
+    let mut alice = cluster.login(1, "alice", "");
+    assert_eq!(must(&mut alice, "SELECT count(*) FROM t"), ["0"]);
+    let clause =
+        restored.notices.iter().find_map(|it| it.message.split_once("and was ")).unwrap().1;
+    must(&mut root, &format!("ALTER POLICY p ON t {clause}"));
+    assert_eq!(must(&mut alice, "TABLE t"), ["1"]);
+}
+
+#[test]
+fn a_database_is_restored_with_the_defaults_of_its_roles() {
+    for backup in ["BACKUP", "BACKUP DATABASE d"] {
+        let (_cluster, mut root) = cluster();
+        must(&mut root, "CREATE DATABASE d; ALTER ROLE bob IN DATABASE d SET app.tenant = '7'");
+        must(&mut root, &format!("GRANT admin TO bob; {backup} INTO 'memory://b'"));
+        must(&mut root, "REVOKE admin FROM bob; DROP DATABASE d");
+        must(&mut root, "RESTORE DATABASE d FROM LATEST IN 'memory://b' WITH grants");
+        let state = "SELECT setconfig, pg_has_role('bob', 'admin', 'member')
+            FROM pg_db_role_setting JOIN pg_database d ON d.oid = setdatabase";
+        assert_eq!(must(&mut root, state), ["{app.tenant=7} f"], "{backup}");
+    }
+}
+
+#[test]
+fn a_cluster_restore_adds_to_the_connections_and_defaults_of_the_target() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE EXTERNAL CONNECTION c AS 'memory://c'; GRANT USAGE ON EXTERNAL CONNECTION c TO bob;
+         GRANT BACKUP ON DATABASE defaultdb TO bob; ALTER ROLE bob SET app.a = '1';
+         BACKUP INTO 'memory://b'; DROP TABLE t; REVOKE USAGE ON EXTERNAL CONNECTION c FROM bob;
+         ALTER ROLE bob RESET ALL; ALTER ROLE bob SET app.b = '2';
+         RESTORE FROM LATEST IN 'memory://b'",
+    );
+    must(&mut cluster.login(1, "bob", ""), "BACKUP DATABASE defaultdb INTO 'external://c'");
+    assert_eq!(must(&mut root, "SELECT setconfig FROM pg_db_role_setting"), ["{app.a=1,app.b=2}"]);
+}
