@@ -448,10 +448,18 @@ impl Rights {
         self.allows(Need::Visible(Object::Relation(relation)))
     }
 
-    /// Cuts the column values off a key, unless it may read their table.
+    /// Cuts the column values off a key, unless it may read their table. The key of a dropped
+    /// index may have the values of a dropped column.
     pub(crate) fn visible_key<'k>(&self, key: &'k [u8]) -> &'k [u8] {
+        let shows = |table, index| {
+            let found = self.catalog().and_then(|it| it.table_by_id(table));
+            let exists = found.is_some_and(|it| {
+                it.primary.id == index || it.elements.public_indexes().any(|it| it.id == index)
+            });
+            self.is_admin || exists && self.may_read(table)
+        };
         match layout::parse_table_key(key) {
-            Some((table, _, values)) if !self.may_read(table) => {
+            Some((table, index, values)) if !shows(table, index) => {
                 key.get(..key.len() - values.len()).unwrap_or_default()
             }
             // The key of a meta entry contains the end key of a range.

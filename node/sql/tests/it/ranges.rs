@@ -14,6 +14,7 @@ use futures::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 use prost::Message as _;
 
+use crate::access::must;
 use crate::harness::{Cluster, block_on, run, run_params, show};
 
 /// Fake ranges by start key, each with its descriptor and leaseholder.
@@ -275,4 +276,21 @@ fn parameters_of_utility_statements_act_as_literals() {
             assert_eq!(error.code.0, code, "{sql}");
         }
     });
+}
+
+#[test]
+fn the_split_keys_of_a_dropped_index_show_no_values() {
+    let cluster = Cluster::with_sender(1, |local| {
+        describe_nodes(&local);
+        Arc::new(FakeRanges::new(local))
+    });
+    let cluster = cluster.upgraded();
+    let mut root = cluster.session(0);
+    must(&mut root, "CREATE TABLE t (k INT PRIMARY KEY, s TEXT, INDEX i (s))");
+    must(&mut root, "CREATE USER alice; GRANT SELECT ON t TO alice");
+    must(&mut root, "ALTER INDEX t@i SPLIT AT VALUES ('secret')");
+    let shown = || must(&mut cluster.login(0, "alice", ""), "SHOW RANGES FROM TABLE t").concat();
+    assert!(shown().contains("secret"), "{}", shown());
+    must(&mut root, "ALTER TABLE t DROP s");
+    assert!(!shown().contains("secret"), "{}", shown());
 }
