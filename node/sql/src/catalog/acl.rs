@@ -319,8 +319,18 @@ impl Acl {
         let moved = |role| if role == previous { owner } else { role };
         let columns = self.columns.iter_mut().map(|it| &mut it.entries);
         for merged in columns.chain([&mut self.entries]) {
-            for entry in std::mem::take(merged) {
-                let (grantee, grantor) = (moved(entry.grantee), moved(entry.grantor));
+            // Only admins grant BACKUP, so it stays with its grantee.
+            let parts = std::mem::take(merged).into_iter().flat_map(|entry| {
+                let part = |grantee, mask: Mask| {
+                    let Held { privileges, grantable } = entry.held;
+                    let held = Held { privileges: privileges & mask, grantable: grantable & mask };
+                    AclEntry { grantee, held, ..entry }
+                };
+                let kept = Some(part(entry.grantee, BACKUP)).filter(|it| it.held.privileges != 0);
+                [part(moved(entry.grantee), !BACKUP)].into_iter().chain(kept)
+            });
+            for entry in parts {
+                let (grantee, grantor) = (entry.grantee, moved(entry.grantor));
                 match merged.iter_mut().find(|it| (it.grantee, it.grantor) == (grantee, grantor)) {
                     Some(known) => known.held = known.held.union(entry.held),
                     None => merged.push(AclEntry { grantee, grantor, ..entry }),

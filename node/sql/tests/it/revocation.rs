@@ -197,6 +197,20 @@ fn no_hidden_column_changes_the_meaning_of_a_policy() {
     }
 }
 
+#[test]
+fn an_owner_cannot_pass_backup_on() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE DATABASE d OWNER alice; CREATE EXTERNAL CONNECTION c AS 'memory://c';
+         GRANT USAGE ON EXTERNAL CONNECTION c TO alice, bob; GRANT BACKUP ON DATABASE d TO alice;
+         ALTER DATABASE d OWNER TO bob",
+    );
+    let backup =
+        |user| code(&mut cluster.login(1, user, ""), "BACKUP DATABASE d INTO 'external://c'");
+    assert_eq!(["alice", "bob"].map(backup), ["ok", "42501"]);
+}
+
 fn backend(cluster: &Cluster, gateway: usize, user: &str, number: u64) -> (Session, u64) {
     let session_id = (gateway as u64 + 1) << crdb_sql::PID_SESSION_BITS | number;
     let args =
