@@ -210,6 +210,10 @@ impl SqlNode {
             edits.version_error.clone_from(&version_error);
             let value = edit(&mut edits)?;
             let named = edits.named_roles.take();
+            if named.iter().filter_map(|it| snapshot.roles.find(it)).any(|it| is_predefined(it.id))
+            {
+                edits.require_v0_2()?;
+            }
             let (mut change, notices) = edits.into_change(now);
             let outcome = AccessOutcome { value, changed: !change.writes.is_empty(), notices };
             if !outcome.changed {
