@@ -163,6 +163,22 @@ impl Session {
     /// Records the audited accesses of a plan before it runs. `planned` is the plan's catalog,
     /// which may be a past one.
     pub(super) fn audit_accesses(&mut self, planned: &CatalogData, tables: &PlanTables) {
+        // The actions of foreign keys need no privilege.
+        let written = tables.uses.iter().filter(|it| it.writes).map(|it| (it.table, 0));
+        self.record_accesses(planned, tables.needs.relations().chain(written));
+    }
+
+    /// Records a read of the written tables if the error of a write shows their values.
+    pub(super) fn audit_shown_row(&mut self, error: &SqlError, tables: &PlanTables) {
+        let shows_row = error.fields().detail.is_some()
+            && (error.code.0.starts_with("23") || error.code == SqlState::PROGRAM_LIMIT);
+        if let Some(catalog) = self.rights_catalog.clone().filter(|_| shows_row) {
+            let written = tables.uses.iter().filter(|it| it.writes);
+            self.record_accesses(&catalog, written.map(|it| (it.table, SELECT)));
+        }
+    }
+
+    fn record_accesses(&mut self, planned: &CatalogData, all: impl Iterator<Item = (u64, Mask)>) {
         let current = self.rights_catalog.as_deref().unwrap_or(planned);
         let table = |id| current.table_by_id(id).or_else(|| planned.table_by_id(id));
         let is_audited = |(id, privilege): &(u64, Mask)| {
@@ -170,9 +186,7 @@ impl Session {
             let Audited { reads, writes } = audited.union(self.audit.of_roles);
             if *privilege == SELECT { reads } else { writes }
         };
-        // The actions of foreign keys need no privilege.
-        let written = tables.uses.iter().filter(|it| it.writes).map(|it| (it.table, 0));
-        let mut accesses = tables.needs.relations().chain(written).filter(is_audited).peekable();
+        let mut accesses = all.filter(is_audited).peekable();
         if accesses.peek().is_none() {
             return;
         }

@@ -164,7 +164,8 @@ impl Session {
     async fn run_statement(&mut self, request: Request<'_>) -> Result<Execution> {
         let Request { prepared, params, cancel, .. } = request;
         if !matches!(prepared.plan().statement, StatementPlan::Utility) {
-            return self.run_planned(request).await;
+            let ran = self.run_planned(request).await;
+            return ran.inspect_err(|error| self.audit_shown_row(error, &prepared.plan().tables));
         }
         if !request.last && self.txn.is_none() && self.joins_transaction(&prepared.parsed.statement)
         {

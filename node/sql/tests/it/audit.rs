@@ -151,3 +151,17 @@ fn the_record_of_an_execute_has_the_prepared_statement() {
         Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: root
     "#]].assert_eq(&records(&cluster));
 }
+
+#[test]
+fn a_row_in_an_error_is_a_read() {
+    let (cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t AUDIT SET READ");
+    drop(records(&cluster));
+    assert_eq!(
+        ["2", "NULL"].map(|it| code(&mut root, &format!("UPDATE t SET k = {it}"))),
+        ["ok", "23502"]
+    );
+    expect![[r#"
+        Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: root
+    "#]].assert_eq(&records(&cluster));
+}

@@ -2,7 +2,7 @@
 
 use crdb_value::{Datum, Result};
 
-use crate::catalog::{TableDesc, denied};
+use crate::catalog::{Object, TableDesc, denied};
 use crate::exec::ExecCtx;
 use crate::exec::apply::apply;
 use crate::exec::build::build;
@@ -33,10 +33,13 @@ pub(super) async fn check_policies(
         if !passes {
             let name = name.as_ref().map(|it| format!(" \"{it}\"")).unwrap_or_default();
             let side = if kind == CheckedRow::Conflicting { " (USING expression)" } else { "" };
-            return Err(denied(format!(
+            let error = denied(format!(
                 "new row violates row-level security policy{name}{side} for table \"{}\"",
                 table.name
-            )));
+            ));
+            let catalog = ctx.info.env.catalog.as_ref();
+            let object = catalog.and_then(|it| it.full_object_name(Object::Relation(table.id)));
+            return Err(error.with_missing(Vec::new(), object));
         }
     }
     Ok(())
