@@ -195,14 +195,20 @@ pub(crate) struct Vars {
     /// User-defined variables, which have a dot in their name and accept any value.
     custom: BTreeMap<String, String>,
     initial_custom: BTreeMap<String, String>,
+    /// The variables whose last change was a SET LOCAL, with the values that they return to.
+    locals: BTreeMap<String, String>,
 }
 
-fn find(name: &str) -> Result<&'static Variable> {
-    let name = match name {
+fn canonical_name(name: &str) -> &str {
+    match name {
         "time zone" | "time_zone" => "timezone",
         "names" => "client_encoding",
         other => other,
-    };
+    }
+}
+
+fn find(name: &str) -> Result<&'static Variable> {
+    let name = canonical_name(name);
     variables().find(|v| v.name == name).ok_or_else(|| {
         SqlError::new(
             SqlState::UNDEFINED_OBJECT,
@@ -377,12 +383,48 @@ impl Vars {
     /// Sets a variable. Returns the name and value if the change must be reported to the client.
     pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
         if name.contains('.') {
+            self.locals.remove(name);
             self.custom.insert(name.to_owned(), value.to_owned());
             return Ok(None);
         }
         let variable = find(name)?;
         let value = normalize(variable, value, self.get(name)?)?;
         Ok(self.store(variable, value))
+    }
+
+    /// Returns the value that a variable has once its SET LOCAL has ended.
+    pub(crate) fn lasting_value(&self, name: &str) -> Result<String> {
+        match (self.locals.get(canonical_name(name)), self.get(name)) {
+            (Some(value), _) => Ok(value.clone()),
+            // As in PostgreSQL, a custom variable that was never set becomes the empty string.
+            (None, Err(_)) if name.contains('.') => Ok(String::new()),
+            (None, value) => value.map(str::to_owned),
+        }
+    }
+
+    /// Makes a variable return to `lasting` at [`Self::end_locals`], unless it is set before.
+    pub(crate) fn mark_local(&mut self, name: &str, lasting: String) {
+        self.locals.insert(canonical_name(name).to_owned(), lasting);
+    }
+
+    pub(crate) fn is_local(&self, name: &str) -> bool {
+        self.locals.contains_key(name)
+    }
+
+    pub(crate) fn has_locals(&self) -> bool {
+        !self.locals.is_empty()
+    }
+
+    /// Reverts the effects of SET LOCAL.
+    pub(crate) fn end_locals(&mut self) {
+        for (name, value) in std::mem::take(&mut self.locals) {
+            drop(self.set(&name, &value));
+        }
+    }
+
+    /// Whether a statement has the same result under both.
+    pub(crate) fn has_same_values(&self, other: &Self) -> bool {
+        (&self.values, &self.custom) == (&other.values, &other.custom)
     }
 
     /// Validates and normalizes a value without setting it.
@@ -402,6 +444,7 @@ impl Vars {
     }
 
     fn store(&mut self, variable: &Variable, value: String) -> Option<(String, String)> {
+        self.locals.remove(variable.name);
         let before = self.values.insert(variable.name, value.clone());
         let reported = variable.reported?;
         (before.as_deref().unwrap_or(variable.default) != value)
@@ -421,6 +464,7 @@ impl Vars {
 
     /// Resets a variable. Returns the name and value if the change must be reported to the client.
     pub(crate) fn reset(&mut self, name: &str) -> Result<Option<(String, String)>> {
+        self.locals.remove(name);
         if name.contains('.') {
             self.custom.remove(name);
             self.custom
@@ -446,6 +490,7 @@ impl Vars {
     /// Resets all variables, and returns the changes to report.
     pub(crate) fn reset_all(&mut self) -> Vec<(String, String)> {
         self.custom.clone_from(&self.initial_custom);
+        self.locals.retain(|name, _| !name.contains('.'));
         let is_kept =
             |v: &Variable| v.kind == VarKind::Fixed || ["database", "role"].contains(&v.name);
         let changeable = variables().filter(|v| !is_kept(v));

@@ -49,8 +49,7 @@ impl Session {
             return Err(read_only_error(tag));
         }
         if self.txn.is_some() {
-            let changed = Box::pin(self.commit(cancel)).await?;
-            self.pending_parameters.extend(changed);
+            Box::pin(self.commit(cancel)).await?;
         }
         self.begin_statement().await?;
         let result = match statement {

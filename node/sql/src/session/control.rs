@@ -8,6 +8,7 @@ use super::retry::RetryState;
 use super::txn::{
     LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT, is_retryable, no_transaction,
 };
+use super::variable_scope::ScopeEnd;
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::exec;
 use crate::expr::Vars;
@@ -147,12 +148,18 @@ impl Session {
                 self.open(modes, true);
             }
         }
+        if let Some(vars) = self.vars_before_batch.take() {
+            self.open_transaction()?.vars = vars;
+        }
         Ok(result)
     }
 
     async fn set_transaction(&mut self, requested: &TransactionModes) -> Result<ExecResult> {
         let mut result = tagged("SET");
-        let Some(open) = self.txn.as_ref().filter(|open| open.explicit) else {
+        if self.txn.is_none() && self.has_variable_scope() {
+            self.open(self.defaults, false);
+        }
+        let Some(open) = self.txn.as_ref().filter(|_| self.has_variable_scope()) else {
             let message = "SET TRANSACTION can only be used in transaction blocks";
             result.notices.push(warning(SqlState::NO_ACTIVE_TRANSACTION, message));
             return Ok(result);
@@ -164,7 +171,13 @@ impl Session {
     }
 
     async fn commit_statement(&mut self, chain: bool, cancel: &CancelFlag) -> Result<ExecResult> {
-        let Some(open) = &mut self.txn else { return outside_transaction("COMMIT", chain) };
+        let Some(open) = &mut self.txn else {
+            let result = outside_transaction("COMMIT", chain)?;
+            return Ok(ExecResult {
+                parameters: self.end_variable_scope(ScopeEnd::Commit),
+                ..result
+            });
+        };
         let (modes, explicit, failed) = (open.modes, open.explicit, open.failed);
         if !explicit && chain {
             return outside_transaction("COMMIT", chain);
@@ -175,13 +188,14 @@ impl Session {
             ExecResult { parameters, ..tagged("ROLLBACK") }
         } else {
             match self.commit(cancel).await {
-                Ok(parameters) => ExecResult { parameters, ..tagged("COMMIT") },
+                Ok(()) => tagged("COMMIT"),
                 Err(error) => {
                     self.pending_parameters = Box::pin(self.rollback_open()).await;
                     return Err(error);
                 }
             }
         };
+        result.parameters.extend(self.end_variable_scope(ScopeEnd::Commit));
         if !explicit {
             let message = "there is no transaction in progress";
             result.notices.push(warning(SqlState::NO_ACTIVE_TRANSACTION, message));
@@ -193,12 +207,19 @@ impl Session {
     }
 
     async fn rollback(&mut self, chain: bool) -> Result<ExecResult> {
-        let Some(open) = &self.txn else { return outside_transaction("ROLLBACK", chain) };
+        let Some(open) = &self.txn else {
+            let result = outside_transaction("ROLLBACK", chain)?;
+            return Ok(ExecResult {
+                parameters: self.end_variable_scope(ScopeEnd::Rollback),
+                ..result
+            });
+        };
         let (modes, explicit) = (open.modes, open.explicit);
         if !explicit && chain {
             return outside_transaction("ROLLBACK", chain);
         }
-        let parameters = self.rollback_open().await;
+        let mut parameters = self.rollback_open().await;
+        parameters.extend(self.end_variable_scope(ScopeEnd::Rollback));
         let mut result = ExecResult { parameters, ..tagged("ROLLBACK") };
         if !explicit {
             let message = "there is no transaction in progress";
@@ -210,18 +231,16 @@ impl Session {
         Ok(result)
     }
 
-    /// Commits the open transaction, and returns the changed variables to report to the client.
-    /// After an error the transaction is still open but cannot commit.
-    pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<Vec<(String, String)>> {
+    /// Commits the open transaction. After an error it is still open but cannot commit.
+    pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<()> {
         self.commit_open(cancel).await?;
         let open = self.txn.take();
         // The transaction has committed, so a cancellation must no longer fail the statement.
         let committed = self.write_flag.raise();
         self.info.effects.locks.end_transaction().await;
-        drop(committed);
-        let changed = self.reset_locals(open.map(|open| open.locals).unwrap_or_default());
+        drop((committed, open));
         self.publish_txn_state();
-        Ok(changed)
+        Ok(())
     }
 
     /// Commits the KV transaction, and replays it after a conflict if possible.
@@ -271,8 +290,11 @@ impl Session {
             self.info.effects.locks.end_transaction().await;
         }
         let Some(open) = self.txn.take() else { return Vec::new() };
-        let changed =
-            if open.released { self.reset_locals(open.locals) } else { self.restore(open.vars) };
+        let changed = if open.released {
+            self.end_variable_scope(ScopeEnd::Commit)
+        } else {
+            self.restore(open.vars)
+        };
         self.publish_txn_state();
         changed
     }
@@ -374,19 +396,6 @@ impl Session {
         let changed = self.info.env.vars.reported_changes(&before);
         self.reapply_variables();
         changed
-    }
-
-    /// Reverts the effects of SET LOCAL.
-    fn reset_locals(&mut self, locals: Vec<(String, String)>) -> Vec<(String, String)> {
-        if locals.is_empty() {
-            return Vec::new();
-        }
-        let mut vars = self.info.env.vars.clone();
-        // The oldest value of a variable is the one it had before the transaction.
-        for (name, value) in locals.into_iter().rev() {
-            drop(vars.set(&name, &value));
-        }
-        self.restore(vars)
     }
 }
 

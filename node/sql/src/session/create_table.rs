@@ -79,7 +79,7 @@ impl Session {
         self.begin_schema_transaction(what, cancel).await?;
         let mut result = Box::pin(self.create_and_fill(creation, query.as_deref())).await?;
         if is_own {
-            result.parameters = Box::pin(self.commit(cancel)).await?;
+            Box::pin(self.commit(cancel)).await?;
             result.committed = true;
         }
         Ok(result)

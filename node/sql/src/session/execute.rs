@@ -10,6 +10,7 @@ use super::api::Request;
 use super::prepare::{has_same_columns, is_changed_columns, text_of};
 use super::statements::execute_of;
 use super::txn::OpenTxn;
+use super::variable_scope::ScopeEnd;
 use super::{ExecResult, Execution, Session};
 use crate::activity::{CancelFlag, StatementText};
 use crate::plan::{Prepared, StatementPlan};
@@ -72,6 +73,9 @@ impl Session {
         };
         let clock = self.start_clock(listed, limit);
         self.info.env.changes.lock().clear();
+        if !request.last {
+            self.begin_batch();
+        }
         self.info.effects.begin_statement(self.txn.as_ref().is_some_and(OpenTxn::has_logged_steps));
         let execution = match limit.map(|limit| self.start(limit)) {
             None => self.dispatch_current(request).await,
@@ -95,6 +99,9 @@ impl Session {
                 let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut execution;
                 result.committed |= self.info.effects.published.lock().take().is_some();
                 result.parameters.extend(changed);
+                if request.last && self.txn.is_none() {
+                    result.parameters.extend(self.end_variable_scope(ScopeEnd::Commit));
+                }
                 // Pending reports are older, so they go first.
                 result.parameters.splice(0..0, self.pending_parameters.drain(..));
                 result.notices.splice(0..0, self.pending_notices.drain(..));
@@ -216,13 +223,17 @@ impl Session {
     /// Whether [`Self::finish`] has something to commit.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
-        self.txn.as_ref().is_some_and(|open| !open.explicit)
+        self.txn.as_ref().map_or_else(|| self.has_scoped_variables(), |open| !open.explicit)
     }
 
     /// Commits the implicit transaction, if one is open. Call it at the end of a simple query
     /// string and at a Sync.
     pub async fn finish(&mut self, cancel: &CancelFlag) -> Result<()> {
         if !self.is_unfinished() {
+            return Ok(());
+        }
+        if self.txn.is_none() {
+            self.end_batch(ScopeEnd::Commit);
             return Ok(());
         }
         // A read-only transaction commits instantly, so it is not worth listing.
@@ -234,20 +245,23 @@ impl Session {
             Some(limit) => limit.enforce(cancel, Box::pin(self.commit(cancel))).await,
         };
         match committed {
-            Ok(mut changed) => {
-                self.pending_parameters.append(&mut changed);
-                Ok(())
-            }
-            Err(error) => {
-                self.fail().await;
-                Err(error)
-            }
+            Ok(()) => self.end_batch(ScopeEnd::Commit),
+            Err(_) => self.fail().await,
         }
+        committed
     }
 
     /// Handles the failure of a statement at any stage: marks an explicit transaction as aborted,
     /// rolls back an implicit one, and cancels the job that the statement was waiting for.
     pub async fn fail(&mut self) {
+        self.fail_transaction().await;
+        if self.txn.is_none() {
+            self.end_batch(ScopeEnd::Rollback);
+        }
+    }
+
+    /// Like [`Self::fail`], for a statement that goes on with another attempt.
+    pub(super) async fn fail_transaction(&mut self) {
         *self.info.effects.published.lock() = None;
         if let Some((job, token)) = self.running_job.take() {
             // If this fails, the claim expires and the job is finished instead.

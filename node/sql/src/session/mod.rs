@@ -54,6 +54,7 @@ mod txn;
 mod unpinned_draws;
 mod user_types;
 mod utility;
+mod variable_scope;
 mod version;
 mod zones;
 
@@ -111,6 +112,8 @@ pub struct Session {
     defaults: Modes,
     /// The open multi-statement transaction, if any.
     txn: Option<OpenTxn>,
+    /// The variables to restore if the running batch fails; see `variable_scope`.
+    vars_before_batch: Option<Vars>,
     cursors: cursors::Cursors,
     /// Changed variables to report with the next result.
     pending_parameters: Vec<(String, String)>,
@@ -175,6 +178,7 @@ impl Session {
             follower_reads: false,
             defaults: Modes::default(),
             txn: None,
+            vars_before_batch: None,
             cursors: cursors::Cursors::default(),
             pending_parameters: Vec::new(),
             pending_notices: Vec::new(),
@@ -320,7 +324,7 @@ impl Session {
         if *self.plan_settings != settings {
             self.plan_settings = Arc::new(settings);
         }
-        if self.applied != self.info.env.vars {
+        if !self.applied.has_same_values(&self.info.env.vars) {
             let has_other_role = self.applied.get("role")? != self.info.env.role();
             match self.rights_catalog.clone().filter(|_| has_other_role) {
                 Some(catalog) => self.use_rights(catalog),

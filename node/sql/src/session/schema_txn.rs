@@ -10,6 +10,7 @@ use crdb_value::{Result, SqlError, SqlState};
 use super::run::read_only_error;
 use super::txn::{is_retryable, no_transaction};
 use super::utility::schema_change;
+use super::variable_scope::ScopeEnd;
 use super::{CancelFlag, ExecResult, Notice, Session};
 use crate::analyze::check_early_needs;
 use crate::kv::retry_error;
@@ -58,7 +59,6 @@ impl Session {
         if open.modes.read_only {
             return Err(read_only_error(what));
         }
-        let has_local_role = open.locals.iter().any(|(name, _)| name == "role");
         if self.joins_transaction(statement) {
             return Ok(());
         }
@@ -67,7 +67,7 @@ impl Session {
             check_early_needs(&self.info, catalog, statement)?;
         }
         if !is_explicit {
-            return self.commit(cancel).await.map(drop);
+            return self.commit(cancel).await;
         }
         if let Statement::Truncate(truncate) = statement
             && !self.restarts_sequences(truncate).await?
@@ -92,25 +92,26 @@ impl Session {
                  the transaction committed before it.",
             ));
         }
-        if has_local_role {
+        if self.info.env.vars.is_local("role") {
             return Err(SqlError::unsupported(format!("{what} after SET LOCAL ROLE")).with_hint(
                 "The transaction would be committed first, which ends the role. Use SET ROLE.",
             ));
         }
-        self.commit_before_ddl(what, cancel).await
+        self.commit_before_ddl(what, cancel).await?;
+        if is_never_transactional(statement) {
+            self.end_batch(ScopeEnd::Commit);
+        }
+        Ok(())
     }
 
     async fn commit_before_ddl(&mut self, what: &str, cancel: &CancelFlag) -> Result<()> {
-        match self.commit(cancel).await {
-            Ok(changed) => self.pending_parameters.extend(changed),
-            Err(error) => {
-                // The client did not ask for this commit, so its failure aborts the transaction
-                // like any error. Only after a conflict may the client retry from a savepoint.
-                if error.code != SqlState::SERIALIZATION_FAILURE {
-                    self.open_transaction()?.end().await;
-                }
-                return Err(error);
+        if let Err(error) = self.commit(cancel).await {
+            // The client did not ask for this commit, so its failure aborts the transaction
+            // like any error. Only after a conflict may the client retry from a savepoint.
+            if error.code != SqlState::SERIALIZATION_FAILURE {
+                self.open_transaction()?.end().await;
             }
+            return Err(error);
         }
         self.pending_notices.push(Notice::new(format!(
             "auto-committing transaction before processing {what} due to autocommit_before_ddl \

@@ -113,7 +113,7 @@ impl Session {
             self.open(self.defaults, false);
             let error = match self.truncate_in_transaction(truncate, cancel).await {
                 Ok(result) => match self.commit(cancel).await {
-                    Ok(_) => return Ok(ExecResult { committed: true, ..result }),
+                    Ok(()) => return Ok(ExecResult { committed: true, ..result }),
                     Err(error) => error,
                 },
                 Err(error) => error,
@@ -123,7 +123,7 @@ impl Session {
             if tries == 0 || !is_conflict {
                 return Err(error);
             }
-            self.fail().await;
+            self.fail_transaction().await;
         }
     }
 

@@ -186,8 +186,6 @@ pub(super) struct OpenTxn {
     log_limits: LogLimits,
     /// The session variables at its start, which ROLLBACK restores.
     pub(super) vars: Vars,
-    /// The variables changed by SET LOCAL, with their previous values.
-    pub(super) locals: Vec<(String, String)>,
     pub(super) results: OpenResults,
     pub(super) deferred: DeferredChecks,
     /// The schema changes and table locks, once it has any.
@@ -220,7 +218,6 @@ impl OpenTxn {
             log: Some(ReplayLog::default()),
             log_limits,
             vars,
-            locals: Vec::new(),
             results: OpenResults::default(),
             deferred: DeferredChecks::default(),
             schema: None,

@@ -178,7 +178,7 @@ impl Session {
             _ => (name, value),
         };
         let mut notices = Vec::new();
-        if scope == SetScope::Local && !self.remember_local(name)? {
+        if scope == SetScope::Local && !self.has_variable_scope() {
             notices.push(Notice {
                 severity: Severity::Warning,
                 code: SqlState::NO_ACTIVE_TRANSACTION,
@@ -188,27 +188,21 @@ impl Session {
             return Ok(ExecResult { notices, ..tagged("SET") });
         }
         let text = |value: &ast::Expr| literal_text(&self.bind_setting(value, params)?);
-        let values = match value {
-            SetValue::Default => {
-                let changed = self.info.env.vars.reset(name)?;
-                self.apply_variables()?;
-                return Ok(ExecResult {
-                    parameters: changed.into_iter().collect(),
-                    ..tagged("SET")
-                });
-            }
+        let value = match value {
+            SetValue::Default => None,
             SetValue::Values(values)
                 if name == "timezone"
                     && matches!(values.as_slice(), [ast::Expr::Cast { ty, .. }]
                         if ty.name.last().value == "interval") =>
             {
-                format!("interval {}", values.iter().map(text).collect::<Result<String>>()?)
+                Some(format!("interval {}", values.iter().map(text).collect::<Result<String>>()?))
             }
             SetValue::Values(values) => {
-                setting_list(name, values.iter().map(text).collect::<Result<_>>()?)
+                Some(setting_list(name, values.iter().map(text).collect::<Result<_>>()?))
             }
         };
-        let changed = self.assign(name, &values).await?;
+        let change = VarChange { name: name.to_owned(), value, local: scope == SetScope::Local };
+        let changed = self.change_variable(change).await?;
         Ok(ExecResult { parameters: changed.into_iter().collect(), ..tagged("SET") })
     }
 
@@ -253,40 +247,33 @@ impl Session {
     pub(super) async fn apply_set_config(&mut self) -> Result<Vec<(String, String)>> {
         let changes = std::mem::take(&mut *self.info.env.changes.lock());
         let mut changed = Vec::new();
-        for VarChange { name, value, local } in changes {
-            if name == VarChange::SNAPSHOT {
+        for change in changes {
+            if change.name == VarChange::SNAPSHOT {
                 self.fix_exported_snapshot().await?;
-                continue;
+            } else if !change.local || self.has_variable_scope() {
+                changed.extend(self.change_variable(change).await?);
             }
-            if local && !self.remember_local(&name)? {
-                // Outside BEGIN, a local setting lasts only for its statement.
-                continue;
-            }
-            changed.extend(match value {
-                Some(value) => self.assign(&name, &value).await?,
-                None => {
-                    let changed = self.info.env.vars.reset(&name)?;
-                    self.apply_variables()?;
-                    changed
-                }
-            });
         }
         Ok(changed)
     }
 
-    /// Saves a variable's value before SET LOCAL changes it. Returns false outside BEGIN.
-    fn remember_local(&mut self, name: &str) -> Result<bool> {
-        let Some(open) = self.txn.as_mut().filter(|open| open.explicit) else { return Ok(false) };
-        if !name.starts_with("transaction_") {
-            let before = match self.info.env.vars.get(name) {
-                // A custom variable that was never set reverts to the empty string, as in
-                // PostgreSQL.
-                Err(_) if name.contains('.') => String::new(),
-                before => before?.to_owned(),
-            };
-            open.locals.push((name.to_owned(), before));
+    /// Sets a variable, or resets it without a `value`. Returns the change to report, if any.
+    async fn change_variable(&mut self, change: VarChange) -> Result<Option<(String, String)>> {
+        let VarChange { name, value, local } = change;
+        let is_local = local && !name.starts_with("transaction_");
+        let lasting = is_local.then(|| self.info.env.vars.lasting_value(&name)).transpose()?;
+        let changed = match value {
+            Some(value) => self.assign(&name, &value).await?,
+            None => {
+                let changed = self.info.env.vars.reset(&name)?;
+                self.apply_variables()?;
+                changed
+            }
+        };
+        if let Some(lasting) = lasting {
+            self.info.env.vars.mark_local(&name, lasting);
         }
-        Ok(true)
+        Ok(changed)
     }
 
     async fn discard(

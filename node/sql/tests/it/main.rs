@@ -52,6 +52,7 @@ mod spilling;
 mod statement_stats;
 mod temporary_tables;
 mod transactions;
+mod variable_scope;
 mod views_and_enums;
 mod yielding;
 mod zones;

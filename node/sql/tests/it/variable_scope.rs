@@ -1,0 +1,61 @@
+//! The lifetime of SET and SET LOCAL, on which roles and policies depend.
+
+use std::sync::Arc;
+
+use crdb_sql::{CancelFlag, Session};
+
+use crate::access::{cluster, must};
+use crate::harness::{block_on, row_texts};
+
+/// Runs a query string as a connection does, and returns all rows and the SQLSTATE of any error.
+fn batch(session: &mut Session, text: &str) -> String {
+    let (statements, flag) = (crdb_sqlfront::parse(text).unwrap(), CancelFlag::new());
+    let (count, mut out) = (statements.len(), Vec::new());
+    let outcome = block_on(async {
+        for (number, parsed) in (1..).zip(statements) {
+            let prepared = Arc::new(session.prepare(&Arc::new(parsed), &[]).await?);
+            let result = session.execute(&prepared, &[], &flag, number == count).await?;
+            out.extend(row_texts(session, &result));
+        }
+        session.finish(&flag).await
+    });
+    out.extend(outcome.err().map(|it| it.code.to_string()));
+    out.join(" ")
+}
+
+#[test]
+fn variables_last_as_long_as_in_postgresql() {
+    // A query string, its output, and the role and the variable afterwards.
+    for (text, output, after) in [
+        ("SET LOCAL ROLE bob; TABLE t", "42501", "root 0"),
+        ("SET LOCAL ROLE bob; SELECT current_user", "bob", "root 0"),
+        ("SELECT set_config('role', 'bob', true); DROP TABLE t", "bob 42501", "root 0"),
+        ("SELECT 1; SET LOCAL ROLE bob; GRANT admin TO bob", "1 42501", "root 0"),
+        ("SET LOCAL a.b = 1; SHOW a.b; COMMIT; SHOW a.b", "1 0", "root 0"),
+        ("SET LOCAL a.b = 1; BEGIN; SHOW a.b; COMMIT AND CHAIN; SHOW a.b; END", "1 0", "root 0"),
+        ("BEGIN; SET LOCAL ROLE bob; SET ROLE alice; COMMIT", "", "alice 0"),
+        ("BEGIN; SET a.b = 1; SET LOCAL a.b = 2; SET LOCAL a.b = 3; COMMIT", "", "root 1"),
+        ("BEGIN; SET LOCAL a.b = 1; SAVEPOINT s; SET a.b = 2; ROLLBACK TO s; END", "", "root 0"),
+        ("BEGIN; SAVEPOINT s; SET a.b = 1; SET LOCAL a.b = 2; ROLLBACK TO s; END", "", "root 0"),
+        ("SET ROLE bob; SET a.b = 1; SELECT 1 / 0", "22012", "root 0"),
+        ("SET a.b = 1; COMMIT; SET a.b = 2; TABLE missing", "42P01", "root 1"),
+        ("SET TRANSACTION READ ONLY; DROP TABLE t", "25006", "root 0"),
+        ("SET a.b = 1; ROLLBACK", "", "root 0"),
+        ("SET a.b = 1; BEGIN; ROLLBACK", "", "root 0"),
+        ("SET a.b = 1; SET ROLE bob", "", "bob 1"),
+    ] {
+        let (_cluster, mut root) = cluster();
+        must(&mut root, "SET a.b = 0");
+        assert_eq!(batch(&mut root, text), output, "{text}");
+        let state = "SELECT current_user, current_setting('a.b')";
+        assert_eq!(batch(&mut root, state), after, "{text}");
+    }
+}
+
+#[test]
+fn a_schema_change_has_the_local_variables_of_the_transaction_that_it_commits() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "CREATE SCHEMA s; SET a.b = 0; BEGIN; SET LOCAL a.b = 1");
+    must(&mut root, "SET LOCAL search_path = s; CREATE TABLE c AS SELECT current_setting('a.b')");
+    assert_eq!(must(&mut root, "SELECT *, current_setting('a.b') FROM s.c"), ["1 0"]);
+}
