@@ -31,6 +31,7 @@ use crdb_proto::kv::{
 };
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
+use prost::Message as _;
 
 use self::classify::NextAction;
 use self::lock_timeout::LockTimeout;
@@ -54,7 +55,8 @@ pub struct DistSenderConfig {
     /// The time to wait for a silent node to reject a batch of intents, once another node serves
     /// the range. After a rejection the batch is resent and the transaction continues. Other writes
     /// wait only `probe_after`, because their clients prefer a prompt ambiguous result, except for
-    /// a one-phase commit on a draining node.
+    /// a one-phase commit on a draining node. A small transaction does not wait for a node that
+    /// answers no pings.
     pub outcome_wait: Duration,
     /// The first backoff after all replicas have rejected a batch. It doubles up to `backoff_max`.
     pub backoff_min: Duration,
@@ -385,9 +387,14 @@ impl DistSender {
     /// draining node has decided all its proposals before it gave up the lease, so it is only slow.
     fn outcome_timeout(&self, node: NodeId, batch: &BatchRequest) -> Duration {
         let is_one_phase = batch.header.as_ref().is_some_and(|header| header.one_phase);
-        match writes_intents(batch) || (is_one_phase && self.transport.is_draining(node)) {
+        let (is_silent, limits) = (self.transport.is_silent(node), &self.config.limits);
+        let txn = batch.header.as_ref().and_then(|header| header.txn.as_ref());
+        let is_cheap = txn.is_some_and(|txn| txn.sequence <= limits.cheap_retry_writes)
+            && batch.encoded_len() <= limits.cheap_retry_bytes;
+        let saves_work = writes_intents(batch) && !(is_silent && is_cheap);
+        match saves_work || (is_one_phase && self.transport.is_draining(node)) {
             true => self.config.outcome_wait,
-            false if self.transport.is_silent(node) => Duration::ZERO,
+            false if is_silent => Duration::ZERO,
             false => self.config.probe_after,
         }
     }

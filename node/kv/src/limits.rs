@@ -52,6 +52,10 @@ crdb_settings::limits! {
         pub locked_writes: usize = 512, min 1;
         /// Attempts to query the transaction record for the outcome of an ambiguous commit.
         pub outcome_queries: usize = 3, min 3;
+        /// Writes up to which a transaction is retried rather than wait for a silent node.
+        pub cheap_retry_writes: u32 = 1000, min 1000;
+        /// The same for the bytes of the batch that it waits for.
+        pub cheap_retry_bytes: usize = 256 << 10, min 256 << 10;
         /// Attempts of a cleanup batch whose responses are lost.
         pub cleanup_attempts: usize = 3, min 3;
         /// Requests in one batch that resolves intents, reverts them or releases locks.

@@ -42,6 +42,8 @@ enum Behaviour {
     Refuses,
     Dies,
     Silent,
+    /// Is silent, and known to answer no pings.
+    Frozen,
     /// Never accepts or refuses a connection.
     Connecting,
     /// Is draining, and behaves like `Learns`.
@@ -102,6 +104,7 @@ impl Transport for Script {
                     Some(request::Kind::Get(get)) if get.key == key => std::future::pending().await,
                     _ => return Ok(served()),
                 },
+                Behaviour::Frozen => std::future::pending().await,
                 Behaviour::Meta(_) => return Ok(served()),
                 Behaviour::Moved(_) => error::Kind::RangeMismatch(RangeMismatch::default()),
                 Behaviour::Unknown => return Ok(failed(None)),
@@ -162,6 +165,10 @@ impl Transport for Script {
         }
         assert!(ticket.take());
         self.send(node, batch, keepalive)
+    }
+
+    fn is_silent(&self, node: NodeId) -> bool {
+        matches!(self.nodes.lock().get(&node.get()), Some(Behaviour::Frozen))
     }
 
     fn is_draining(&self, node: NodeId) -> bool {
@@ -376,6 +383,17 @@ async fn a_heartbeat_does_not_wait_for_a_silent_node() {
     let error = sender.send(batch).await.unwrap_err();
     assert!(matches!(error, SendError::Ambiguous { .. }), "{error}");
     assert!(script.elapsed() <= Duration::from_millis(700), "{:?}", script.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_large_transaction_waits_for_a_frozen_node() {
+    for (sequence, seconds) in [(2, 0), (100_000, 5)] {
+        let (mut intent, txn) = (put("b"), Some(TxnMeta { sequence, ..TxnMeta::default() }));
+        intent.header = Some(BatchHeader { txn, ..BatchHeader::default() });
+        let (script, sender) = cluster([Behaviour::Frozen, Behaviour::Serves, Behaviour::Refuses]);
+        assert!(matches!(sender.send(intent).await, Err(SendError::Ambiguous { .. })));
+        assert_eq!(script.elapsed().as_secs(), seconds);
+    }
 }
 
 #[tokio::test(start_paused = true)]
