@@ -208,7 +208,8 @@ fn policies(catalog: &CatalogData, table: u64) -> Option<(bool, &[Policy])> {
     catalog.table_by_id(table).map(|it| (it.has_row_security(), it.policies()))
 }
 
-/// Whether a relation, or one that it reads, may have shown values in the `past` that it now hides.
+/// Whether a relation, or one that its query or policies read, may have shown values in the `past`
+/// that it now hides.
 fn showed_more(past: &CatalogData, now: &CatalogData, relation: u64) -> bool {
     let (mut left, mut seen) = (vec![relation], BTreeSet::new());
     while let Some(id) = left.pop() {
@@ -216,7 +217,7 @@ fn showed_more(past: &CatalogData, now: &CatalogData, relation: u64) -> bool {
         if now.table_by_id(id).is_none_or(|new| shows_more(old, new)) {
             return true;
         }
-        left.extend(old.view.iter().flat_map(|it| it.read_relations()));
+        left.extend(old.used_objects());
     }
     false
 }

@@ -136,6 +136,24 @@ fn the_past_of_a_changed_definition_needs_the_rights_of_that_time() {
 }
 
 #[test]
+fn the_past_of_a_table_needs_past_rights_if_its_policy_reads_a_changed_view() {
+    let (cluster, mut root) = cluster();
+    must(
+        &mut root,
+        "CREATE VIEW v AS SELECT 1 AS n; GRANT SELECT ON v TO public;
+         ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON t USING (k IN (SELECT n FROM v))",
+    );
+    cluster.advance(Duration::from_millis(10));
+    let time = must(&mut root, "SELECT cluster_logical_timestamp()").concat();
+    must(&mut root, "CREATE OR REPLACE VIEW v AS SELECT 2 AS n; GRANT SELECT ON t TO bob");
+    let query = format!("SELECT * FROM t AS OF SYSTEM TIME {time}");
+    assert_eq!(
+        ["alice", "bob"].map(|it| code(&mut cluster.login(1, it, ""), &query)),
+        ["ok", "42501"]
+    );
+}
+
+#[test]
 fn security_invoker_also_holds_for_the_past_of_a_view() {
     let (cluster, mut root) = cluster();
     must(&mut root, "CREATE VIEW v AS TABLE t; GRANT SELECT ON v TO bob");
