@@ -7,8 +7,8 @@ use crdb_sqlfront::ast::SetValue;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::future::join_all;
 
-use super::utility::setting_list;
-use super::{Notice, Session, Severity, literal_text};
+use super::utility::{setting_list, setting_text};
+use super::{Notice, Session, Severity};
 use crate::analyze::undefined_database;
 use crate::catalog::role::PUBLIC_ROLE;
 use crate::catalog::{CatalogData, DatabaseDesc, Need, Snapshot};
@@ -31,7 +31,8 @@ pub(super) fn variable_change(
         Some(name) => name,
     };
     let SetValue::Values(values) = value else { return Ok(VariableChange::Reset(name.to_owned())) };
-    let text = setting_list(name, values.iter().map(literal_text).collect::<Result<_>>()?);
+    let text =
+        setting_list(name, values.iter().map(|it| setting_text(name, it)).collect::<Result<_>>()?);
     Ok(VariableChange::Set(name.to_owned(), Vars::default().check(name, &text)?))
 }
 

@@ -21,6 +21,15 @@ pub(super) fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
 }
 
+/// Returns the text of one value of a SET. A custom variable has no type, so it keeps a boolean as
+/// it is written.
+pub(super) fn setting_text(name: &str, value: &ast::Expr) -> Result<String> {
+    match value {
+        ast::Expr::Literal(ast::Literal::Bool(it), _) if name.contains('.') => Ok(it.to_string()),
+        other => literal_text(other),
+    }
+}
+
 /// Joins the values of a SET. Those of `search_path` are identifiers, unless the only one is a
 /// list.
 pub(super) fn setting_list(name: &str, mut values: Vec<String>) -> String {
@@ -187,7 +196,7 @@ impl Session {
             });
             return Ok(ExecResult { notices, ..tagged("SET") });
         }
-        let text = |value: &ast::Expr| literal_text(&self.bind_setting(value, params)?);
+        let text = |value: &ast::Expr| setting_text(name, &self.bind_setting(value, params)?);
         let value = match value {
             SetValue::Default => None,
             SetValue::Values(values)
