@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::activity::{CancelTarget, Registry, SqlPeers};
 use crate::audit_log::AuditLog;
 use crate::catalog::{Catalog, LateWrites};
-use crate::expr::{Env, NodeEnv, RandomState, Vars};
+use crate::expr::{Env, NodeEnv, RandomState};
 use crate::kv::Kv;
 use crate::limits::Limits;
 use crate::memory::{NodeMemory, SessionMemory, statement_limit};
@@ -117,7 +117,7 @@ impl SqlNode {
         });
         Arc::new(Self {
             node_id: config.node_id,
-            neutral_env: Env::new(Arc::clone(&env), "node".to_owned(), 0, Vars::default()),
+            neutral_env: Env::detached(Arc::clone(&env)),
             env,
             changed_rows: Mutex::default(),
             restore_limiter: Mutex::default(),

@@ -17,6 +17,8 @@ use crate::catalog::role::{ROOT_ROLE, RoleId};
 use crate::catalog::{CatalogData, Identity, NO_ROLE, Rights, SearchPath};
 use crate::limits::Limits;
 
+const NODE_USER: &str = "node";
+
 /// The evaluation environment of one session.
 #[derive(Clone)]
 pub(crate) struct Env {
@@ -28,6 +30,8 @@ pub(crate) struct Env {
     pub(crate) rights: Rights,
     pub(crate) database: String,
     pub(crate) session_id: u64,
+    /// Whether the node evaluates for itself, as in a job, and so has no client's variables.
+    pub(crate) is_detached: bool,
     pub(crate) vars: Vars,
     pub(crate) dialect: Dialect,
     pub(crate) format: FormatSettings,
@@ -100,6 +104,7 @@ impl Env {
             rights: Rights::of_node(),
             database: String::new(),
             session_id,
+            is_detached: false,
             vars,
             dialect: Dialect::default(),
             format: FormatSettings::default(),
@@ -110,6 +115,16 @@ impl Env {
             txn_identity: Arc::default(),
             changes: Arc::default(),
         }
+    }
+
+    /// Creates the environment for work without a session.
+    pub(crate) fn detached(node: Arc<NodeEnv>) -> Self {
+        Self { is_detached: true, ..Self::new(node, NODE_USER.to_owned(), 0, Vars::default()) }
+    }
+
+    /// Whether it is that of a session, or of a job that has stored its statement's user.
+    pub(crate) fn has_user(&self) -> bool {
+        !self.is_detached || self.user != NODE_USER
     }
 
     /// Returns the value of the variable `role`.

@@ -103,9 +103,22 @@ fn current_setting(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     }
     match ctx.env.variable(&name) {
         Ok(value) => text(value),
+        Err(_) if ctx.env.is_detached && name.contains('.') => {
+            Err(detached_error("custom variables"))
+        }
         Err(_) if args.len() > 1 && bool_at(args, 1) => Ok(Datum::Null),
         Err(error) => Err(error),
     }
+}
+
+/// Returns the error for a job that reads a part of its statement's session.
+fn detached_error(what: &str) -> SqlError {
+    SqlError::unsupported(format!("reading {what} while existing rows are converted or validated"))
+        .with_hint("Write the value as a constant, or add the constraint as NOT VALID.")
+}
+
+fn user_name(ctx: &EvalCtx<'_>, name: &str) -> Result<Datum> {
+    if ctx.env.has_user() { text(name) } else { Err(detached_error("the user's name")) }
 }
 
 /// Implements `set_config`, the function form of SET.
@@ -207,10 +220,10 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Bool(catalog.any(|it| c.env.path.is_foreign(it, oid_at(a).into()))))
     })
     .stable(),
-    Builtin::new("current_user", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
-    Builtin::new("session_user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
-    Builtin::new("current_role", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
-    Builtin::new("user", &[], S::Name, |c, _| text(c.env.current_user())).stable(),
+    Builtin::new("current_user", &[], S::Name, |c, _| user_name(c, c.env.current_user())).stable(),
+    Builtin::new("session_user", &[], S::Name, |c, _| user_name(c, &c.env.user)).stable(),
+    Builtin::new("current_role", &[], S::Name, |c, _| user_name(c, c.env.current_user())).stable(),
+    Builtin::new("user", &[], S::Name, |c, _| user_name(c, c.env.current_user())).stable(),
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
     Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).non_strict().volatile(),

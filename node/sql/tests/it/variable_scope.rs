@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_sql::{CancelFlag, Session};
 
-use crate::access::{cluster, must};
+use crate::access::{cluster, code, must};
 use crate::harness::{block_on, row_texts};
 
 /// Runs a query string as a connection does, and returns all rows and the SQLSTATE of any error.
@@ -59,4 +59,21 @@ fn a_schema_change_has_the_local_variables_of_the_transaction_that_it_commits() 
     must(&mut root, "CREATE SCHEMA s; SET a.b = 0; BEGIN; SET LOCAL a.b = 1");
     must(&mut root, "SET LOCAL search_path = s; CREATE TABLE c AS SELECT current_setting('a.b')");
     assert_eq!(must(&mut root, "SELECT *, current_setting('a.b') FROM s.c"), ["1 0"]);
+}
+
+#[test]
+fn a_job_refuses_to_read_what_only_its_session_knows() {
+    let (_cluster, mut root) = cluster();
+    must(&mut root, "ALTER TABLE t ADD s TEXT DEFAULT 'root'; SET a.b = 1");
+    for action in [
+        "ALTER s TYPE TEXT USING current_setting('a.b', true) || s",
+        "ADD g TEXT DEFAULT current_setting('a.b', true) || random()::TEXT",
+        "ADD CHECK (s = current_setting('a.b', true))",
+        "ADD CHECK (s <> current_user)",
+    ] {
+        assert_eq!(code(&mut root, &format!("ALTER TABLE t {action}")), "0A000", "{action}");
+    }
+    must(&mut root, "ALTER TABLE t ADD g TEXT DEFAULT current_setting('a.b')");
+    must(&mut root, "ALTER TABLE t ALTER s TYPE TEXT USING s || current_user");
+    assert_eq!(must(&mut root, "TABLE t"), ["1 rootroot 1"]);
 }
