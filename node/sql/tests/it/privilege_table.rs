@@ -72,9 +72,11 @@ async fn attempt(session: &mut Session, script: &str) -> Result<(), SqlError> {
 }
 
 /// Whether a refused statement commits the open transaction. Those on privileges may, and those
-/// whose query is refused.
+/// that are refused for a query, a default or a role in them.
 async fn refusal_commits(session: &mut Session, sql: &str) -> bool {
-    if sql.contains(';') || sql.contains(" AS ") || matches!(parse(sql), Statement::Access(_)) {
+    let is_checked_late =
+        [" AS ", " DEFAULT nextval", " AUTHORIZATION "].iter().any(|it| sql.contains(it));
+    if sql.contains(';') || is_checked_late || matches!(parse(sql), Statement::Access(_)) {
         return false;
     }
     drop(attempt(session, &format!("BEGIN; {sql}")).await);

@@ -286,11 +286,14 @@ fn the_split_keys_of_a_dropped_index_show_no_values() {
     });
     let cluster = cluster.upgraded();
     let mut root = cluster.session(0);
-    must(&mut root, "CREATE TABLE t (k INT PRIMARY KEY, s TEXT, INDEX i (s))");
+    must(&mut root, "CREATE TABLE t (s TEXT PRIMARY KEY, k INT NOT NULL)");
     must(&mut root, "CREATE USER alice; GRANT SELECT ON t TO alice");
-    must(&mut root, "ALTER INDEX t@i SPLIT AT VALUES ('secret')");
+    must(&mut root, "ALTER TABLE t SPLIT AT VALUES ('secret')");
     let shown = || must(&mut cluster.login(0, "alice", ""), "SHOW RANGES FROM TABLE t").concat();
     assert!(shown().contains("secret"), "{}", shown());
-    must(&mut root, "ALTER TABLE t DROP s");
+    must(
+        &mut root,
+        "ALTER TABLE t DROP CONSTRAINT t_pkey, ADD PRIMARY KEY (k); ALTER TABLE t DROP s",
+    );
     assert!(!shown().contains("secret"), "{}", shown());
 }
