@@ -164,8 +164,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             PortalState::Suspended(part) => {
                 self.interrupts.flag.reset();
                 let (result, rows, needed) = *part;
-                let resume = self.session.resume_portal(&prepared, rights.insert(needed));
-                self.interrupts.run(Box::pin(resume)).await?;
+                let check = self.session.check_portal(&prepared, rights.insert(needed));
+                self.interrupts.run(Box::pin(check)).await?;
                 (result, rows)
             }
             PortalState::Done if prepared.columns.is_none() => {

@@ -221,11 +221,7 @@ impl Session {
 
     /// Checks that the client may read more rows of a suspended portal. An error fails the
     /// transaction.
-    pub async fn resume_portal(
-        &mut self,
-        prepared: &Prepared,
-        rights: &ResultRights,
-    ) -> Result<()> {
+    pub async fn check_portal(&mut self, prepared: &Prepared, rights: &ResultRights) -> Result<()> {
         let Err(error) = rights.check().await else { return Ok(()) };
         let _listed = self.register_statement(text_of(prepared), false);
         self.audit_refusal(&error);

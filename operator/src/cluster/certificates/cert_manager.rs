@@ -31,7 +31,7 @@ async fn is_ours(
     }
 }
 
-/// Applies a Certificate. Returns cert-manager's reason if it is not ready, or a renewal has failed.
+/// Applies a Certificate. Returns cert-manager's reason if it is not ready or cannot be renewed.
 pub(super) async fn apply(
     client: &Client,
     cluster: &CrdbCluster,
