@@ -245,6 +245,11 @@ impl AdvisoryLocks {
         }
     }
 
+    /// Whether the session's transaction may hold a lock as an intent of its own.
+    pub(crate) fn has_own_intent(&self) -> bool {
+        !self.0.lock().in_transaction.is_empty()
+    }
+
     /// Undoes one acquisition of a session's lock. Returns false if there was none.
     pub(crate) async fn unlock(&self, key: Key, shared: bool) -> bool {
         let found = {

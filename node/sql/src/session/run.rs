@@ -154,7 +154,9 @@ impl Session {
         let ran = run.plan(&plan, &mut open.kv, Some(&mut open.deferred)).await;
         self.record_unpinned_draws(&plan.tables.uses);
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
-        if !self.info.effects.is_repeatable() {
+        // A replay would let go of an advisory lock that the client relies on from now on.
+        let effects = &self.info.effects;
+        if !effects.is_repeatable() || ran.is_ok() && effects.locks.has_own_intent() {
             open.log = None;
         }
         let kv = open.txn_if_begun().ok_or_else(no_transaction)?;

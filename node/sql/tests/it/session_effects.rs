@@ -248,3 +248,17 @@ fn a_read_only_transaction_holds_an_exclusive_advisory_lock_until_its_end() {
     block_on(rows(&mut holder, "COMMIT"));
     assert_eq!(one(&mut other, try_lock), "t");
 }
+
+#[test]
+fn a_transaction_is_not_replayed_while_it_holds_an_advisory_lock() {
+    for (first, expected) in [("1", None), ("pg_advisory_xact_lock(1)", Some("40001"))] {
+        let cluster = Cluster::new(2).upgraded();
+        let [mut holder, mut other] = [0, 1].map(|gateway| cluster.session(gateway));
+        one(&mut other, "CREATE TABLE t (k INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 0)");
+        one(&mut holder, &format!("BEGIN; SELECT {first}; SELECT k FROM t"));
+        one(&mut other, "UPDATE t SET v = 5");
+        let mut rest = ["UPDATE t SET v = v + 1", "COMMIT"].into_iter();
+        let error = rest.find_map(|sql| block_on(run(&mut holder, sql)).err());
+        assert_eq!(error.map(|it| it.code.0), expected, "{first}");
+    }
+}
