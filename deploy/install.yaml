@@ -2985,7 +2985,10 @@ spec:
                     nullable: true
                     type: integer
                   clusterBinding:
-                    description: Whether certificates must have the URI name in status.tls.clusterName. Optional also accepts those without a name, and Disabled issues none with it. If omitted, the name is required once no client lacks it, unless the operator has generated the CA.
+                    description: Whether certificates must have the URI name in status.tls.clusterName.
+                      Optional also accepts those without a name, and Disabled issues
+                      none with it. If omitted, the name is required once no client
+                      lacks it, unless the operator has generated the CA.
                     enum:
                     - Required
                     - Optional
