@@ -147,7 +147,8 @@ fn check(namespace: &str, company: &RootCa, clients: &[KeyPair], accepts: bool) 
 fn clusters_under_one_root_or_one_issuer_refuse_each_other() -> Result<()> {
     let _turn = installation::acquire(Access::OwnDatabase)?;
     install_certificate_kind("default")?;
-    let result = refuse_each_other(sign, |_, _, _| Ok(()));
+    let namespaces = ["e2e-shared-ca-a", "e2e-shared-ca-b", "e2e-shared-ca-c"];
+    let result = refuse_each_other(namespaces, sign, |_, _, _| Ok(()));
     result.and(kubectl("delete crd --wait=false --ignore-not-found")?.arg(CRD).run())
 }
 
@@ -157,6 +158,7 @@ fn cert_manager_binds_clusters_and_changes_their_issuer() -> Result<()> {
     let _turn = installation::acquire(Access::Exclusive)?;
     let _running = step("start cert-manager", CertManager::start)?;
     refuse_each_other(
+        ["e2e-cert-manager-a", "e2e-cert-manager-b", "e2e-cert-manager-c"],
         |namespace, root, ca| declare_issuer(namespace, "team", root, ca),
         change_issuer,
     )
@@ -191,13 +193,17 @@ type IssuerAction = fn(&str, &RootCa, &Authority) -> Result<()>;
 
 /// Checks three clusters that get their certificates through `issue`. At the end, `afterwards` gets
 /// one of them, and the issuer of another.
-fn refuse_each_other(issue: IssuerAction, afterwards: IssuerAction) -> Result<()> {
+fn refuse_each_other(
+    [a, b, c]: [&'static str; 3],
+    issue: IssuerAction,
+    afterwards: IssuerAction,
+) -> Result<()> {
     let company = RootCa::generate()?;
     let (shared, sibling) = (company.intermediate("team")?, company.intermediate("other team")?);
     let clusters = [
-        (Namespace::new("e2e-shared-ca-a")?, &shared),
-        (Namespace::new("e2e-shared-ca-b")?, &shared),
-        (Namespace::new("e2e-shared-ca-c")?, &sibling),
+        (Namespace::new(a)?, &shared),
+        (Namespace::new(b)?, &shared),
+        (Namespace::new(c)?, &sibling),
     ];
     let all = clusters.each_ref().map(|(namespace, _)| namespace.name());
     let [first, ..] = all;
