@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
+use crdb_kv::contention::ADVISORY_LOCKS;
 use crdb_kv::{PendingReleases, ReadOptions, Txn, TxnError, TxnOptions};
 use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy, response};
 use crdb_value::{Result, SqlError, SqlState};
@@ -26,9 +27,6 @@ use parking_lot::Mutex;
 use crate::kv::{Batch, txn_error};
 use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
-
-/// The reserved table id whose key space holds the advisory locks.
-pub(crate) const ADVISORY_LOCKS: u64 = 90;
 
 /// A request for a lock.
 #[derive(Clone)]

@@ -47,7 +47,7 @@ use futures::future::BoxFuture;
 
 pub use self::host::EvalHost;
 pub use self::metrics::{ContentionCounts, ContentionMetrics, PushOutcome, WAIT_BUCKETS_MS};
-pub use self::push::Waiter;
+pub use self::push::{ADVISORY_LOCKS, Waiter};
 
 /// The interval at which a request that waits for a lease is polled again, even if not woken.
 const LEASE_RECHECK: Duration = Duration::from_millis(100);

@@ -6,6 +6,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdb_keys::layout;
 use crdb_proto::abort;
 use crdb_proto::kv::{
     self, BatchRequest, PushTxnRequest, ReleaseLocksRequest, Request, ResolveIntentRequest,
@@ -17,6 +18,9 @@ use super::host::EvalHost;
 use super::metrics::{ContentionMetrics, PushOutcome};
 use crate::{SendError, Sender, recovery};
 
+/// The reserved table id whose key space holds the advisory locks. No priority wins one of them,
+/// because an abort would not undo what the holder does outside its transaction.
+pub const ADVISORY_LOCKS: u64 = 90;
 /// The delay before the first push. Most holders release their lock sooner.
 const FIRST_PUSH_DELAY: Duration = Duration::from_millis(50);
 /// The interval between two pushes.
@@ -102,9 +106,15 @@ async fn query_and_push(
     }
     let holder = &wait.holder;
     let deadlock = dependents.contains(&holder.id);
+    let mut pusher = waiter.txn.clone();
+    if let Some(pusher) = &mut pusher
+        && wait.key.starts_with(&layout::table_prefix(ADVISORY_LOCKS))
+    {
+        pusher.set_priority(TxnPriority::PriorityLow);
+    }
     let push = PushTxnRequest {
         pushee: Some(holder.clone()),
-        pusher: waiter.txn.clone(),
+        pusher,
         force: deadlock && own.is_some_and(|own| wins_deadlock(own, holder)),
         dependents,
     };

@@ -4,11 +4,12 @@
 use std::time::Duration;
 
 use crdb_keys::{Key, Span, layout};
+use crdb_kv::contention::ADVISORY_LOCKS;
 use crdb_settings::Version;
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::ExecCtx;
-use crate::advisory::{ADVISORY_LOCKS, LockRequest};
+use crate::advisory::LockRequest;
 use crate::catalog::{CatalogData, Need};
 use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
