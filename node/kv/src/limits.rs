@@ -50,7 +50,7 @@ crdb_settings::limits! {
         /// The maximum number of written keys for which a blocked commit returns to its caller
         /// instead of waiting.
         pub locked_writes: usize = 512, min 1;
-        /// Attempts to query the transaction record for the outcome of an ambiguous commit.
+        /// Attempts to learn the status of the own record, after an ambiguous commit or an expiry.
         pub outcome_queries: usize = 3, min 3;
         /// Writes up to which a transaction is retried rather than wait for a silent node.
         pub cheap_retry_writes: u32 = 1000, min 1000;

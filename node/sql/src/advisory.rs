@@ -308,10 +308,25 @@ impl AdvisoryLocks {
         }
     }
 
+    /// Whether any lock has a KV transaction of its own.
+    pub(crate) fn has_any(&self) -> bool {
+        !self.0.lock().held.is_empty()
+    }
+
     /// Fails if a lock was lost, because the node could not send heartbeats for it. The lock is
     /// then forgotten.
-    pub(crate) fn check_held(&self) -> Result<()> {
-        if self.0.lock().remove_if(|held| held.txn.is_aborted()).is_empty() {
+    pub(crate) async fn check_held(&self) -> Result<()> {
+        // After a pause or a partition, a statement can run before the next heartbeat does.
+        let (overdue, renewals): (BTreeSet<_>, Vec<_>) = {
+            let state = self.0.lock();
+            let overdue = state.held.values().filter(|it| it.txn.may_have_expired());
+            overdue.map(|it| (it.intent.clone(), it.txn.renew())).unzip()
+        };
+        join_all(renewals).await;
+        let is_lost = |it: &HeldLock| {
+            it.txn.is_aborted() || overdue.contains(&it.intent) && it.txn.may_have_expired()
+        };
+        if self.0.lock().remove_if(is_lost).is_empty() {
             return Ok(());
         }
         Err(SqlError::new(SqlState::ADMIN_SHUTDOWN, "the session has lost an advisory lock")

@@ -4,7 +4,7 @@
 //! transactions send no heartbeat and need no record for it.
 //!
 //! Invariants:
-//! 1. A transaction has at most one heartbeat in flight, which bounds their total number.
+//! 1. A transaction has at most one periodic heartbeat in flight, which bounds their total number.
 //! 2. No heartbeat waits for another. A call to an unreachable record takes longer than a
 //!    transaction needs to expire.
 
@@ -17,9 +17,11 @@ use crdb_proto::abort;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, HeartbeatTxnRequest, Request, TxnStatus, request, response,
 };
+use crdb_storage::evaluate::EXPIRES_AFTER;
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
+use super::Txn;
 use super::background::HeartbeatState;
 use super::client::TxnClient;
 use crate::SendError;
@@ -54,24 +56,53 @@ impl TxnClient {
             let due = self.background().last_heartbeat_before(before).into_iter();
             let idle =
                 due.filter(|heartbeat| !heartbeat.heartbeat_in_flight.swap(true, Ordering::AcqRel));
-            beats.extend(idle.map(|heartbeat| send_heartbeat(self, heartbeat)));
+            beats.extend(idle.map(|heartbeat| async move {
+                send_heartbeat(self, &heartbeat).await;
+                heartbeat.heartbeat_in_flight.store(false, Ordering::Release);
+            }));
         }
     }
 }
 
+impl Txn {
+    /// Whether the last heartbeat is so old that a pusher may have aborted the transaction.
+    #[must_use]
+    pub fn may_have_expired(&self) -> bool {
+        self.heartbeat.as_ref().is_some_and(|it| may_have_expired(&self.client, it))
+    }
+
+    /// Sends heartbeats while [`Self::may_have_expired`] holds, until one shows an abort or the
+    /// attempts are used up.
+    pub fn renew(&self) -> impl Future<Output = ()> + use<> {
+        let (client, heartbeat) = (self.client.clone(), self.heartbeat.clone());
+        async move {
+            let Some(heartbeat) = heartbeat else { return };
+            for _ in 0..client.limits().outcome_queries {
+                if heartbeat.aborted.lock().is_some() || !may_have_expired(&client, &heartbeat) {
+                    return;
+                }
+                send_heartbeat(&client, &heartbeat).await;
+            }
+        }
+    }
+}
+
+fn may_have_expired(client: &TxnClient, heartbeat: &HeartbeatState) -> bool {
+    let age = client.clock().wall_nanos().saturating_sub(heartbeat.last.lock().wall_nanos);
+    // The cap leaves time for a heartbeat whatever the maximum clock offset is.
+    Duration::from_nanos(age) + client.max_offset().min(EXPIRES_AFTER / 2) >= EXPIRES_AFTER
+}
+
 /// Sends one heartbeat. If it fails, the transaction stays due and is retried in the next round.
-async fn send_heartbeat(client: &TxnClient, heartbeat: Arc<HeartbeatState>) {
+async fn send_heartbeat(client: &TxnClient, heartbeat: &HeartbeatState) {
     let now = client.clock().now();
     heartbeat.has_heartbeated.store(true, Ordering::Release);
     let beat = HeartbeatTxnRequest { now: Some(now.into()) };
     let header = BatchHeader { txn: Some(heartbeat.meta.clone()), ..BatchHeader::default() };
     let request = Request { kind: Some(request::Kind::HeartbeatTxn(beat)) };
     let batch = BatchRequest { header: Some(header), requests: vec![request] };
-    let answer = client.sender().send(batch).await;
-    heartbeat.heartbeat_in_flight.store(false, Ordering::Release);
-    match answer {
+    match client.sender().send(batch).await {
         Ok(response) => {
-            *heartbeat.last.lock() = now;
             let answer = response.responses.into_iter().next().and_then(|answer| answer.kind);
             if let Some(response::Kind::HeartbeatTxn(answer)) = answer
                 && let Some(record) = answer.record
@@ -79,6 +110,8 @@ async fn send_heartbeat(client: &TxnClient, heartbeat: Arc<HeartbeatState>) {
             {
                 *heartbeat.aborted.lock() = Some(abort::RECORD_FOUND.to_owned());
             }
+            let mut last = heartbeat.last.lock();
+            *last = now.max(*last);
         }
         Err(SendError::TxnAborted { reason }) => *heartbeat.aborted.lock() = Some(reason),
         Err(error) => tracing::debug!(%error, "transaction heartbeat failed"),

@@ -158,8 +158,9 @@ impl Session {
         if self.txn.is_some() {
             self.check_usable(&prepared.parsed.statement)?;
         }
-        if !matches!(prepared.parsed.statement, Statement::Rollback { .. }) {
-            self.info.effects.locks.check_held()?;
+        let locks = &self.info.effects.locks;
+        if locks.has_any() && !matches!(prepared.parsed.statement, Statement::Rollback { .. }) {
+            Box::pin(locks.check_held()).await?;
         }
         if let Some(execute) = execute_of(&prepared.parsed.statement) {
             let (prepared, params) = &Box::pin(self.bind_execute(request, execute)).await?;

@@ -262,3 +262,33 @@ fn a_transaction_is_not_replayed_while_it_holds_an_advisory_lock() {
         assert_eq!(error.map(|it| it.code.0), expected, "{first}");
     }
 }
+
+#[test]
+fn a_higher_priority_waits_for_an_advisory_lock() {
+    for function in ["lock", "lock_shared", "xact_lock", "xact_lock_shared"] {
+        let cluster = Cluster::new(2).upgraded();
+        let [mut holder, mut other] = [0, 1].map(|gateway| cluster.session(gateway));
+        one(&mut holder, &format!("BEGIN PRIORITY LOW; SELECT pg_advisory_{function}(1)"));
+        one(&mut other, "BEGIN PRIORITY HIGH");
+        let mut lock = run(&mut other, "SELECT pg_advisory_xact_lock(1)").boxed();
+        assert!(poll_for(&mut lock, 200).is_none(), "{function}");
+        one(&mut holder, "COMMIT; SELECT pg_advisory_unlock_all()");
+        block_on(lock).unwrap();
+    }
+}
+
+#[test]
+fn a_statement_after_missed_heartbeats_renews_an_advisory_lock_or_fails() {
+    for is_taken in [false, true] {
+        let cluster = Cluster::new(2).upgraded();
+        let [mut holder, mut other] = [0, 1].map(|gateway| cluster.session(gateway));
+        one(&mut holder, "SELECT pg_advisory_lock(1)");
+        cluster.advance(std::time::Duration::from_secs(6));
+        if is_taken {
+            one(&mut other, "SELECT pg_advisory_lock(1)");
+        }
+        let error = block_on(run(&mut holder, "SELECT 1")).err().map(|it| it.code);
+        assert_eq!(error, is_taken.then_some(SqlState::ADMIN_SHUTDOWN));
+        assert_eq!(one(&mut cluster.session(1), "SELECT pg_try_advisory_lock(1)"), "f");
+    }
+}
