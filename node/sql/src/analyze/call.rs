@@ -111,6 +111,7 @@ impl Analyzer<'_> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         if let Some((function, takes, result)) = blocking_function(name, args.len()) {
             self.volatile = true;
+            self.effects += 1;
             self.locks |= matches!(
                 function,
                 BlockingFn::AdvisoryLock(AdvisoryMode { transactional: true, shared: false }, _)
@@ -132,6 +133,7 @@ impl Analyzer<'_> {
         }
         let resolved = resolve(name, &types)?;
         self.volatile |= resolved.entry.volatile;
+        self.effects += usize::from(resolved.entry.has_effects);
         let args = args
             .into_iter()
             .zip(&resolved.args)

@@ -65,7 +65,7 @@ impl Analyzer<'_> {
         self.need_reads(&scope.columns);
         let (mut set_subqueries, mut filter_subqueries) = (Vec::new(), Vec::new());
         let mut planned = |mut e, items: &mut Vec<_>| {
-            self.extract_subqueries(&mut e, scope.columns.len(), None, items)?;
+            self.extract_subqueries(&mut e, scope.columns.len(), items)?;
             lower(e)
         };
         let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e, &mut set_subqueries)?)));

@@ -296,7 +296,7 @@ impl Analyzer<'_> {
         let mut node = with_condition(node, self.lower_all_uncorrelated(early, "ON")?);
         if let Some(mut late) = Raw::all_of(late) {
             let mut items = Vec::new();
-            self.extract_subqueries(&mut late, left_width + right_width, None, &mut items)?;
+            self.extract_subqueries(&mut late, left_width + right_width, &mut items)?;
             node.subquery_filter = Some((items, lower(late)?));
         }
         Ok((Plan::Join(Box::new(node)), scope))

@@ -16,6 +16,7 @@ mod constraint;
 mod conversion;
 mod create_view;
 mod early_needs;
+mod effects;
 mod enums;
 mod expr;
 mod frame;
@@ -114,6 +115,8 @@ pub(crate) struct Analyzer<'a> {
     shared: usize,
     /// Whether a volatile function was analyzed since the flag was last reset.
     volatile: bool,
+    /// The number of calls with side effects that were analyzed.
+    effects: usize,
     slots: Vec<SlotPlan>,
     /// The number of slots that earlier parts of the statement have taken from `slots`.
     taken_slots: usize,
@@ -162,6 +165,7 @@ impl<'a> Analyzer<'a> {
             ctes: Vec::new(),
             shared: 0,
             volatile: false,
+            effects: 0,
             slots: Vec::new(),
             taken_slots: 0,
             is_top_level: false,
@@ -248,9 +252,8 @@ pub(crate) fn eval_constant(
 ) -> Result<Datum> {
     let mut analyzer = Analyzer::new(info, catalog, Vec::new());
     let typed = analyzer.expr(&mut Scope::default(), e, Clause::Plain(clause))?;
-    let mut expr = typed.expr;
-    analyzer.plan_subqueries(Plan::one_row(), 0, &mut [&mut expr])?;
-    if !analyzer.slots.is_empty() {
+    let expr = typed.expr;
+    if expr.has(|it| matches!(it, raw::Unplanned::Subquery(_))) {
         return Err(
             SqlError::unsupported(format!("a subquery in {clause}")).with_position(e.pos().0)
         );

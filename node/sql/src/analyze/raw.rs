@@ -88,10 +88,12 @@ fn split_sort_keys(operands: &mut Vec<Expr>, order: Vec<(bool, bool)>) -> Vec<So
 pub(crate) struct Subquery {
     pub(super) kind: SubqueryKind,
     pub(super) plan: Arc<Plan>,
-    /// Whether the subquery reads an outer query.
+    /// Whether the subquery runs for each row, usually because it reads an outer query.
     pub(super) correlated: bool,
     /// The columns that the subquery reads from the nearest outer query.
     pub(super) outer_columns: Vec<usize>,
+    /// Whether it calls a function with side effects.
+    pub(super) has_effects: bool,
 }
 
 impl PartialEq for Subquery {

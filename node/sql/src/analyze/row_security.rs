@@ -157,7 +157,7 @@ impl Analyzer<'_> {
             for (name, mut condition) in self.policy_conditions(table, &policies, *used)? {
                 let mut subqueries = Vec::new();
                 let width = table.columns.len();
-                self.extract_subqueries(&mut condition, width, None, &mut subqueries)?;
+                self.extract_subqueries(&mut condition, width, &mut subqueries)?;
                 checks.push(PolicyCheck { name, subqueries, condition: lower(condition)? });
             }
         }
@@ -181,7 +181,7 @@ impl Analyzer<'_> {
         stored: &ViewDesc,
     ) -> Result<()> {
         let mut condition = self.policy_condition(table, stored)?;
-        self.extract_subqueries(&mut condition, table.columns.len(), None, &mut Vec::new())?;
+        self.extract_subqueries(&mut condition, table.columns.len(), &mut Vec::new())?;
         lower(condition).map(drop)
     }
 }

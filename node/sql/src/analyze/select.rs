@@ -6,6 +6,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::bindings::wildcard_pos;
 use super::call::function_name;
+use super::effects::{can_sort_first, defer_guarded_subqueries, has_effects};
 use super::grouping_sets::GroupBy;
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
@@ -127,6 +128,11 @@ impl Analyzer<'_> {
         condition.conjuncts(&mut parts);
         let (mut late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
         let mut plan = push_filter(stage.plan, self.lower_all_uncorrelated(early, "WHERE")?);
+        if late.len() > 1 && late.iter().any(has_effects) {
+            // Each condition guards the side effects of the following ones, also if it is NULL.
+            let is_true = |e| Raw::IsBool { expr: Box::new(e), value: true, negated: false };
+            late = Vec::from_iter(Raw::all_of(late.into_iter().map(is_true)));
+        }
         if !late.is_empty() {
             let mut exprs: Vec<&mut Raw> = late.iter_mut().collect();
             let (applied, grown) = self.plan_subqueries(plan, stage.width, &mut exprs)?;
@@ -328,13 +334,16 @@ impl Analyzer<'_> {
     /// Plans the select list, DISTINCT and ORDER BY on top of `stage`.
     fn project(
         &mut self,
-        stage: Stage,
+        mut stage: Stage,
         mut items: Vec<OutputItem>,
-        sort: Vec<(&ast::OrderBy, Raw)>,
+        mut sort: Vec<(&ast::OrderBy, Raw)>,
         on: Option<Vec<Raw>>,
         distinct: bool,
     ) -> Result<Relation> {
         let mut exprs: Vec<Raw> = items.iter().map(|i| i.typed.expr.clone()).collect();
+        if !distinct && on.is_none() && can_sort_first(&exprs, &sort) {
+            stage = self.sort_input(stage, std::mem::take(&mut sort))?;
+        }
         let visible = exprs.len();
         let mut column_of = |e: Raw| {
             exprs.iter().position(|x| *x == e).unwrap_or_else(|| {
@@ -348,6 +357,9 @@ impl Analyzer<'_> {
             .collect();
         let on =
             on.map(|on| on.into_iter().map(|e| Expr::Column(column_of(e))).collect::<Vec<_>>());
+        if self.effects > 0 {
+            defer_guarded_subqueries(&mut exprs)?;
+        }
         let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
         let (plan, grown) = self.plan_subqueries(stage.plan, stage.width, &mut refs)?;
         let stage = plan_windows(Stage { plan, width: stage.width + grown }, &mut exprs)?;

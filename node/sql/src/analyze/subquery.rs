@@ -9,6 +9,7 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::Analyzer;
+use super::effects::{defer_guarded_subqueries, has_effects, sets_variable};
 use super::expr::{boolean, comparison};
 use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::scope::{Clause, OuterQuery, Relation, Scope};
@@ -23,6 +24,17 @@ struct AnalyzedSubquery {
     relation: Relation,
     correlated: bool,
     outer_columns: Vec<usize>,
+    /// For a subquery with side effects, an unused number of a [`Plan::Shared`].
+    effects_number: Option<usize>,
+}
+
+/// The Apply operator that gets the subqueries and blocking calls of an expression.
+#[derive(Clone, Copy)]
+struct ApplySite {
+    /// The number of its input columns.
+    width: usize,
+    /// Whether the operands of AND and OR can be evaluated again, as guards.
+    guards_operands: bool,
 }
 
 impl Analyzer<'_> {
@@ -40,6 +52,7 @@ impl Analyzer<'_> {
         });
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
         let locked = std::mem::take(&mut self.locked);
+        let effects = self.effects;
         let result = self.query(query);
         (self.in_aggregate, self.locked) = (in_aggregate, locked);
         let frame = self
@@ -49,10 +62,15 @@ impl Analyzer<'_> {
         *scope = frame.scope;
         let mut relation = result?;
         super::query::resolve_unknown_types(&mut self.params, &mut relation)?;
+        let effects_number = (self.effects > effects).then(|| {
+            self.shared += 1;
+            self.shared
+        });
         Ok(AnalyzedSubquery {
             relation,
             correlated: frame.correlated,
             outer_columns: frame.columns,
+            effects_number,
         })
     }
 
@@ -237,9 +255,11 @@ impl Analyzer<'_> {
         width: usize,
         exprs: &mut [&mut Raw],
     ) -> Result<(Plan, usize)> {
-        let mut items = Vec::new();
+        let (mut items, mut has_set) = (Vec::new(), false);
         for e in exprs.iter_mut() {
-            self.extract_subqueries(e, width, None, &mut items)?;
+            let site = ApplySite { width, guards_operands: !has_set && !is_volatile(e) };
+            self.extract(e, site, None, &mut items)?;
+            has_set |= sets_variable(e);
         }
         let grown = items.len();
         if grown == 0 {
@@ -256,13 +276,16 @@ impl Analyzer<'_> {
         if e.needs_apply() {
             return Err(SqlError::unsupported(format!("a correlated subquery in {clause}")));
         }
-        self.extract_subqueries(&mut e, 0, None, &mut Vec::new())?;
+        self.extract_subqueries(&mut e, 0, &mut Vec::new())?;
         lower(e)
     }
 
     /// Plans a row of a VALUES list. Outside a subquery it is computed once, so an item that calls
     /// a blocking function can be a slot.
-    pub(super) fn lower_values(&mut self, row: Vec<Raw>) -> Result<Vec<Expr>> {
+    pub(super) fn lower_values(&mut self, mut row: Vec<Raw>) -> Result<Vec<Expr>> {
+        if self.outer_queries.is_empty() && self.effects > 0 {
+            defer_guarded_subqueries(&mut row)?;
+        }
         let lower_item = |mut e: Raw| {
             if !self.outer_queries.is_empty() || !e.needs_apply() {
                 return self.lower_uncorrelated(e, "VALUES");
@@ -283,48 +306,70 @@ impl Analyzer<'_> {
         list.into_iter().map(|e| self.lower_uncorrelated(e, clause)).collect()
     }
 
-    /// Replaces the subqueries of an expression with slots or Apply items. The items run only if
-    /// `when` is true, which preserves the short-circuiting of CASE and COALESCE.
+    /// Replaces the subqueries of an expression with slots or Apply items.
     pub(super) fn extract_subqueries(
         &mut self,
         e: &mut Raw,
         width: usize,
+        items: &mut Vec<ApplyItem>,
+    ) -> Result<()> {
+        let guards_operands = self.effects > 0 && !is_volatile(e);
+        self.extract(e, ApplySite { width, guards_operands }, None, items)
+    }
+
+    /// Like [`Self::extract_subqueries`]. The items run only if `when` is true, which preserves the
+    /// short-circuiting of CASE, COALESCE, AND and OR.
+    fn extract(
+        &mut self,
+        e: &mut Raw,
+        site: ApplySite,
         when: Option<&Raw>,
         items: &mut Vec<ApplyItem>,
     ) -> Result<()> {
         if !e.has(|_| true) {
             return Ok(());
         }
-        crdb_value::stack::maybe_grow(|| self.extract_from_children(e, width, when, items))
+        crdb_value::stack::maybe_grow(|| self.extract_from_children(e, site, when, items))
     }
 
     fn extract_from_children(
         &mut self,
         e: &mut Raw,
-        width: usize,
+        site: ApplySite,
         when: Option<&Raw>,
         items: &mut Vec<ApplyItem>,
     ) -> Result<()> {
         let mut so_far = when.cloned();
+        let is_or = matches!(e, Raw::Or(..));
         match e {
+            Raw::And(left, right) | Raw::Or(left, right)
+                if site.guards_operands && has_effects(right) =>
+            {
+                self.extract(left, site, when, items)?;
+                if !left.has(|_| true) {
+                    let decides = Raw::IsBool { expr: left.clone(), value: is_or, negated: false };
+                    so_far = add_guard(so_far, &decides, false);
+                }
+                return self.extract(right, site, so_far.as_ref(), items);
+            }
             Raw::Case { branches, otherwise } => {
                 for (condition, then) in branches {
-                    self.extract_subqueries(condition, width, so_far.as_ref(), items)?;
+                    self.extract(condition, site, so_far.as_ref(), items)?;
                     let here = add_guard(so_far.clone(), condition, true);
-                    self.extract_subqueries(then, width, here.as_ref(), items)?;
+                    self.extract(then, site, here.as_ref(), items)?;
                     so_far = add_guard(so_far, condition, false);
                 }
-                return self.extract_subqueries(otherwise, width, so_far.as_ref(), items);
+                return self.extract(otherwise, site, so_far.as_ref(), items);
             }
             Raw::Coalesce(list) => {
                 for item in list {
-                    self.extract_subqueries(item, width, so_far.as_ref(), items)?;
+                    self.extract(item, site, so_far.as_ref(), items)?;
                     let missing = Raw::IsNull(Box::new(item.clone()), false);
                     so_far = add_guard(so_far, &missing, true);
                 }
                 return Ok(());
             }
-            _ => e.each_child_mut(&mut |part| self.extract_subqueries(part, width, when, items))?,
+            _ => e.each_child_mut(&mut |part| self.extract(part, site, when, items))?,
         }
         let Raw::Unplanned(part, operands) = e else { return Ok(()) };
         let kind = match part {
@@ -347,7 +392,7 @@ impl Analyzer<'_> {
         if !items.last().is_some_and(|last| is_same_scalar(last, &item)) {
             items.push(item);
         }
-        *e = Raw::Column(width + items.len() - 1);
+        *e = Raw::Column(site.width + items.len() - 1);
         Ok(())
     }
 
@@ -374,10 +419,10 @@ impl Analyzer<'_> {
     }
 }
 
-/// Whether two items compute one scalar subquery for every row, as the fields of a row subquery do.
+/// Whether `a` computes the scalar subquery of `b` for every row, as with a row subquery's fields.
 fn is_same_scalar(a: &ApplyItem, b: &ApplyItem) -> bool {
-    match (&a.kind, &b.kind, &a.when, &b.when) {
-        (ApplyKind::Subquery(SubqueryKind::Scalar, a), ApplyKind::Subquery(_, b), None, None) => {
+    match (&a.kind, &b.kind, &a.when) {
+        (ApplyKind::Subquery(SubqueryKind::Scalar, a), ApplyKind::Subquery(_, b), None) => {
             Arc::ptr_eq(a, b)
         }
         _ => false,
@@ -415,7 +460,16 @@ fn wrap(mut nested: AnalyzedSubquery, kind: SubqueryKind, operands: Vec<Raw>) ->
         },
         _ => nested.relation.plan,
     };
-    let AnalyzedSubquery { correlated, outer_columns, .. } = nested;
-    let subquery = Subquery { kind, plan: Arc::new(plan), correlated, outer_columns };
+    let AnalyzedSubquery { correlated, outer_columns, effects_number, .. } = nested;
+    // All copies of the expression share one run, also if some are deferred. The other kinds are
+    // never deferred, since they would collect their rows again for each outer row.
+    let plan = match (effects_number, kind) {
+        (Some(number), SubqueryKind::Scalar | SubqueryKind::Exists) if !correlated => {
+            Plan::Shared { number, plan: Arc::new(plan) }
+        }
+        _ => plan,
+    };
+    let has_effects = effects_number.is_some();
+    let subquery = Subquery { kind, plan: Arc::new(plan), correlated, outer_columns, has_effects };
     Raw::Unplanned(Unplanned::Subquery(Box::new(subquery)), operands)
 }

@@ -104,6 +104,7 @@ impl Analyzer<'_> {
         inner.swap_statement_state(self);
         self.views.open.pop();
         self.volatile |= inner.volatile;
+        self.effects += inner.effects;
         self.locks |= inner.locks;
         self.locks_rows |= inner.locks_rows;
         // The positions are those of a text that the client has not seen.

@@ -115,7 +115,7 @@ impl Analyzer<'_> {
     ) -> Result<Option<ColumnDefault>> {
         let Some(mut value) = self.default_expr(table, column)? else { return Ok(None) };
         let mut calls = Vec::new();
-        self.extract_subqueries(&mut value, 0, None, &mut calls)?;
+        self.extract_subqueries(&mut value, 0, &mut calls)?;
         Ok(Some(ColumnDefault { calls, value: lower(value)?, owner: None }))
     }
 

@@ -55,7 +55,7 @@ impl Operator for AggregateOp<'_> {
         let mut out = OutputBatch::new(ctx);
         while !out.is_full() && !self.done {
             let Some(row) = self.pending.next() else {
-                match self.input.next(ctx).await? {
+                match self.input.next_unlimited(ctx).await? {
                     Some(rows) => {
                         self.aggregator.states_column = self.input.states_column();
                         self.pending = rows.into_iter();

@@ -17,11 +17,13 @@ pub(super) struct ApplyOp<'p> {
     build: BuildFn,
     /// Input rows whose subqueries have not run yet.
     pending: std::vec::IntoIter<Row>,
+    /// The number of pending rows that are wanted, and whose sequence values are reserved.
+    reserved: usize,
 }
 
 impl<'p> ApplyOp<'p> {
     pub(super) fn new(input: Op<'p>, items: &'p [ApplyItem], build: BuildFn) -> Self {
-        Self { input, items, build, pending: Vec::new().into_iter() }
+        Self { input, items, build, pending: Vec::new().into_iter(), reserved: 0 }
     }
 }
 
@@ -30,18 +32,27 @@ impl Operator for ApplyOp<'_> {
     async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if self.pending.len() == 0 {
             let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
-            let sequences = self.items.iter().filter_map(ApplyItem::drawn_sequence);
-            ctx.reserve_values(sequences.collect(), rows.len()).await?;
             self.pending = rows.into_iter();
+        }
+        if self.reserved == 0 {
+            self.reserved = self.pending.len().min(ctx.rows_wanted);
+            let sequences = self.items.iter().filter_map(ApplyItem::drawn_sequence);
+            ctx.reserve_values(sequences.collect(), self.reserved).await?;
         }
         let mut out = OutputBatch::new(ctx);
         while !out.is_full()
+            && self.reserved > 0
             && let Some(row) = self.pending.next()
         {
+            self.reserved -= 1;
             ctx.yield_budget.spend().await?;
             out.push(apply(ctx, row, self.items, self.build).await?)?;
         }
         Ok(Some(out.rows))
+    }
+
+    fn set_limit_hint(&mut self, rows: u64) {
+        self.input.set_limit_hint(rows);
     }
 }
 

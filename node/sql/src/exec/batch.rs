@@ -72,7 +72,11 @@ pub(super) async fn project(
         return Ok(rows.map(cut).collect());
     }
     let mut out = OutputBatch::new(ctx);
+    let has_effects = |e: &Expr| e.any(&mut |it| matches!(it, Expr::Call(f, _) if f.0.has_effects));
+    let is_limited = ctx.rows_wanted < rows.len() && exprs.iter().any(has_effects);
+    let wanted = if is_limited { ctx.rows_wanted } else { usize::MAX };
     while !out.is_full()
+        && out.rows.len() < wanted
         && let Some(row) = rows.next()
     {
         ctx.yield_budget.spend().await?;

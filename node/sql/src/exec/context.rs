@@ -37,6 +37,9 @@ pub(crate) struct ExecCtx<'a> {
     pub(crate) yield_budget: YieldBudget<'a>,
     pub(super) outer: Vec<Row>,
     pub(super) slots: Vec<SlotValue>,
+    /// The number of rows that the LIMITs above the running operator still need, at least 1. An
+    /// operator with side effects computes no more in one batch.
+    pub(super) rows_wanted: usize,
     /// The bytes that operators hold. An operator may reset this to an earlier value without
     /// updating `account`, which catches up at the next reservation.
     pub(super) memory: usize,
@@ -83,6 +86,7 @@ impl<'a> ExecCtx<'a> {
             yield_budget: YieldBudget::new(&info.node, cancel),
             outer: Vec::new(),
             slots: Vec::new(),
+            rows_wanted: usize::MAX,
             memory: 0,
             held: HeldTotal::default(),
             account: Account::new(&info.memory, &info.node.limits),

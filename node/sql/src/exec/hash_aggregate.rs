@@ -46,7 +46,7 @@ impl<'p> HashAggregateOp<'p> {
 
     async fn read_input(&mut self, ctx: &mut ExecCtx<'_>, mut input: Op<'p>) -> Result<()> {
         let (mut table, mut position) = (Table::new(self.aggs, 0), 0);
-        while let Some(rows) = input.next(ctx).await? {
+        while let Some(rows) = input.next_unlimited(ctx).await? {
             self.states_column = input.states_column();
             table.aggregator.states_column = self.states_column;
             for mut row in rows {

@@ -74,7 +74,7 @@ impl<'p> JoinOp<'p> {
         // A locking scan must be narrowed to the keys, which takes all of them in memory.
         let may_spill = self.left_lookup().is_none_or(|(scan, _)| scan.lock.is_none());
         let mut built = BuildSide::default();
-        while let Some(rows) = self.right.next(ctx).await? {
+        while let Some(rows) = self.right.next_unlimited(ctx).await? {
             let mut rows = rows.into_iter();
             while let Some(row) = rows.next() {
                 ctx.yield_budget.spend().await?;
@@ -192,7 +192,7 @@ impl<'p> JoinOp<'p> {
     /// Reads the next left batch, and looks up by key the right rows that may match it.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         self.built = None;
-        let Some(rows) = self.left.next(ctx).await? else {
+        let Some(rows) = self.left.next_unlimited(ctx).await? else {
             self.left_done = true;
             return Ok(());
         };

@@ -61,6 +61,17 @@ impl<'p> Op<'p> {
         Ok(rows)
     }
 
+    /// Like [`Self::next`], for a caller that needs full batches whatever LIMIT is above it.
+    pub(super) async fn next_unlimited(
+        &mut self,
+        ctx: &mut ExecCtx<'_>,
+    ) -> Result<Option<Vec<Row>>> {
+        let above = std::mem::replace(&mut ctx.rows_wanted, usize::MAX);
+        let rows = self.next(ctx).await;
+        ctx.rows_wanted = above;
+        rows
+    }
+
     /// See [`Operator::set_limit_hint`].
     pub(super) fn set_limit_hint(&mut self, rows: u64) {
         match self {
@@ -99,7 +110,7 @@ impl<'p> Op<'p> {
     /// Pulls all rows, and reserves memory for them.
     pub(super) async fn drain(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
         let mut all: Vec<Row> = Vec::new();
-        while let Some(rows) = self.next(ctx).await? {
+        while let Some(rows) = self.next_unlimited(ctx).await? {
             for row in &rows {
                 ctx.yield_budget.spend().await?;
                 ctx.hold_row(row)?;

@@ -69,7 +69,7 @@ impl Operator for HashFilterOp<'_> {
     async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if let Some((input, filter)) = &mut self.filtering {
             if let Some(mut right) = self.right.take() {
-                while let Some(rows) = right.next(ctx).await? {
+                while let Some(rows) = right.next_unlimited(ctx).await? {
                     for row in rows {
                         filter.add_right(ctx, row).await?;
                     }

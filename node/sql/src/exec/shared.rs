@@ -68,7 +68,7 @@ impl Operator for SharedOp<'_> {
 async fn store(ctx: &mut ExecCtx<'_>, mut input: Op<'_>) -> Result<StoredRows> {
     let (mut in_memory, mut held) = (Vec::new(), HeldBytes::default());
     let mut writer = RunWriter::default();
-    while let Some(rows) = input.next(ctx).await? {
+    while let Some(rows) = input.next_unlimited(ctx).await? {
         for row in rows {
             ctx.yield_budget.spend().await?;
             if writer.is_empty() && ctx.try_hold(&mut held, row_memory(&row))? {

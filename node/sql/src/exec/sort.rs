@@ -29,7 +29,7 @@ impl Operator for SortOp<'_> {
     async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         if let Some(mut input) = self.input.take() {
             let mut sorter = Sorter::new(self.keys, self.limit);
-            while let Some(rows) = input.next(ctx).await? {
+            while let Some(rows) = input.next_unlimited(ctx).await? {
                 for row in rows {
                     sorter.push(ctx, 0, row).await?;
                 }

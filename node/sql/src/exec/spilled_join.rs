@@ -165,7 +165,7 @@ impl<'a, 'p> NumberedRows<'a, 'p> {
                 return Ok(Some(Entry { position: self.count, row }));
             }
             self.held = HeldBytes::default();
-            let Some(rows) = self.input.next(ctx).await? else { return Ok(None) };
+            let Some(rows) = self.input.next_unlimited(ctx).await? else { return Ok(None) };
             self.rows = rows.into_iter();
         }
     }

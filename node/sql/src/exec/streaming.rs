@@ -152,11 +152,16 @@ impl Operator for LimitOp<'_> {
             self.left = Some((skip, 0));
             return Ok(None);
         }
-        let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+        let count = |rows: u64| usize::try_from(rows).unwrap_or(usize::MAX);
+        let above = ctx.rows_wanted;
+        ctx.rows_wanted = count(pass).min(above).saturating_add(count(skip));
+        let rows = self.input.next(ctx).await;
+        ctx.rows_wanted = above;
+        let Some(mut rows) = rows? else { return Ok(None) };
         let have = u64::try_from(rows.len()).unwrap_or(u64::MAX);
         let skipped = skip.min(have);
-        rows.drain(..usize::try_from(skipped).unwrap_or(usize::MAX));
-        rows.truncate(usize::try_from(pass).unwrap_or(usize::MAX));
+        rows.drain(..count(skipped));
+        rows.truncate(count(pass));
         let passed = u64::try_from(rows.len()).unwrap_or(u64::MAX);
         self.left = Some((skip - skipped, pass - passed));
         Ok(Some(rows))

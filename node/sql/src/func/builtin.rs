@@ -40,6 +40,8 @@ pub(crate) struct Builtin {
     pub(crate) strict: bool,
     /// Whether the result may differ from row to row.
     pub(crate) volatile: bool,
+    /// Whether a call changes the session.
+    pub(crate) has_effects: bool,
     /// Whether the result may differ from statement to statement.
     pub(crate) stable: bool,
     pub(crate) f: fn(&EvalCtx<'_>, &[Datum]) -> Result<Datum>,
@@ -59,6 +61,7 @@ impl Builtin {
             ret: Ret::T(ret),
             strict: true,
             volatile: false,
+            has_effects: false,
             stable: false,
             f,
         }
@@ -77,6 +80,11 @@ impl Builtin {
     pub(crate) const fn volatile(mut self) -> Self {
         self.volatile = true;
         self
+    }
+
+    pub(crate) const fn with_effects(mut self) -> Self {
+        self.has_effects = true;
+        self.volatile()
     }
 
     pub(crate) const fn stable(mut self) -> Self {

@@ -226,7 +226,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("user", &[], S::Name, |c, _| user_name(c, c.env.current_user())).stable(),
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
-    Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).non_strict().volatile(),
+    Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config)
+        .non_strict()
+        .with_effects(),
     Builtin::new("to_regclass", &[TEXT], S::Regclass, |c, a| to_reg_oid(c, S::Regclass, a))
         .stable(),
     Builtin::new("to_regnamespace", &[TEXT], S::Regnamespace, |c, a| {

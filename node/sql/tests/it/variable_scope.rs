@@ -77,3 +77,47 @@ fn a_job_refuses_to_read_what_only_its_session_knows() {
     must(&mut root, "ALTER TABLE t ALTER s TYPE TEXT USING s || current_user");
     assert_eq!(must(&mut root, "TABLE t"), ["1 rootroot 1"]);
 }
+
+#[test]
+fn side_effects_are_those_of_the_returned_rows_and_taken_branches() {
+    // A query, its output, and the variable and the sequence's next value afterwards.
+    for (text, output, after) in [
+        ("SELECT set_config('a.b', u, false) FROM m ORDER BY u LIMIT 1", "x", "x 1"),
+        ("SELECT set_config('a.b', u, false) FROM m ORDER BY u DESC LIMIT 1", "z", "z 1"),
+        ("SELECT set_config('a.b', u, false) FROM m WHERE u > '' LIMIT 1", "z", "z 1"),
+        ("SELECT set_config('a.b', u, false) FROM m ORDER BY u", "x y z", "z 1"),
+        ("SELECT (SELECT set_config('a.b', u, false)) FROM m ORDER BY u LIMIT 1", "x", "x 1"),
+        ("SELECT * FROM (SELECT nextval('q') n FROM m) s WHERE n > 1 LIMIT 1", "2", "0 3"),
+        ("SELECT u || nextval('q') FROM m ORDER BY -k LIMIT 1 OFFSET 1", "x2", "0 3"),
+        ("SELECT u || nextval('q') FROM m ORDER BY (SELECT u) LIMIT 2", "x1 y2", "0 3"),
+        ("SELECT nextval('q') FROM m ORDER BY 1 DESC LIMIT 1", "3", "0 4"),
+        ("SELECT k FROM m WHERE nextval('q') > 1 ORDER BY k LIMIT 1", "2", "0 3"),
+        ("SELECT CASE WHEN k > 9 THEN (SELECT nextval('q')) ELSE 0 END FROM m", "0 0 0", "0 1"),
+        ("SELECT CASE WHEN k > 1 THEN (SELECT nextval('q')) ELSE 0 END FROM m", "0 1 1", "0 2"),
+        ("SELECT (k = 2 AND nextval('q') > 0)::int FROM m", "0 1 0", "0 2"),
+        ("SELECT k FROM m WHERE k < 3 OR nextval('q') > 1", "1 2", "0 2"),
+        ("SELECT k FROM m WHERE (SELECT true WHERE k = 2) AND nextval('q') = 1", "2", "0 2"),
+        ("SELECT coalesce(NULL, (SELECT nextval('q'))) + (SELECT currval('q'))", "2", "0 2"),
+        ("SELECT ((SELECT nextval('q')) BETWEEN 1 AND 1)::int", "1", "0 2"),
+        ("SELECT CASE WHEN random() < 2 THEN 0 ELSE (SELECT nextval('q') FROM m) END", "0", "0 4"),
+        ("VALUES (coalesce((SELECT 7), (SELECT nextval('q'))))", "7", "0 1"),
+        (
+            "SELECT coalesce((SELECT set_config('a.b', 'x', false)), \
+             (SELECT set_config('a.b', 'y', false)))",
+            "x",
+            "x 1",
+        ),
+    ] {
+        let (_cluster, mut root) = cluster();
+        for setup in [
+            "SET a.b = 0",
+            "CREATE SEQUENCE q",
+            "CREATE TABLE m (k INT PRIMARY KEY, u TEXT)",
+            "INSERT INTO m VALUES (1, 'z'), (2, 'x'), (3, 'y')",
+        ] {
+            must(&mut root, setup);
+        }
+        assert_eq!(batch(&mut root, text), output, "{text}");
+        assert_eq!(batch(&mut root, "SHOW a.b; SELECT nextval('q')"), after, "{text}");
+    }
+}

@@ -64,7 +64,7 @@ impl WindowOp<'_> {
             let Some(input) = &mut self.input else {
                 return Ok(Some(std::mem::take(&mut self.filling)).filter(|it| it.len() > 0));
             };
-            match input.next(ctx).await? {
+            match input.next_unlimited(ctx).await? {
                 Some(rows) => self.pending = rows.into_iter(),
                 None => self.input = None,
             }

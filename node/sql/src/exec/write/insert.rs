@@ -14,7 +14,7 @@ use crate::encoding::has_exact_keys;
 use crate::exec::ExecCtx;
 use crate::exec::apply::default_value;
 use crate::exec::build::build;
-use crate::plan::{ApplyItem, Conflict, InsertPlan, Plan, TableRules};
+use crate::plan::{ApplyItem, ApplyKind, BlockingFn, Conflict, InsertPlan, Plan, TableRules};
 
 /// Runs an INSERT or UPSERT.
 pub(crate) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
@@ -60,7 +60,7 @@ fn can_stream(plan: &InsertPlan) -> bool {
             }
             Plan::Apply { input, items } => {
                 let avoids = |item: &ApplyItem| {
-                    item.drawn_sequence().is_some()
+                    matches!(item.kind, ApplyKind::Call(BlockingFn::NextValue))
                         || item.plan().is_some_and(|plan| avoids_table(plan, table))
                 };
                 avoids_table(input, table) && items.iter().all(avoids)
