@@ -52,3 +52,19 @@ fn a_cluster_restore_adds_to_the_connections_and_defaults_of_the_target() {
     must(&mut cluster.login(1, "bob", ""), "BACKUP DATABASE defaultdb INTO 'external://c'");
     assert_eq!(must(&mut root, "SELECT setconfig FROM pg_db_role_setting"), ["{app.a=1,app.b=2}"]);
 }
+
+#[test]
+fn a_restore_names_the_views_that_it_takes_from_their_owners() {
+    for (option, expected) in [("", 1), ("WITH grants", 0)] {
+        let (_cluster, mut root) = cluster();
+        must(
+            &mut root,
+            "CREATE VIEW own AS TABLE t; CREATE VIEW v AS TABLE t; ALTER VIEW v OWNER TO bob;
+             BACKUP TABLE t, own, v INTO 'memory://b'; DROP TABLE t CASCADE",
+        );
+        let restore = format!("RESTORE TABLE t, own, v FROM LATEST IN 'memory://b' {option}");
+        let notices = block_on(run(&mut root, &restore)).unwrap().notices;
+        let warnings = notices.iter().filter(|it| it.message.contains("had another owner"));
+        assert_eq!(warnings.count(), expected, "{option}");
+    }
+}

@@ -18,7 +18,7 @@ use super::rename::rename_restored;
 use super::select::{Selection, is_permanent, place_of};
 use super::spec::{RestoreSpec, RestoreTargets};
 use crate::catalog::acl::ObjectKind;
-use crate::catalog::role::{PUBLIC_ROLE, RoleId};
+use crate::catalog::role::{PUBLIC_ROLE, ROOT_ROLE, RoleId};
 use crate::catalog::{CatalogData, Descriptor, EnumDesc, IdMap};
 use crate::schema::Change;
 
@@ -205,7 +205,8 @@ impl<'a> Assigner<'a> {
             return Ok(());
         }
         let missing = Vec::from_iter(missing).join(", ");
-        let message = format!("the backup's grants need roles that do not exist: {missing}");
+        let message =
+            format!("the backup's grants or policies need roles that do not exist: {missing}");
         Err(SqlError::new(SqlState::UNDEFINED_OBJECT, message)
             .with_hint("Create them first, or restore without the option grants."))
     }
@@ -287,6 +288,24 @@ impl Assignment {
     /// Lists the objects that the target does not have yet.
     pub(super) fn new_objects(&self) -> impl Iterator<Item = &Descriptor> {
         self.objects.iter().map(|(_, new)| new).filter(|it| !self.adopted.contains_key(&it.id()))
+    }
+
+    /// Lists a warning for each view of another user that will run as the restoring one.
+    pub(super) fn view_warnings(&self, source: &CatalogData, target: &CatalogData) -> Vec<String> {
+        let Some(user) = self.ids.owner.map(|it| target.roles.name(it)) else { return Vec::new() };
+        let warning = |(old, _): &(Descriptor, Descriptor)| {
+            let Descriptor::Table(view) = old else { return None };
+            let owner = view.acl.owner();
+            let gains_rights = owner != ROOT_ROLE && source.roles.name(owner) != user;
+            (gains_rights && !view.view.as_ref()?.runs_as_invoker).then(|| {
+                format!(
+                    "view \"{}\" had another owner, and now reads with the rights of \"{user}\": \
+                     check its query, or give it back with ALTER VIEW ... OWNER TO",
+                    view.name
+                )
+            })
+        };
+        self.objects.iter().filter_map(warning).collect()
     }
 
     fn check_names(&self, target: &CatalogData) -> Result<()> {
