@@ -61,6 +61,12 @@ impl AuditEvent {
         self.with("SQLSTATE", code.as_str())
     }
 
+    /// Turns the event of a change into that of its rollback.
+    pub(crate) fn uncommitted(mut self) -> Self {
+        let kind = std::mem::replace(&mut self.kind, "uncommitted_change");
+        self.with("ChangeType", kind)
+    }
+
     fn fields(&self, nanos: u64) -> BTreeMap<String, Json> {
         let Actor { user, address } = &self.actor;
         let own = [("EventType", self.kind), ("User", user), ("ClientAddress", address)];

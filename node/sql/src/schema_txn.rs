@@ -18,6 +18,7 @@
 //! 2. Locks are intents of the transaction, and the draft is written by it. If it loses them, it
 //!    cannot commit.
 //! 3. A savepoint covers the draft and the locks together.
+//! 4. No statement sees a draft whose authors have lost their right to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -32,6 +33,7 @@ use crate::audit::AuditEvent;
 use crate::catalog::role::{Power, RoleId};
 use crate::catalog::{CatalogData, Descriptor, Draft, LockMode, SchemaLock, Snapshot};
 use crate::jobs::DroppedKeys;
+use crate::kv::retry_error;
 use crate::node::SqlNode;
 
 /// The schema changes and table locks of a transaction.
@@ -64,14 +66,39 @@ pub(crate) struct Staged {
     pub(crate) draft: Draft,
     /// The keys that become garbage at the commit.
     pub(crate) dropped: Vec<DroppedKeys>,
-    /// The users who have made changes, with their published powers at that time. The commit fails
-    /// if one has lost any, or a revoked admin could commit its rights back.
+    /// The users who have made changes, with their published powers at that time.
     pub(crate) authors: BTreeMap<RoleId, BTreeSet<Power>>,
+    /// The admins when a user who is none first changed a role.
+    pub(crate) admins: Option<BTreeSet<RoleId>>,
     /// The events to log after the commit.
     pub(crate) events: Vec<AuditEvent>,
     /// Like `events`, for the statements that only the audit log records.
     pub(crate) ddl_events: Vec<AuditEvent>,
     pub(crate) locks: Vec<Arc<SchemaLock>>,
+}
+
+impl Staged {
+    /// Merges the draft with `base`. Fails if its changes may no longer be allowed there, since a
+    /// user could otherwise keep revoked rights through a grant of its own.
+    pub(crate) fn rebase(&mut self, base: &CatalogData) -> Result<()> {
+        let roles = &base.roles;
+        if self.authors.iter().any(|(role, powers)| !powers.is_subset(&roles.powers(*role))) {
+            return Err(retry_error("the user has lost a role or a privilege since its change"));
+        }
+        if self.admins.as_ref().is_some_and(|known| roles.admins().any(|it| !known.contains(&it))) {
+            return Err(retry_error("a role has become an admin since the change of roles"));
+        }
+        self.draft.rebase(base);
+        self.draft.merge_conflict().map_or(Ok(()), |conflict| Err(retry_error(&conflict)))
+    }
+
+    /// Records the changes that `kept` lacks. The transaction's statements may have used them.
+    fn log_uncommitted(&self, kept: &Self, node: &SqlNode) {
+        let events = self.events.iter().skip(kept.events.len());
+        for event in events.chain(self.ddl_events.iter().skip(kept.ddl_events.len())) {
+            event.clone().uncommitted().log(node);
+        }
+    }
 }
 
 /// The mutable part of a [`SchemaTxn`].
@@ -86,12 +113,13 @@ pub(crate) struct SchemaState {
     pub(crate) orphans: Vec<DroppedKeys>,
     /// Whether the commit has begun, which may leave an intent on the version record.
     pub(crate) is_committing: bool,
+    /// The published catalog below the last view.
+    pub(crate) published: Option<Arc<CatalogData>>,
     view: Option<View>,
 }
 
 /// The cached result of applying the draft to a published catalog.
 struct View {
-    base: Arc<CatalogData>,
     data: Arc<CatalogData>,
     number: u64,
 }
@@ -112,7 +140,8 @@ impl SchemaState {
     }
 
     /// Restores the work as it was at a savepoint.
-    pub(crate) fn roll_back(&mut self, saved: Arc<Staged>) {
+    pub(crate) fn roll_back(&mut self, saved: Arc<Staged>, node: &SqlNode) {
+        self.staged.log_uncommitted(&saved, node);
         let undone = std::mem::replace(&mut self.staged, saved);
         let reserved = || self.staged.locks.iter().filter(|it| it.mode() == LockMode::Ids);
         let kept: BTreeSet<u64> = self.staged.draft.written().map(Descriptor::id).collect();
@@ -139,14 +168,14 @@ impl SchemaTxn {
     pub(crate) async fn pin(&self) -> Result<Arc<Snapshot>> {
         let snapshot = self.node.catalog().pin().await?;
         let (base, state) = (snapshot.data(), &mut *self.state.lock());
-        let view = state.view.take().filter(|view| Arc::ptr_eq(&view.base, &base));
+        let before = state.published.replace(Arc::clone(&base));
+        let view = state.view.take().filter(|_| before.is_some_and(|it| Arc::ptr_eq(&it, &base)));
         if view.is_none() {
-            Arc::make_mut(&mut state.staged).draft.rebase(&base);
+            Arc::make_mut(&mut state.staged).rebase(&base)?;
         }
         let view = state.view.insert(view.unwrap_or_else(|| View {
             data: state.staged.draft.apply_to(&base, state.ids.start),
             number: self.node.next_view_number(),
-            base,
         }));
         Ok(snapshot.private_view(Arc::clone(&view.data), view.number))
     }
@@ -159,5 +188,11 @@ impl SchemaTxn {
     /// Takes back the KV transaction, if a schema change has borrowed it.
     pub(crate) fn take_kv(&self) -> Option<crdb_kv::Txn> {
         self.loan.try_lock()?.take().map(|loan| loan.kv)
+    }
+}
+
+impl Drop for SchemaTxn {
+    fn drop(&mut self) {
+        self.state.get_mut().staged.log_uncommitted(&Staged::default(), &self.node);
     }
 }

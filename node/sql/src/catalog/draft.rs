@@ -186,15 +186,16 @@ impl Draft {
         Arc::new(data)
     }
 
+    /// Describes the published change of an access field that [`Self::rebase`] could not merge.
+    pub(crate) fn merge_conflict(&self) -> Option<String> {
+        let name = self.unmerged.as_ref()?;
+        Some(format!("the owner, privileges or attributes of \"{name}\" have changed meanwhile"))
+    }
+
     /// Describes a change in `base` that the draft cannot be published after, if there is one.
-    /// Locks prevent all but these: an access field has changed, a name was taken, or an object
+    /// Locks prevent all but a [`Self::merge_conflict`] and these: a name was taken, or an object
     /// gained or lost a dependency.
     pub(crate) fn conflict_with(&self, base: &CatalogData) -> Option<String> {
-        if let Some(name) = &self.unmerged {
-            return Some(format!(
-                "the owner, privileges or attributes of \"{name}\" have changed meanwhile"
-            ));
-        }
         let names: BTreeSet<_> = self.written().filter_map(Descriptor::name).collect();
         let removed: BTreeSet<u64> = self.removed().collect();
         let describe = |it: &Descriptor| it.name().map_or("", |(_, name)| name).to_owned();

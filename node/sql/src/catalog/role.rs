@@ -315,6 +315,11 @@ impl Roles {
         powers
     }
 
+    /// Lists the roles that are admins.
+    pub(crate) fn admins(&self) -> impl Iterator<Item = RoleId> {
+        self.by_id.keys().copied().filter(|role| self.is_admin(*role))
+    }
+
     pub(crate) fn is_admin(&self, role: RoleId) -> bool {
         self.inherited(role).contains(&ADMIN_ROLE)
     }

@@ -12,7 +12,7 @@ use super::wait::CatalogWait;
 use crate::catalog::Snapshot;
 use crate::exec::StatementTxn;
 use crate::kv::{Batch, Reply, retry_error, txn_error};
-use crate::schema_txn::SchemaTxn;
+use crate::schema_txn::{SchemaTxn, Staged};
 
 /// Locks a key at the present time, and returns its bytes.
 pub(super) async fn lock_key(kv: &mut Txn, key: Key) -> Result<Option<Bytes>> {
@@ -61,13 +61,9 @@ impl SchemaTxn {
     /// Returns the writes of the catalog version that follows `base`.
     fn next_version(&self, base: &Snapshot) -> Result<Vec<(Key, Option<Bytes>)>> {
         let (state, now) = (self.state.lock(), self.node.clock.wall_nanos());
-        let staged = state.staged();
-        if staged.authors.iter().any(|(role, powers)| !powers.is_subset(&base.roles.powers(*role)))
-        {
-            return Err(retry_error("the user has lost a role or a privilege since its change"));
-        }
-        let mut draft = staged.draft.clone();
-        draft.rebase(base);
+        let mut staged = Staged::clone(state.staged());
+        staged.rebase(base)?;
+        let draft = staged.draft;
         if let Some(conflict) = draft.conflict_with(base) {
             return Err(retry_error(&conflict));
         }

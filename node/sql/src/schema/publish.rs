@@ -106,6 +106,9 @@ impl SqlNode {
                     {
                         state.edit().authors.entry(role).or_default().extend(roles.powers(role));
                     }
+                    if !info.env.rights.is_admin() && !names.roles.is_empty() {
+                        state.edit().admins.get_or_insert_with(|| roles.admins().collect());
+                    }
                 }
             }
             Ok(decision)

@@ -19,6 +19,8 @@ use crate::schema::{AccessNotice, RoleChange, resolve_role};
 impl Session {
     /// Takes the session's rights from `catalog`, which must be the current one.
     pub(super) fn use_rights(&mut self, catalog: Arc<CatalogData>) {
+        self.audit.published =
+            self.info.schema_txn().and_then(|it| it.state.lock().published.clone());
         let env = &mut self.info.env;
         env.identity = env.identity.at(&catalog, &env.user);
         env.rights = env.rights_at(&catalog);

@@ -181,8 +181,12 @@ impl Session {
     fn record_accesses(&mut self, planned: &CatalogData, all: impl Iterator<Item = (u64, Mask)>) {
         let current = self.rights_catalog.as_deref().unwrap_or(planned);
         let table = |id| current.table_by_id(id).or_else(|| planned.table_by_id(id));
+        let published = self.audit.published.as_deref();
         let is_audited = |(id, privilege): &(u64, Mask)| {
-            let audited = table(*id).and_then(|it| it.acl.audited).unwrap_or_default();
+            let mut audited = table(*id).and_then(|it| it.acl.audited).unwrap_or_default();
+            if let Some(setting) = published.and_then(|it| it.table_by_id(*id)?.acl.audited) {
+                audited = audited.union(setting);
+            }
             let Audited { reads, writes } = audited.union(self.audit.of_roles);
             if *privilege == SELECT { reads } else { writes }
         };
@@ -196,8 +200,9 @@ impl Session {
         if statement.is_some() && *recorded_statement == statement && accesses.is_subset(recorded) {
             return;
         }
-        let objects =
-            accesses.iter().filter_map(|(id, _)| planned.full_object_name(Object::Relation(*id)));
+        let objects = published.into_iter().chain([planned]).flat_map(|catalog| {
+            accesses.iter().filter_map(|(id, _)| catalog.full_object_name(Object::Relation(*id)))
+        });
         let privileges = accesses.iter().fold(0, |all, (_, it)| all | it);
         let privileges = Held { privileges, grantable: 0 }.listed().map(|(it, _)| it.name());
         let kinds = accesses.iter().map(|(_, it)| if *it == SELECT { "READ" } else { "WRITE" });

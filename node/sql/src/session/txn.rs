@@ -332,7 +332,7 @@ impl OpenTxn {
         self.deferred.clear();
         self.unpin();
         if let Some(schema) = schema {
-            schema.state.lock().roll_back(Arc::default());
+            schema.state.lock().roll_back(Arc::default(), &schema.node);
             Box::pin(schema.remove_released_locks()).await;
         }
     }
@@ -450,7 +450,9 @@ impl OpenTxn {
         let vars = savepoint.map(|s| s.vars.clone()).unwrap_or_default();
         let staged = savepoint.and_then(|s| s.staged.clone()).unwrap_or_default();
         // The draft goes first, so that it never needs a lock that was rolled back.
-        self.schema.iter().for_each(|schema| schema.state.lock().roll_back(Arc::clone(&staged)));
+        if let Some(schema) = &self.schema {
+            schema.state.lock().roll_back(staged, &schema.node);
+        }
         if let Some(id) = id {
             let kv = self.txn_if_begun().ok_or_else(no_transaction)?;
             kv.rollback_to(id).await.map_err(crate::kv::txn_error)?;

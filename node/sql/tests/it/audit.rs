@@ -51,6 +51,7 @@ fn changes_and_refusals_name_their_roles_objects_and_privileges() {
         EventType: ddl, Objects: [d], Tag: DROP DATABASE, User: root
         EventType: ddl, Objects: [defaultdb.public.u], Tag: TRUNCATE, User: root
         EventType: ddl, Objects: [defaultdb.public.u], Tag: CREATE INDEX, User: root
+        ChangeType: ddl, EventType: uncommitted_change, Objects: [defaultdb.public.undone], Tag: CREATE TABLE, User: root
         Action: REVOKE, EventType: change_database_privilege, Objects: [defaultdb], Privileges: [CONNECT], Roles: [public], User: root
         EventType: ddl, Objects: [defaultdb.public.kept], Tag: CREATE TABLE, User: root
         ErrorText: permission denied for database defaultdb, EventType: connection_denied, Objects: [defaultdb], Privileges: [CONNECT], SQLSTATE: 42501, User: bob
@@ -164,4 +165,27 @@ fn a_row_in_an_error_is_a_read() {
     expect![[r#"
         Access: [READ], EventType: table_access, Objects: [defaultdb.public.t], Privileges: [SELECT], User: root
     "#]].assert_eq(&records(&cluster));
+}
+
+#[test]
+fn an_uncommitted_change_hides_no_access_and_is_recorded() {
+    for (audited, change) in [
+        ("TABLE t", "ALTER TABLE t AUDIT SET OFF; TABLE t"),
+        ("TABLE t", "ALTER TABLE t RENAME TO u; TABLE u"),
+        ("ROLE readers", "ALTER ROLE readers AUDIT SET OFF; TABLE t"),
+        ("ROLE readers", "REVOKE readers FROM alice; TABLE t"),
+    ] {
+        for end in ["ROLLBACK", "ROLLBACK TO s; COMMIT"] {
+            let (cluster, mut root) = cluster();
+            must(&mut root, &format!("GRANT admin TO alice; ALTER {audited} AUDIT SET READ"));
+            drop(records(&cluster));
+            let mut alice = cluster.login(1, "alice", "");
+            must(&mut alice, "SET autocommit_before_ddl = off; BEGIN; SAVEPOINT s");
+            must(&mut alice, &format!("{change}; {end}"));
+            let all = records(&cluster);
+            for part in ["table_access, Objects: [defaultdb.public.t", "uncommitted_change"] {
+                assert_eq!(all.matches(part).count(), 1, "{change}; {end}: {all}");
+            }
+        }
+    }
 }

@@ -71,6 +71,35 @@ fn a_revoked_admin_cannot_commit_its_rights_back() {
 }
 
 #[test]
+fn no_statement_uses_an_uncommitted_change_that_is_no_longer_allowed() {
+    // Root's preparation, the change of bob's transaction, and root's change after it.
+    for (setup, own, published) in [
+        ("GRANT admin TO bob", "GRANT readers TO bob", "REVOKE admin FROM bob"),
+        ("ALTER ROLE bob CREATEROLE", "GRANT readers TO bob", "ALTER ROLE bob NOCREATEROLE"),
+        ("ALTER ROLE bob CREATEROLE", "ALTER ROLE alice PASSWORD 'x'", "GRANT admin TO readers"),
+        (
+            "ALTER TABLE t OWNER TO readers; GRANT readers TO bob",
+            "GRANT SELECT ON t TO bob",
+            "REVOKE readers FROM bob",
+        ),
+        (
+            "GRANT CREATE ON SCHEMA public TO bob; CREATE VIEW v AS SELECT 1 AS k;
+             ALTER VIEW v OWNER TO bob",
+            "CREATE OR REPLACE VIEW v AS TABLE t",
+            "REASSIGN OWNED BY bob TO root",
+        ),
+    ] {
+        let (cluster, mut root) = cluster();
+        must(&mut root, setup);
+        let mut bob = cluster.login(1, "bob", "");
+        must(&mut bob, &format!("SET autocommit_before_ddl = off; BEGIN; {own}"));
+        must(&mut root, published);
+        let codes = ["TABLE t", "ROLLBACK", "TABLE t"].map(|sql| code(&mut bob, sql));
+        assert_eq!(codes, ["40001", "ok", "42501"], "{own}, then {published}");
+    }
+}
+
+#[test]
 fn a_cursor_that_has_read_its_rows_stops_too() {
     for change in ["REVOKE readers FROM alice", "ALTER POLICY p ON t USING (false)"] {
         let (cluster, mut root) = cluster();
