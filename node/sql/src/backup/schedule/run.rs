@@ -16,6 +16,7 @@ use tracing::warn;
 
 use super::decide::{JobState, Observed, Step};
 use super::record::Schedule;
+use crate::audit::{Actor, AuditEvent};
 use crate::backup::error::backup_error;
 use crate::backup::spec::{BackupMode, BackupSpec, KeepProtected};
 use crate::catalog::{CatalogData, Rights, denied, encode_stored};
@@ -251,7 +252,12 @@ impl SqlNode {
             series: schedule.series(),
             take_over: false,
         };
-        self.start_backup(job, &catalog.roles.name(schedule.owner), spec).await
+        let owner = catalog.roles.name(schedule.owner);
+        AuditEvent::new("scheduled_backup", Actor { user: owner.clone(), ..Actor::default() })
+            .with("Statement", &schedule.command)
+            .with("JobID", job.to_string())
+            .log(self);
+        self.start_backup(job, &owner, spec).await
     }
 
     /// Deletes the `expired` chains, and lists in `gone` those that the collection no longer has.
