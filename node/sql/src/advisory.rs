@@ -12,21 +12,28 @@
 //! Invariants:
 //! 1. Each side writes before it reads, so of two conflicting requests at least one sees the other.
 //! 2. A statement that releases a lock, or fails to take one, returns only once the intent is gone.
+//! 3. No transaction of a session commits after one of its locks has expired.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_keys::{Key, Span, encoding as prim, layout};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{Key, Span, Timestamp, encoding as prim, layout};
 use crdb_kv::contention::ADVISORY_LOCKS;
-use crdb_kv::{PendingReleases, ReadOptions, Txn, TxnError, TxnOptions};
+use crdb_kv::{PendingReleases, ReadOptions, Txn, TxnDeadline, TxnError, TxnOptions};
 use crdb_proto::kv::{Isolation, LockStrength, WaitPolicy, response};
 use crdb_value::{Result, SqlError, SqlState};
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use parking_lot::Mutex;
 
 use crate::kv::{Batch, txn_error};
 use crate::node::SqlNode;
 use crate::plan::AdvisoryMode;
+
+/// The distance of a transaction's deadline once its session has released all locks. It is finite,
+/// since schema changes wait for the deadline of a commit with an unknown outcome.
+const UNLOCKED_DEADLINE: Duration = Duration::from_secs(30);
 
 /// A request for a lock.
 #[derive(Clone)]
@@ -54,6 +61,8 @@ struct State {
     /// The releases of the KV transactions that have tried to lock during the session's
     /// transaction. A cancelled statement drops those without waiting.
     releases: Option<PendingReleases>,
+    /// The node's clock, from the first lock in `held` on.
+    clock: Option<Clock>,
 }
 
 impl State {
@@ -227,6 +236,7 @@ impl AdvisoryLocks {
                 let mut held = HeldLock { txn, intent, count: 0, savepoints: None };
                 let mut state = self.0.lock();
                 held.add(*mode, state.savepoints);
+                state.clock.get_or_insert_with(|| node.clock.clone());
                 state.held.insert((key.clone(), mode.shared), held);
                 return Ok(true);
             }
@@ -313,20 +323,28 @@ impl AdvisoryLocks {
         !self.0.lock().held.is_empty()
     }
 
-    /// Fails if a lock was lost, because the node could not send heartbeats for it. The lock is
-    /// then forgotten.
-    pub(crate) async fn check_held(&self) -> Result<()> {
-        // After a pause or a partition, a statement can run before the next heartbeat does.
-        let (overdue, renewals): (BTreeSet<_>, Vec<_>) = {
+    /// Keeps `txn` from committing after the expiration of a lock.
+    pub(crate) fn bind(self: &Arc<Self>, txn: &mut Txn) {
+        if self.has_any() {
+            txn.bind_deadline(Arc::clone(self) as _);
+        }
+    }
+
+    /// Renews the locks that expire before `at`. After a pause or a partition, a statement can run
+    /// before the next periodic heartbeat does.
+    pub(crate) async fn renew(&self, at: Timestamp) {
+        let renewals: Vec<_> = {
             let state = self.0.lock();
-            let overdue = state.held.values().filter(|it| it.txn.may_have_expired());
-            overdue.map(|it| (it.intent.clone(), it.txn.renew())).unzip()
+            let overdue = state.held.values().filter(|it| it.txn.expiration() < at);
+            overdue.map(|it| it.txn.renew(at)).collect()
         };
         join_all(renewals).await;
-        let is_lost = |it: &HeldLock| {
-            it.txn.is_aborted() || overdue.contains(&it.intent) && it.txn.may_have_expired()
-        };
-        if self.0.lock().remove_if(is_lost).is_empty() {
+    }
+
+    /// Fails if a lock is known to be lost, or expires before `at`. The lock is then forgotten.
+    pub(crate) fn check_held(&self, at: Timestamp) -> Result<()> {
+        if self.0.lock().remove_if(|it| it.txn.is_aborted() || it.txn.expiration() < at).is_empty()
+        {
             return Ok(());
         }
         Err(SqlError::new(SqlState::ADMIN_SHUTDOWN, "the session has lost an advisory lock")
@@ -334,6 +352,23 @@ impl AdvisoryLocks {
                 "This node could not renew the lock in time, so another session may hold it.",
             )
             .with_hint("Stop the work that the lock protects, and connect again."))
+    }
+}
+
+impl TxnDeadline for AdvisoryLocks {
+    fn until(&self) -> Timestamp {
+        let state = self.0.lock();
+        state.held.values().map(|it| it.txn.expiration()).min().unwrap_or_else(|| {
+            let now = state.clock.as_ref().map_or(0, Clock::wall_nanos);
+            Timestamp::new(now.saturating_add(crdb_keys::nanos(UNLOCKED_DEADLINE)), 0)
+        })
+    }
+
+    fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            self.renew(at).await;
+            self.until() >= at
+        })
     }
 }
 

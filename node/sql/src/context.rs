@@ -35,7 +35,7 @@ pub(crate) struct SessionInfo {
 #[derive(Default)]
 pub(crate) struct SessionEffects {
     pub(crate) sequences: SessionSequences,
-    pub(crate) locks: AdvisoryLocks,
+    pub(crate) locks: Arc<AdvisoryLocks>,
     /// The schema changes of the open transaction, which owns them.
     pub(crate) schema: Mutex<Weak<SchemaTxn>>,
     /// The running statement's online schema change, once it may have been published.

@@ -65,20 +65,22 @@ impl TxnClient {
 }
 
 impl Txn {
-    /// Whether the last heartbeat is so old that a pusher may have aborted the transaction.
+    /// Returns the time until which its heartbeats keep pushers from aborting the transaction. It
+    /// is zero if the transaction holds no lock, or is known to be aborted.
     #[must_use]
-    pub fn may_have_expired(&self) -> bool {
-        self.heartbeat.as_ref().is_some_and(|it| may_have_expired(&self.client, it))
+    pub fn expiration(&self) -> Timestamp {
+        self.heartbeat.as_ref().map_or(Timestamp::ZERO, |it| expiration(&self.client, it))
     }
 
-    /// Sends heartbeats while [`Self::may_have_expired`] holds, until one shows an abort or the
+    /// Sends heartbeats until [`Self::expiration`] reaches `at`, one shows an abort, or the
     /// attempts are used up.
-    pub fn renew(&self) -> impl Future<Output = ()> + use<> {
+    pub fn renew(&self, at: Timestamp) -> impl Future<Output = ()> + use<> {
         let (client, heartbeat) = (self.client.clone(), self.heartbeat.clone());
         async move {
             let Some(heartbeat) = heartbeat else { return };
             for _ in 0..client.limits().outcome_queries {
-                if heartbeat.aborted.lock().is_some() || !may_have_expired(&client, &heartbeat) {
+                let is_aborted = heartbeat.aborted.lock().is_some();
+                if is_aborted || expiration(&client, &heartbeat) >= at {
                     return;
                 }
                 send_heartbeat(&client, &heartbeat).await;
@@ -87,10 +89,15 @@ impl Txn {
     }
 }
 
-fn may_have_expired(client: &TxnClient, heartbeat: &HeartbeatState) -> bool {
-    let age = client.clock().wall_nanos().saturating_sub(heartbeat.last.lock().wall_nanos);
+fn expiration(client: &TxnClient, heartbeat: &HeartbeatState) -> Timestamp {
+    // A heartbeat records an abort before its time, so the reads have the opposite order.
+    let last = heartbeat.last.lock().wall_nanos;
+    if heartbeat.aborted.lock().is_some() {
+        return Timestamp::ZERO;
+    }
     // The cap leaves time for a heartbeat whatever the maximum clock offset is.
-    Duration::from_nanos(age) + client.max_offset().min(EXPIRES_AFTER / 2) >= EXPIRES_AFTER
+    let lifetime = EXPIRES_AFTER.saturating_sub(client.max_offset()).max(EXPIRES_AFTER / 2);
+    Timestamp::new(last.saturating_add(crdb_keys::nanos(lifetime)), 0)
 }
 
 /// Sends one heartbeat. If it fails, the transaction stays due and is retried in the next round.

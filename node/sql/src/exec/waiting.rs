@@ -61,6 +61,7 @@ pub(super) async fn call(
             let (own, timeout) = ctx.txn.for_advisory_lock()?;
             let request = LockRequest { key, mode, waits: wait == LockWait::Block, timeout };
             let taken = effects.locks.lock(node, own, &request).await?;
+            effects.locks.bind(own);
             if !mode.transactional {
                 effects.mark_irreversible();
             }

@@ -276,6 +276,7 @@ impl Session {
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         let Some(kv) = open.txn_if_begun() else { return Ok(()) };
         kv.set_lock_timeout(lock_timeout);
+        self.info.effects.locks.bind(kv);
         exec::commit(kv, &self.write_flag, cancel).await?.map_err(txn_error)
     }
 

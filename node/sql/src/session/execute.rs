@@ -160,7 +160,9 @@ impl Session {
         }
         let locks = &self.info.effects.locks;
         if locks.has_any() && !matches!(prepared.parsed.statement, Statement::Rollback { .. }) {
-            Box::pin(locks.check_held()).await?;
+            let now = self.info.node.clock.now();
+            Box::pin(locks.renew(now)).await;
+            locks.check_held(now)?;
         }
         if let Some(execute) = execute_of(&prepared.parsed.statement) {
             let (prepared, params) = &Box::pin(self.bind_execute(request, execute)).await?;

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use crdb_keys::Timestamp;
 use crdb_proto::kv::Isolation;
 use crdb_value::{Result, Retry, SqlError};
 
@@ -32,6 +33,7 @@ impl RetryState {
         session.stats.iter().for_each(|scope| scope.count_retry());
         session.registration.record_retry(&error.message);
         let SessionInfo { node, effects, .. } = &session.info;
+        effects.locks.check_held(Timestamp::ZERO)?;
         if self.count > node.limits.retries || !effects.is_repeatable() {
             return Err(self.error());
         }

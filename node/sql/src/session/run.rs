@@ -41,6 +41,7 @@ impl Session {
             drop(snapshot);
             let mut kv = self.info.node.txns.begin(modes.options(true));
             pin.bind(&mut kv);
+            self.info.effects.locks.bind(&mut kv);
             kv.set_lock_timeout(self.write_lock_timeout());
             self.registration
                 .set_autocommit_txn(modes.info(Some(&kv), self.info.env.statement_micros));

@@ -292,3 +292,24 @@ fn a_statement_after_missed_heartbeats_renews_an_advisory_lock_or_fails() {
         assert_eq!(one(&mut cluster.session(1), "SELECT pg_try_advisory_lock(1)"), "f");
     }
 }
+
+#[test]
+fn a_running_statement_does_not_commit_after_its_advisory_lock_was_lost() {
+    for is_taken in [false, true] {
+        let cluster = Cluster::new(2).upgraded();
+        let [mut holder, mut other] = [0, 1].map(|gateway| cluster.session(gateway));
+        one(&mut holder, "CREATE TABLE t (k INT PRIMARY KEY, v INT); INSERT INTO t VALUES (1, 0)");
+        one(&mut holder, "SELECT pg_advisory_lock(1)");
+        one(&mut other, "BEGIN; SELECT k FROM t FOR UPDATE");
+        let mut update = run(&mut holder, "UPDATE t SET v = 1 WHERE k = 1").boxed();
+        assert!(poll_for(&mut update, 20).is_none());
+        cluster.advance(std::time::Duration::from_secs(6));
+        if is_taken {
+            one(&mut other, "SELECT pg_advisory_lock(1)");
+        }
+        one(&mut other, "ROLLBACK");
+        let error = block_on(update).err().map(|it| it.code);
+        assert_eq!(error, is_taken.then_some(SqlState::ADMIN_SHUTDOWN));
+        assert_eq!(one(&mut other, "SELECT v FROM t"), if is_taken { "0" } else { "1" });
+    }
+}
