@@ -7,7 +7,8 @@ use crdb_value::Result;
 use super::Analyzer;
 use super::raw::{Raw, Unplanned, lower};
 use super::select::Stage;
-use crate::plan::{Plan, is_volatile, keep_order};
+use crate::expr::Expr;
+use crate::plan::{Plan, Scan, is_volatile, keep_order};
 
 pub(super) fn has_effects(e: &Raw) -> bool {
     e.any(&mut |part| match part {
@@ -69,6 +70,17 @@ fn defer(e: &mut Raw, is_guarded: bool, has_deferred: &mut bool) -> Result<()> {
         *has_deferred = true;
     }
     Ok(())
+}
+
+/// Returns the scan below a WHERE that has a blocking call, if that is all of `plan`.
+pub(super) fn scan_below_calls(plan: &mut Plan) -> Option<&mut Scan> {
+    let Plan::Project { input, exprs } = plan else { return None };
+    let Plan::Filter { input, .. } = &mut **input else { return None };
+    let Plan::Apply { input, items } = &mut **input else { return None };
+    let Plan::Scan(scan) = &mut **input else { return None };
+    let has_same_columns = exprs.iter().cloned().eq((0..scan.needed.len()).map(Expr::Column));
+    let has_call = items.iter().any(|it| it.plan().is_none());
+    (has_same_columns && has_call && !scan.keeps_order).then_some(&mut **scan)
 }
 
 impl Analyzer<'_> {

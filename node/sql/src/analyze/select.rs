@@ -6,7 +6,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::Analyzer;
 use super::bindings::wildcard_pos;
 use super::call::function_name;
-use super::effects::{can_sort_first, defer_guarded_subqueries, has_effects};
+use super::effects::{can_sort_first, defer_guarded_subqueries, has_effects, scan_below_calls};
 use super::grouping_sets::GroupBy;
 use super::query::output_position;
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
@@ -99,11 +99,7 @@ impl Analyzer<'_> {
             Raw::Column(at) => Some(self.sort_key(key, Expr::Column(*at))),
             _ => None,
         };
-        let (Plan::Scan(scan), Some(keys)) =
-            (plan, sort.iter().map(key).collect::<Option<Vec<_>>>())
-        else {
-            return Ok(());
-        };
+        let Some(keys) = sort.iter().map(key).collect::<Option<Vec<_>>>() else { return Ok(()) };
         if keys.is_empty() {
             return Ok(());
         }
@@ -115,7 +111,16 @@ impl Analyzer<'_> {
             }
             _ => Datum::Null,
         });
-        scan.choose_index(Some(WantedOrder { keys: &keys, limit: limit.map(Expr::Const).as_ref() }))
+        let limit = limit.map(Expr::Const);
+        let order = Some(WantedOrder { keys: &keys, limit: limit.as_ref() });
+        if let Plan::Scan(scan) = plan {
+            scan.choose_index(order)?;
+        } else if let Some(scan) = scan_below_calls(plan) {
+            // Below a sort, the calls would run for all rows.
+            scan.choose_index(order)?;
+            scan.sort_by(&keys);
+        }
+        Ok(())
     }
 
     /// Adds a filter to a plan whose rows have `width` columns.

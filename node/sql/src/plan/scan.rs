@@ -51,7 +51,7 @@ pub(crate) struct Scan {
     /// Whether the planner has chosen `access`.
     pub(super) is_planned: bool,
     /// Whether the order of its rows takes the place of a sort.
-    pub(super) keeps_order: bool,
+    pub(crate) keeps_order: bool,
     pub(crate) access: Access,
     /// The constraint on the key of the index in `access`.
     pub(crate) constraint: Constraint,
