@@ -66,9 +66,9 @@ pub(crate) struct Staged {
     pub(crate) draft: Draft,
     /// The keys that become garbage at the commit.
     pub(crate) dropped: Vec<DroppedKeys>,
-    /// The users who have made changes, with their published powers at that time.
+    /// The users who have made changes and their roles, with their published powers at that time.
     pub(crate) authors: BTreeMap<RoleId, BTreeSet<Power>>,
-    /// The admins when a user who is none first changed a role.
+    /// The roles that were admins at each change of a role by a user who is none.
     pub(crate) admins: Option<BTreeSet<RoleId>>,
     /// The events to log after the commit.
     pub(crate) events: Vec<AuditEvent>,

@@ -100,14 +100,17 @@ impl SqlNode {
                 info.effects.changed_objects.lock().extend(names.objects);
                 if let Some(txn) = info.schema_txn() {
                     let (roles, mut state) = (&snapshot.published().roles, txn.state.lock());
-                    for role in [info.env.identity.role(), info.env.rights.role().ok()]
-                        .into_iter()
-                        .flatten()
+                    let users = [info.env.identity.role(), info.env.rights.role().ok()];
+                    // A user also has the powers of the roles that the draft has granted it.
+                    for role in
+                        users.into_iter().flatten().flat_map(|it| snapshot.roles.inherited(it))
                     {
                         state.edit().authors.entry(role).or_default().extend(roles.powers(role));
                     }
                     if !info.env.rights.is_admin() && !names.roles.is_empty() {
-                        state.edit().admins.get_or_insert_with(|| roles.admins().collect());
+                        let admins =
+                            state.edit().admins.get_or_insert_with(|| roles.admins().collect());
+                        admins.retain(|role| roles.is_admin(*role));
                     }
                 }
             }

@@ -76,6 +76,11 @@ fn no_statement_uses_an_uncommitted_change_that_is_no_longer_allowed() {
     for (setup, own, published) in [
         ("GRANT admin TO bob", "GRANT readers TO bob", "REVOKE admin FROM bob"),
         ("ALTER ROLE bob CREATEROLE", "GRANT readers TO bob", "ALTER ROLE bob NOCREATEROLE"),
+        (
+            "ALTER ROLE bob CREATEROLE; GRANT pg_read_all_data TO readers WITH ADMIN OPTION",
+            "GRANT readers TO bob; GRANT pg_read_all_data TO bob",
+            "REVOKE pg_read_all_data FROM readers",
+        ),
         ("ALTER ROLE bob CREATEROLE", "ALTER ROLE alice PASSWORD 'x'", "GRANT admin TO readers"),
         (
             "ALTER TABLE t OWNER TO readers; GRANT readers TO bob",
