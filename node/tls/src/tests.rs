@@ -217,6 +217,13 @@ async fn clusters_under_one_root_refuse_each_other() {
     let client = Client::new(Verification::Full(&company.pem), None, Protocol::Postgres).unwrap();
     assert_eq!(handshake(&ours, &client, "::1").await, "accepted None");
 
+    // A further CA in the node's chain is no issuer, although it has the issuer's name.
+    let mut with_both = chain(&a, None, "node");
+    with_both.certificate_pem.push_str(b.certificate_pem());
+    let server = Server::new(&company.pem, &with_both).unwrap();
+    assert!(admits(&server, &chain(&a, None, "root")).await);
+    assert!(!admits(&server, &chain(&b, None, "root")).await);
+
     // The issuer changes one node at a time only if the bundle lists both.
     let error = theirs.check_change_from(&ours, year(2030)).unwrap_err().to_string();
     assert!(error.contains("add both issuers"), "{error}");

@@ -80,9 +80,18 @@ impl TrustStore {
 
     /// Creates the store of the node that has `chain`.
     pub(crate) fn for_node(bundle: &str, chain: &[CertificateInfo]) -> Result<Self, Error> {
+        let store = Self::for_client(bundle)?;
         let is_issuer = |ca: &&CertificateInfo| chain.first().is_some_and(|it| it.names_issuer(ca));
-        let issuers = chain.iter().skip(1).filter(is_issuer).cloned().collect();
-        Ok(Self { own_issuers: Some(Anchor::all(issuers)?), ..Self::for_client(bundle)? })
+        let mut issuers = Vec::from_iter(chain.iter().skip(1).filter(is_issuer).cloned());
+        // A CA keeps its name with a new key. The only candidate needs no check of its own,
+        // which would support fewer algorithms than rustls does.
+        if let Some(leaf) = chain.first()
+            && (issuers.len() > 1
+                || store.authorities.iter().any(|ca| leaf.is_signed_by(&ca.certificate)))
+        {
+            issuers.retain(|ca| leaf.is_signed_by(ca));
+        }
+        Ok(Self { own_issuers: Some(Anchor::all(issuers)?), ..store })
     }
 
     pub(crate) fn binding(&self) -> &Binding {
