@@ -6,7 +6,6 @@ use crdb_value::Result;
 
 use super::Analyzer;
 use super::raw::{Raw, Unplanned, lower};
-use super::select::Stage;
 use crate::expr::Expr;
 use crate::plan::{Plan, Scan, is_volatile, keep_order};
 
@@ -84,14 +83,14 @@ pub(super) fn scan_below_calls(plan: &mut Plan) -> Option<&mut Scan> {
 }
 
 impl Analyzer<'_> {
-    /// Sorts the input of a select list.
+    /// Sorts the input of a select list, which comes with its number of columns.
     pub(super) fn sort_input(
         &mut self,
-        stage: Stage,
+        (plan, width): (Plan, usize),
         mut sort: Vec<(&ast::OrderBy, Raw)>,
-    ) -> Result<Stage> {
+    ) -> Result<(Plan, usize)> {
         let mut exprs: Vec<&mut Raw> = sort.iter_mut().map(|(_, e)| e).collect();
-        let (mut plan, grown) = self.plan_subqueries(stage.plan, stage.width, &mut exprs)?;
+        let (mut plan, grown) = self.plan_subqueries(plan, width, &mut exprs)?;
         let keys = sort.into_iter().map(|(key, e)| Ok(self.sort_key(key, lower(e)?)));
         let keys = keys.collect::<Result<Vec<_>>>()?;
         let by_scan = if let Plan::Scan(scan) = &mut plan { scan.sort_by(&keys) } else { false };
@@ -100,6 +99,6 @@ impl Analyzer<'_> {
         } else {
             plan = Plan::Sort { input: Box::new(plan), keys };
         }
-        Ok(Stage { plan, width: stage.width + grown })
+        Ok((plan, width + grown))
     }
 }

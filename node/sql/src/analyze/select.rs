@@ -347,7 +347,9 @@ impl Analyzer<'_> {
     ) -> Result<Relation> {
         let mut exprs: Vec<Raw> = items.iter().map(|i| i.typed.expr.clone()).collect();
         if !distinct && on.is_none() && can_sort_first(&exprs, &sort) {
-            stage = self.sort_input(stage, std::mem::take(&mut sort))?;
+            let (plan, width) =
+                self.sort_input((stage.plan, stage.width), std::mem::take(&mut sort))?;
+            stage = Stage { plan, width };
         }
         let visible = exprs.len();
         let mut column_of = |e: Raw| {
